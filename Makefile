@@ -1,9 +1,9 @@
 # `make run` and `make test` do all set-up themselves; `make help` lists the rest.
 SWIFT_FLAGS := --explicit-target-dependency-import-check error
-RELEASE_FLAGS := $(SWIFT_FLAGS) -c release --static-swift-stdlib
-# Runs are the same, bit by bit, and a third faster.
+RELEASE_FLAGS := $(SWIFT_FLAGS) -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
+# Runs are the same, bit by bit, and faster.
 SIMULATION_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/simulation \
-	-Xswiftc -enforce-exclusivity=unchecked -Xswiftc -cross-module-optimization
+	-Xswiftc -enforce-exclusivity=unchecked
 PYTEST := .venv/bin/python -m pytest -p no:cacheprovider -q
 SOURCES := Package.swift Sources Tests Examples
 FUZZ_TARGETS := requests batches groups log frames

@@ -15,8 +15,14 @@ func module(_ name: String, _ imports: [Target.Dependency] = []) -> Target {
     .target(name: name, dependencies: imports, swiftSettings: strict)
 }
 
+/// What runs for long has jemalloc in it: docs/decisions/0012-c-libraries-and-no-foundation.md.
 func program(_ name: String, _ imports: [Target.Dependency]) -> Target {
-    .executableTarget(name: name, dependencies: imports, swiftSettings: strict)
+    .executableTarget(
+        name: name,
+        dependencies: imports,
+        swiftSettings: strict,
+        linkerSettings: [.linkedLibrary("jemalloc")]
+    )
 }
 
 func tests(_ name: String, _ imports: [Target.Dependency]) -> Target {
@@ -117,7 +123,7 @@ let package = Package(
             "chronik-sim",
             ["RaftScript", "RaftSimulation", "Platform", "KafkaHistory", "ClusterSimulation"]
         ),
-        program("kafka-codegen", []),
+        .executableTarget(name: "kafka-codegen", swiftSettings: strict),
         .executableTarget(
             name: "codec-probe",
             dependencies: ["Bytes", "KafkaMessages"],

@@ -15,10 +15,16 @@ final class Cluster {
 
     // MARK: Life
 
-    func start() async throws { for id in members { try await start(id) } }
+    func start() async throws { for id in members { try await start(id, isFirst: true) } }
 
-    func start(_ id: ReplicaID) async throws {
-        nodes[id] = try await Node.start(id, in: folder, voters: members, on: threads)
+    func start(_ id: ReplicaID, isFirst: Bool = false) async throws {
+        nodes[id] = try await Node.start(
+            id,
+            in: folder,
+            voters: members,
+            isFirst: isFirst,
+            on: threads
+        )
         try introduce()
     }
 

@@ -17,11 +17,15 @@ final class Node: Sendable {
         self.store = store
     }
 
-    /// Opens the node's directory; on the very first start it makes the group there.
+    /// Opens the node's directory.
+    ///
+    /// Only the very first start makes the group: a node that lost its disk has forgotten what it
+    /// promised, and must not begin again.
     static func start(
         _ id: ReplicaID,
         in folder: String,
         voters: [ReplicaID],
+        isFirst: Bool,
         on threads: RaftThreads
     ) async throws -> Node {
         let configuration = RaftHostConfiguration(
@@ -31,11 +35,10 @@ final class Node: Sendable {
             network: FramedNetwork(listen: "127.0.0.1:0")
         )
         let host = try await RaftHost.open(configuration, on: threads)
-        let isKnown = await host.dormantGroups.contains(group)
         let store =
-            isKnown
-            ? try await host.openGroup(group) { KeyValueStore() }
-            : try await host.createGroup(group, voters: voters) { KeyValueStore() }
+            isFirst
+            ? try await host.createGroup(group, voters: voters) { KeyValueStore() }
+            : try await host.openGroup(group) { KeyValueStore() }
         return Node(host, store)
     }
 

@@ -97,10 +97,11 @@ extension ClusterHealth.Problem {
     }
 }
 
-extension NodeReplacement {
-    func response(of node: Int32) -> AdminResponse {
+extension NodeFarewell {
+    /// `fact`: what is true of the node if it is done.
+    func response(of node: Int32, _ fact: String) -> AdminResponse {
         switch self {
-        case .mayStart: .json(.object(["node": .integer(node), "may_be_replaced": .bool(true)]))
+        case .done: .json(.object(["node": .integer(node), fact: .bool(true)]))
         case .unknownNode: .error(404, "there is no node \(node)")
         case .refused(let reason): .error(409, reason)
         case .unavailable(let reason): .error(503, reason)

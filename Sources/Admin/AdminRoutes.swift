@@ -8,16 +8,17 @@ import Synchronization
 /// | `/livez`, `/readyz` | GET | never |
 /// | `/metrics`, `/admin/cluster/members`, `…/partitions`, `…/health` | GET | when there is one |
 /// | `/admin/cluster/transfer-leader/{topic}/{partition}/{to_node}` | POST | when there is one |
-/// | `/admin/cluster/replace-node/{node}` | POST | when there is one |
+/// | `/admin/cluster/replace-node/{node}`, `…/remove-node/{node}` | POST | when there is one |
 package final class AdminRoutes: Sendable {
     private enum Route {
         case live, ready, metrics, members, partitions, health
         case transfer(String, Int32, Int32)
         case replace(Int32)
+        case remove(Int32)
 
         var isOrder: Bool {
             switch self {
-            case .transfer, .replace: true
+            case .transfer, .replace, .remove: true
             default: false
             }
         }
@@ -30,8 +31,10 @@ package final class AdminRoutes: Sendable {
     ]
     private static let transferPrefix = "/admin/cluster/transfer-leader"
     private static let transferPath = transferPrefix + "/{topic}/{partition}/{to_node}"
-    private static let replacePrefix = "/admin/cluster/replace-node/"
-    private static let replacePath = replacePrefix + "{node}"
+    private static let ofNode: [(prefix: String, route: @Sendable (Int32) -> Route)] = [
+        ("/admin/cluster/replace-node/", { .replace($0) }),
+        ("/admin/cluster/remove-node/", { .remove($0) }),
+    ]
 
     private let token: AdminToken?
     private let view = Mutex<(any AdminView)?>(nil)
@@ -131,7 +134,12 @@ package final class AdminRoutes: Sendable {
         case .replace(let id):
             .asking {
                 let outcome = await node.replaceNode(id)
-                return { outcome.response(of: id) }
+                return { outcome.response(of: id, "may_be_replaced") }
+            }
+        case .remove(let id):
+            .asking {
+                let outcome = await node.removeNode(id)
+                return { outcome.response(of: id, "removed") }
             }
         }
     }
@@ -144,9 +152,9 @@ package final class AdminRoutes: Sendable {
 
     private static func route(_ path: String) -> Result<Route, Problem> {
         if let found = fixed.first(where: { $0.path == path }) { return .success(found.route) }
-        if path.hasPrefix(replacePrefix) {
-            let text = path.dropFirst(replacePrefix.count)
-            return number(text).map { .success(.replace($0)) } ?? .failure(bad("node", text))
+        if let (prefix, route) = ofNode.first(where: { path.hasPrefix($0.prefix) }) {
+            let text = path.dropFirst(prefix.count)
+            return number(text).map { .success(route($0)) } ?? .failure(bad("node", text))
         }
         let parts = path.split(separator: "/", omittingEmptySubsequences: false)
         let prefix = transferPrefix.split(separator: "/", omittingEmptySubsequences: false)
@@ -179,7 +187,7 @@ package final class AdminRoutes: Sendable {
     }
 
     private static func unknown(_ path: String) -> AdminResponse {
-        let known = fixed.map(\.path) + [transferPath, replacePath]
+        let known = fixed.map(\.path) + [transferPath] + ofNode.map { $0.prefix + "{node}" }
         let shown = String(path.prefix(256))
         let near = Spelling.suggestion(for: shown, among: known)
         return .error(

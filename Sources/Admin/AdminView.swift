@@ -26,13 +26,14 @@ package protocol AdminView: Sendable {
         to node: Int32
     ) async -> LeadershipTransfer
     /// Gives up the data directory of a node that is down, so that another may take its place.
-    func replaceNode(_ id: Int32) async -> NodeReplacement
+    func replaceNode(_ id: Int32) async -> NodeFarewell
+    /// Takes a node that is down and has no replicas out of the cluster, for good.
+    func removeNode(_ id: Int32) async -> NodeFarewell
 }
 
-/// What became of the wish to replace a node.
-package enum NodeReplacement: Sendable, Equatable {
-    /// It may be started with an empty data directory.
-    case mayStart
+/// What became of the wish to go on without a node, or without its data directory.
+package enum NodeFarewell: Sendable, Equatable {
+    case done
     case unknownNode
     case refused(reason: String)
     case unavailable(reason: String)

@@ -48,6 +48,7 @@ struct DataDirectory {
                     + " with --data-dir"
             )
         }
+        try expectNoneOfKafkas(path, files)
         try makeNamesDurable(path, files)
         guard files.exists(path + "/" + metaName) else {
             try expectEmpty(path, files)
@@ -82,6 +83,21 @@ struct DataDirectory {
     func becomeRegistered(_ files: FileSystem) throws(FileError) {
         guard !isRegistered else { return }
         try write(isRegistered: true, files)
+    }
+
+    /// Apache Kafka names its own file of the directory alike, with the same keys.
+    private static func expectNoneOfKafkas(_ path: String, _ files: FileSystem) throws {
+        let names = [
+            "__cluster_metadata-0", "bootstrap.checkpoint", "recovery-point-offset-checkpoint",
+        ]
+        // One in which this program has begun beside them is its own.
+        guard names.contains(where: { files.exists(path + "/" + $0) }),
+            try !holdsAnything(path + "/wal", files)
+        else { return }
+        throw DataDirectoryProblem(
+            "\(path) is a data directory of Apache Kafka, which this program cannot read; choose"
+                + " another with --data-dir"
+        )
     }
 
     /// Directories may be there, for they may be disks of their own.

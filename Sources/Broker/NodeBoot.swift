@@ -128,7 +128,7 @@ struct NodeBoot {
                 maxPartitions: settings.broker.maxPartitions,
                 brokerConfigs: settings.broker.brokerConfigs
             ),
-            isNew: !recovered.groups.contains(MetadataService.groupID),
+            isNew: !recovered.has(MetadataService.groupID),
             snapshotRecords: settings.broker.metadataSnapshotRecords,
             acknowledgement: settings.cluster?.metadataAcknowledgement ?? .quorum,
             early: EarlyAcknowledgements(in: metrics),
@@ -167,7 +167,7 @@ struct NodeBoot {
         )
         try await join(metadata, follower, shards, advertised: advertised)
         await follower.pinUnstarted()
-        relief.begin()
+        relief.begin { [weak follower] file in await follower?.moveWaiting(outOfFilesBelow: file) }
         let broker = BrokerServices(
             nodeID: settings.broker.nodeID,
             clusterID: directory.clusterID,
@@ -252,16 +252,22 @@ struct NodeBoot {
         let voters = settings.cluster?.nodes.map(\.id) ?? [nodeID]
         try await link?.open(shards: shards, metadata: metadata)
         let remembered = try await follower.takeMetadata(voters: voters)
+        if link == nil, remembered?.hasOtherVoters(than: environment.replicaID) == true {
+            throw NodeProblem.belongsToCluster(settings.broker.dataDirectory)
+        }
         var beginning = PartitionBeginning.founder(voters: voters)
+        var votedUpTo = Term.zero
         if remembered == nil {
-            if let link { beginning = try await link.introduce() }
+            if let link { (beginning, votedUpTo) = try await link.introduce() }
             guard !directory.isRegistered else {
-                throw NodeProblem.logGone(settings.broker.dataDirectory)
+                let path = settings.broker.dataDirectory
+                throw link == nil ? NodeProblem.logGone(path) : .logGoneOf(nodeID, path)
             }
         }
         try await metadata.start(
             recovered: remembered,
-            beginning: beginning
+            beginning: beginning,
+            votedUpTo: votedUpTo
         )
         // What a joiner is told first happened long ago.
         var mayBeOld = remembered != nil
@@ -336,7 +342,9 @@ struct NodeBoot {
     private func makeShards() async -> [PartitionShard] {
         var shards: [PartitionShard] = []
         for loop in platform.loops {
-            let environment = environment
+            var own = environment
+            if loop.index > 0 { own.segmentWriter = platform.makeWorker(name: "segments") }
+            let environment = own
             let shard = await withUnsafeContinuation { continuation in
                 loop.execute {
                     continuation.resume(
@@ -356,6 +364,8 @@ enum NodeProblem: Error, CustomStringConvertible {
     case notRegistered(Int32, MetadataProblem)
     case logLost(Int32, directory: KafkaUUID)
     case logGone(String)
+    case logGoneOf(Int32, String)
+    case belongsToCluster(String)
 
     var description: String {
         switch self {
@@ -367,6 +377,18 @@ enum NodeProblem: Error, CustomStringConvertible {
             \(directory): what it promised there is gone. Start it with that directory; if that is \
             lost for good, have another node replace it, and start this one again: \
             POST /admin/cluster/replace-node/\(id)
+            """
+        case .belongsToCluster(let path):
+            """
+            \(path) belongs to a node of a cluster, which the others have to let in: start it with \
+            `chronik-server cluster` and its nodes
+            """
+        case .logGoneOf(let id, let path):
+            """
+            \(path) belongs to node \(id), which has served already, but its write-ahead log has nothing \
+            of the metadata: the log is gone, and with it what the node promised. An older copy would \
+            know less than it promised. Have another node give the directory up, then start this one \
+            with an empty one: POST /admin/cluster/replace-node/\(id)
             """
         case .logGone(let path):
             """

@@ -21,6 +21,8 @@ public enum MalformedBytes: Error, Equatable {
 public struct ByteReader {
     public let slice: ByteSlice
     @usableFromInline var offset = 0
+    /// How many elements may still be read, of all lists together; for those who decode lists.
+    public var elementsLeft = 1 << 24
 
     /// Bytes read so far.
     @inlinable public var position: Int { offset }

@@ -130,16 +130,16 @@ extension MetadataController {
         return decide([.brokerReplacement(id: id, directoryID: directoryID)], ())
     }
 
-    /// Takes a broker without replicas out of the cluster.
+    /// Takes a broker that is down and has no replicas out of the cluster.
     package mutating func unregisterBroker(_ id: Int32) throws(MetadataProblem) -> Decision<Void> {
         let known = try registered(id)
-        let replicas = decided.loads[id]?.replicas ?? 0
-        guard replicas == 0 else {
+        guard known.isFenced else {
             throw .init(
                 .invalidRequest,
-                "broker \(id) has \(replicas) replicas; reassign them first"
+                "broker \(id) is alive at \(known.registration.raft); stop it before it is removed"
             )
         }
+        try decided.checkWithoutReplicas(id)
         return decide([.removeBroker(id: id, epoch: known.epoch)], ())
     }
 
@@ -220,6 +220,19 @@ extension MetadataProblem {
             .invalidRequest:
             true
         default: false
+        }
+    }
+}
+
+extension MetadataImage {
+    /// Throws the number of replicas if the broker has any.
+    package func checkWithoutReplicas(_ id: Int32) throws(MetadataProblem) {
+        let replicas = loads[id]?.replicas ?? 0
+        guard replicas == 0 else {
+            throw .init(
+                .invalidRequest,
+                "node \(id) has replicas of \(replicas) partitions; reassign those first"
+            )
         }
     }
 }

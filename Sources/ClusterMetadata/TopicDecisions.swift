@@ -98,9 +98,6 @@ extension MetadataController {
         guard decided.topic(topic.id) != nil else {
             throw .init(.unknownTopicOrPartition, "topic '\(topic.name)' does not exist")
         }
-        guard !topic.isInternal else {
-            throw .init(.topicDeletionDisabled, "'\(topic.name)' is the broker's own topic")
-        }
         return decide([.removeTopic(id: topic.id)], ())
     }
 

@@ -172,8 +172,10 @@ enum HelpText {
 
         [[nodes]]
         id = 1
-        kafka_addr = "node1:9092"
-        raft_addr = "node1:5001"
+        kafka_addr = "0.0.0.0:9092"
+        advertised_kafka_addr = "node1:9092"
+        raft_addr = "0.0.0.0:5001"
+        advertised_raft_addr = "node1:5001"
         rack = "a"
         ```
 
@@ -191,7 +193,7 @@ enum HelpText {
 
         Or by `peers`: `--node-id 1 --listen-addr 0.0.0.0:9092 --raft-addr 0.0.0.0:5001 --peers
         2@node2:5001,3@node3:5001`.
-        The older spelling `--node-addr` is `--raft-addr`, and `--seed-nodes` is `--peers`: it needs
+        `--node-addr` is also accepted for `--raft-addr`, and `--seed-nodes` for `--peers`: it needs
         the ids too, for the nodes it names are the voters. A list that names this node as well is
         taken, and can be the same everywhere.
 

@@ -5,9 +5,6 @@ package import Bytes
 /// `flexible` chooses between fixed lengths (-1: null) and compact ones (a varint of length + 1, 0:
 /// null), as the protocol guide defines them.
 extension ByteReader {
-    /// Elements one array may have; far above what any client sends.
-    private static let maxElements = 1 << 20
-
     package mutating func readBool() throws(MalformedBytes) -> Bool { try readInt8() != 0 }
 
     /// Whether a nullable struct is there.
@@ -100,10 +97,14 @@ extension ByteReader {
             guard nullable else { throw .unexpectedNull(field: "\(field)") }
             return nil
         }
-        guard count <= remaining / elementBytes, count <= Self.maxElements else {
-            throw .invalidLength(Int64(count))
-        }
+        guard count <= remaining / elementBytes else { throw .invalidLength(Int64(count)) }
+        try takeElements(count)
         return count
+    }
+
+    private mutating func takeElements(_ count: Int) throws(MalformedBytes) {
+        guard count <= elementsLeft else { throw .invalidLength(Int64(count)) }
+        elementsLeft -= count
     }
 
     /// The protocol knows of a handful.
@@ -112,6 +113,7 @@ extension ByteReader {
     package mutating func readTaggedFields() throws(MalformedBytes) -> [TaggedField] {
         let count = Int(try readUnsignedVarint())
         guard count <= Self.maxTaggedFields else { throw .invalidLength(Int64(count)) }
+        try takeElements(count)
         var fields: [TaggedField] = []
         for _ in 0..<count {
             let tag = try readUnsignedVarint()

@@ -90,6 +90,11 @@ package struct Record: Sendable, Equatable {
     package struct Header: Sendable, Equatable {
         package var key: String
         package var value: ByteSlice?
+
+        package init(key: String, value: ByteSlice?) {
+            self.key = key
+            self.value = value
+        }
     }
 }
 

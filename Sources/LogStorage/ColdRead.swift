@@ -17,6 +17,7 @@ package struct ColdRead: Sendable {
         let index = SegmentIndex(segment: segment)
         let hinted = segment.files.hint(for: offset)
         let near = try hinted ?? index.position(before: offset)
+        guard near < segment.size else { throw indexPast(near) }
         if let buffer = buffers?.take(), let rope = try read(from: near, into: buffer) {
             return rope
         }

@@ -84,6 +84,7 @@ final class SegmentWriter: @unchecked Sendable {
         _ configuration: LogConfiguration,
         now: Int64
     ) throws(FileError) -> Checkpoint {
+        let before = checkpoint
         var checkpoint = checkpoint
         // Retention may have taken the segment that was written to last.
         if active?.segment.baseOffset != checkpoint.segments.last?.baseOffset { active = nil }
@@ -111,8 +112,17 @@ final class SegmentWriter: @unchecked Sendable {
             CoverageMark.segmentNotWritten.hit()
             // The next try begins from what the last checkpoint says.
             active = nil
+            if error.reason == .noSpace { giveBack(checkpoint, since: before) }
             throw error
         }
+    }
+
+    /// Others may have taken the room meanwhile, and need what is left of it for checkpoints.
+    private func giveBack(_ checkpoint: Checkpoint, since before: Checkpoint) {
+        for segment in checkpoint.segments.dropFirst(before.segments.count) {
+            try? segment.files.remove()
+        }
+        trim(before)
     }
 
     private func checkRoom(for batches: [RecordBatch]) throws(FileError) {
@@ -147,7 +157,7 @@ final class SegmentWriter: @unchecked Sendable {
         if active == nil, let last = checkpoint.segments.last { active = try reopen(last) }
         if let current = active {
             let isFull = current.segment.size + batch.bytes.count > configuration.segmentBytes
-            let isOld = now - current.segment.created > configuration.segmentMilliseconds
+            let isOld = abs(now - current.segment.created) > configuration.segmentMilliseconds
             let isFar = Self.isFar(batch, from: current.segment)
             let isIndexFull = Self.isIndexFull(current.segment.indexEntries, configuration)
             guard current.segment.size > 0, isFull || isOld || isFar || isIndexFull else { return }

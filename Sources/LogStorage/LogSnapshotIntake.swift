@@ -192,6 +192,8 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         return false
     }
 
+    private static let syncBytes = 16 << 20
+
     private func take(_ batch: RecordBatch) throws {
         guard var arriving = current else { preconditionFailure("a batch without a segment") }
         let position = arriving.segment.size
@@ -202,6 +204,10 @@ package final class LogSnapshotIntake: @unchecked Sendable {
             throw damage("the batch at byte \(position) of segment \(arriving.segment.baseOffset)")
         }
         try Self.write(batch.bytes, to: arriving.log, at: position)
+        // Not all at its end: others wait for the disk.
+        if (position + batch.bytes.count) / Self.syncBytes > position / Self.syncBytes {
+            try arriving.log.sync()
+        }
         arriving.note(batch, at: position, interval: configuration.indexIntervalBytes)
         current = arriving
     }

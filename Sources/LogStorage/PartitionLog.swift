@@ -439,8 +439,19 @@ package final class PartitionLog: @unchecked Sendable {
     package struct Removal: Sendable {
         let segments: [Segment]
 
-        package func perform() throws(FileError) {
-            for segment in segments { try segment.files.remove() }
+        /// Removes what can be removed; returns what is left, and why.
+        package func perform() -> (left: Removal, error: FileError)? {
+            var left: [Segment] = []
+            var problem: FileError?
+            for segment in segments {
+                do throws(FileError) {
+                    try segment.files.remove()
+                } catch {
+                    left.append(segment)
+                    problem = error
+                }
+            }
+            return problem.map { (Removal(segments: left), $0) }
         }
     }
 
@@ -449,8 +460,13 @@ package final class PartitionLog: @unchecked Sendable {
     /// What is in memory alone is a segment in the making: it grows old as one, and is written when
     /// one would be closed. Otherwise new records would keep old ones there for ever.
     ///
+    /// - Parameters:
+    ///   - now: Milliseconds since 1970.
+    ///   - expires: Whether anything may grow old: not while the clock may be wrong.
     /// - Returns: Files to remove once the next checkpoint no longer names them; a flush is due.
-    package func applyRetention(now: Int64) -> Removal? {
+    package func applyRetention(now: Int64, expires: Bool = true) -> Removal? {
+        var configuration = configuration
+        if !expires { configuration.retentionMilliseconds = -1 }
         for segment in segments { segment.files.closeUnused() }
         guard !isFlushing, !isReplacing else { return nil }
         if tail.unflushedBytes > 0, unflushedSince == nil { unflushedSince = now }
@@ -461,19 +477,21 @@ package final class PartitionLog: @unchecked Sendable {
             configuration,
             now: now
         )
-        producers.expire(before: now - configuration.producerMilliseconds)
+        if expires { producers.expire(before: now - configuration.producerMilliseconds) }
         let removed = Array(segments[..<drop])
         segments.removeFirst(drop)
         let start = logStartOffset
-        deleteRecords(before: segments.first?.baseOffset ?? startWithoutSegments(now: now))
-        let isOverdue = now - (unflushedSince ?? now) > configuration.segmentMilliseconds
+        deleteRecords(
+            before: segments.first?.baseOffset ?? startWithoutSegments(configuration, now)
+        )
+        let isOverdue = abs(now - (unflushedSince ?? now)) > configuration.segmentMilliseconds
         guard drop > 0 || logStartOffset > start || isOverdue else { return nil }
         if drop > 0 || logStartOffset > start { CoverageMark.retentionDropped.hit() }
         needsCheckpoint = true
         return Removal(segments: removed)
     }
 
-    private func startWithoutSegments(now: Int64) -> Offset {
+    private func startWithoutSegments(_ configuration: LogConfiguration, _ now: Int64) -> Offset {
         let newest = tail.batchOfMaxTimestamp(from: max(flushedOffset, logStartOffset))
         guard let newest, let unflushedSince,
             Retention.isTooOld(newest.maxTimestamp, unflushedSince, configuration, now: now)
@@ -494,12 +512,22 @@ enum Retention {
     ) -> Int {
         var left = total
         var count = 0
+        // Some clock was ahead: a segment is no younger than the one begun after it.
+        var ends = segments.dropFirst().map(\.created) + [now]
+        for place in ends.indices.dropLast().reversed() {
+            ends[place] = min(ends[place], ends[place + 1])
+        }
         for segment in segments {
             let isDeleted = segment.nextOffset <= logStart
             let isTooMuch =
                 count < segments.count - 1 && configuration.retentionBytes >= 0
                 && left - segment.size >= Int(configuration.retentionBytes)
-            let isTooOld = isTooOld(segment.maxTimestamp, segment.created, configuration, now: now)
+            let isTooOld = isTooOld(
+                segment.maxTimestamp > now ? ends[count] : segment.maxTimestamp,
+                min(segment.created, ends[count]),
+                configuration,
+                now: now
+            )
             guard isDeleted || isTooMuch || isTooOld else { break }
             left -= segment.size
             count += 1

@@ -56,6 +56,12 @@ package struct ProducerTable: Sendable, Equatable {
     /// The first batch of each producer that may have been forgotten, where it was refused for a
     /// while: what was sent behind it must not overtake it.
     private var refused: [Int64: (epoch: Int16, sequence: Int32)] = [:]
+    /// Since when producers that are not known have come with something else than their beginning.
+    private var strangers: [Int64: (epoch: Int16, since: Int64)] = [:]
+    /// Milliseconds after which a batch is not sent again: what the Java client waits for a delivery.
+    ///
+    /// aiokafka counts on after a first batch that it gave up, for ever.
+    package static let patienceWithStrangers: Int64 = 120_000
 
     package init() {}
 
@@ -70,7 +76,9 @@ package struct ProducerTable: Sendable, Equatable {
     }
 
     /// Whether a batch is the producer's next, or one it sent before.
-    package func check(_ batch: RecordBatch, now: Int64) -> Verdict {
+    ///
+    /// `now` is in milliseconds since 1970.
+    package mutating func check(_ batch: RecordBatch, now: Int64) -> Verdict {
         guard batch.hasProducer else { return .new }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .duplicateTaken { return .new }
@@ -80,7 +88,8 @@ package struct ProducerTable: Sendable, Equatable {
         guard let epoch = pending?.epoch ?? committed?.epoch else {
             // Its first batch was sent and is not here: what was sent behind it must not be first.
             if batch.producerID > forgottenThrough {
-                return batch.baseSequence == 0 ? .new : .rejected(.outOfOrderSequenceNumber)
+                return batch.baseSequence == 0 || isLongStrange(batch, now: now)
+                    ? .new : .rejected(.outOfOrderSequenceNumber)
             }
             guard let first = refused[batch.producerID], first.epoch == batch.producerEpoch,
                 batch.baseSequence > first.sequence
@@ -101,6 +110,15 @@ package struct ProducerTable: Sendable, Equatable {
         guard let last = pending?.batches.last ?? recent.last else { return .new }
         return batch.baseSequence == RecordBatch.sequence(last.lastSequence, plus: 1)
             ? .new : .rejected(.outOfOrderSequenceNumber)
+    }
+
+    private mutating func isLongStrange(_ batch: RecordBatch, now: Int64) -> Bool {
+        if let known = strangers[batch.producerID], known.epoch == batch.producerEpoch {
+            return now - known.since >= Self.patienceWithStrangers
+        }
+        if strangers.count >= Self.maxProducers { strangers = [:] }
+        strangers[batch.producerID] = (batch.producerEpoch, now)
+        return false
     }
 
     private static func same(_ known: Batch, _ batch: RecordBatch) -> Bool {
@@ -125,6 +143,7 @@ package struct ProducerTable: Sendable, Equatable {
     package mutating func stage(_ batch: RecordBatch, now: Int64) {
         guard batch.hasProducer else { return }
         refused[batch.producerID] = nil
+        strangers[batch.producerID] = nil
         var entry = staged[batch.producerID] ?? Staged(epoch: batch.producerEpoch, batches: [])
         if batch.producerEpoch > entry.epoch {
             entry = Staged(epoch: batch.producerEpoch, batches: [])
@@ -143,7 +162,9 @@ package struct ProducerTable: Sendable, Equatable {
     ) {
         guard batch.hasProducer else { return }
         // A producer's own clock says little about how long it has been idle.
-        let active = staged[batch.producerID]?.lastActive ?? max(batch.maxTimestamp, now())
+        let heard = now()
+        let active =
+            staged[batch.producerID]?.lastActive ?? (heard > .min ? heard : batch.maxTimestamp)
         if var entry = staged[batch.producerID] {
             entry.batches.removeAll { $0.baseOffset <= batch.baseOffset }
             staged[batch.producerID] = entry.batches.isEmpty ? nil : entry
@@ -165,6 +186,7 @@ package struct ProducerTable: Sendable, Equatable {
     package mutating func dropStaged() {
         staged = [:]
         refused = [:]
+        strangers = [:]
     }
 
     /// Forgets producers not heard of since `moment`, in milliseconds since 1970.

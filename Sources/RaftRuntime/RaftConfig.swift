@@ -89,7 +89,8 @@ public struct RaftConfig: Sendable, Equatable {
         try require(maxInflightMessages, "maxInflightMessages", in: 1...1 << 20)
         try require(maxInflightBytes, "maxInflightBytes", in: 1...1 << 40)
         try require(commitDelayMilliseconds, "commitDelayMilliseconds", in: 0...1_000)
-        try require(maxMessageBytes, "maxMessageBytes", in: 1...1 << 30)
+        // No frame carries more than 64 MiB.
+        try require(maxMessageBytes, "maxMessageBytes", in: 1...32 << 20)
         try require(maxFrameBytes, "maxFrameBytes", in: 1...1 << 30)
         try require(maxUncommittedBytes, "maxUncommittedBytes", in: 1...1 << 40)
         try require(maxCommittedBytesPerTurn, "maxCommittedBytesPerTurn", in: 1...1 << 40)

@@ -6,7 +6,10 @@ public enum RaftError: Error, Equatable, Sendable {
     case notLeader(leader: ReplicaID?)
     /// Too much is waiting to be committed; try again.
     case overloaded
-    /// Leadership was lost before the entry was known to be committed: it may yet be.
+    /// The command has more bytes than one may have.
+    case tooLarge(limit: Int)
+    /// Leadership was lost before the entry was known to be committed, or the replica was stopped: it
+    /// may yet be.
     case outcomeUnknown
     /// A read was not confirmed in time; it may be asked again.
     case timedOut

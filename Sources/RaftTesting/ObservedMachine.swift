@@ -49,6 +49,8 @@ final class ObservedMachine<Machine: StateMachine>: StateMachine {
         return answer
     }
 
+    func canApply(_ entry: RaftEntry) -> Bool { machine.canApply(entry) }
+
     func snapshot(lastIndex: LogIndex, lastTerm: Term) throws -> ByteSlice {
         do {
             return try machine.snapshot(lastIndex: lastIndex, lastTerm: lastTerm)

@@ -18,6 +18,9 @@ final class Certificate {
 
     deinit { X509_free(x509) }
 
+    /// Until when it is valid, in seconds since 1970.
+    var validUntil: Int64 { chronik_tls_valid_until(x509) }
+
     /// Whether a subject alternative name is that host: the address itself, or the DNS name.
     ///
     /// A wildcard stands for one label. The subject's common name counts for nothing.

@@ -12,20 +12,30 @@ final class CredentialStore: Sendable {
         var fingerprint: [UInt8]
         /// What was found unusable, so that it is told once.
         var refused: String?
+        /// How many days were left when it was last told that there are few.
+        var toldDays: Int64?
     }
 
     private static let log = Logger("tls")
+    private static let fewDays: Int64 = 30
 
     private let files: CredentialFiles
     private let system: FileSystem
     private let worker: Worker
+    private let clock: any Clock
     private let state: Mutex<State>
 
     /// Reads the files here and now.
-    init(_ files: CredentialFiles, _ system: FileSystem, worker: Worker) throws(TLSError) {
+    init(
+        _ files: CredentialFiles,
+        _ system: FileSystem,
+        worker: Worker,
+        clock: any Clock
+    ) throws(TLSError) {
         self.files = files
         self.system = system
         self.worker = worker
+        self.clock = clock
         let contents = try Credentials.Contents(files, system)
         state = Mutex(
             State(
@@ -33,13 +43,26 @@ final class CredentialStore: Sendable {
                 fingerprint: contents.fingerprint
             )
         )
+        warn()
+        lookLater()
+    }
+
+    /// Connections may last for months.
+    private func lookLater() {
+        worker.execute(after: .seconds(43_200)) { [weak self] in
+            guard let self else { return }
+            _ = reread()
+            lookLater()
+        }
     }
 
     func current() async -> Credentials {
         await worker.run { self.reread() }
     }
 
-    private func reread() -> Credentials {
+    /// Looks at the files here and now.
+    func reread() -> Credentials {
+        defer { warn() }
         let old = state.withLock { $0 }
         do {
             let contents = try Credentials.Contents(files, system)
@@ -49,6 +72,10 @@ final class CredentialStore: Sendable {
                 return old.credentials
             }
             let new = try Credentials(contents, files)
+            // Nobody would talk to this node any more.
+            guard daysLeft(of: new) > 0 || daysLeft(of: old.credentials) <= 0 else {
+                throw TLSError.unusable(file: files.certificate, reason: "it has expired")
+            }
             state.withLock { $0 = State(credentials: new, fingerprint: fingerprint) }
             Self.log.info("certificates changed: new connections use the new ones")
             return new
@@ -63,5 +90,27 @@ final class CredentialStore: Sendable {
             }
             return old.credentials
         }
+    }
+
+    private func daysLeft(of credentials: Credentials) -> Int64 {
+        let seconds = credentials.validUntil - clock.wallMilliseconds / 1_000
+        return seconds <= 0 ? 0 : seconds / 86_400 + 1
+    }
+
+    /// Once a day, when there are few left.
+    private func warn() {
+        let days = state.withLock { state -> Int64? in
+            let days = daysLeft(of: state.credentials)
+            guard days <= Self.fewDays, days != state.toldDays else { return nil }
+            state.toldDays = days
+            return days
+        }
+        guard let days else { return }
+        Self.log.warning(
+            days == 0
+                ? "this node's certificate has expired: no other node will connect to it"
+                : "this node's certificate expires soon; put a new one in its place",
+            ["file": files.certificate, "days-left": "\(days)"]
+        )
     }
 }

@@ -6,6 +6,8 @@ internal import Platform
 final class Credentials: @unchecked Sendable {
     // Unchecked: not changed once made; OpenSSL counts references to it atomically.
     let context: OpaquePointer
+    /// Until when this node's certificate is valid, in seconds since 1970.
+    private(set) var validUntil: Int64 = 0
 
     private init(_ context: OpaquePointer) { self.context = context }
 
@@ -24,6 +26,7 @@ final class Credentials: @unchecked Sendable {
 
     private func useCertificates(_ pem: ByteSlice, _ file: String) throws(TLSError) {
         for (place, certificate) in try Self.certificates(pem, file).enumerated() {
+            if place == 0 { validUntil = certificate.validUntil }
             let taken =
                 place == 0
                 ? SSL_CTX_use_certificate(context, certificate.x509)

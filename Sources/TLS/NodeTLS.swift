@@ -18,11 +18,16 @@ package final class NodeTLS: StreamStage {
         _ files: CredentialFiles,
         hosts: [ReplicaID: String],
         fileSystem: FileSystem,
-        worker: Worker
+        worker: Worker,
+        clock: any Clock
     ) throws(TLSError) {
-        store = try CredentialStore(files, fileSystem, worker: worker)
+        store = try CredentialStore(files, fileSystem, worker: worker, clock: clock)
         self.hosts = hosts
     }
+
+    /// Until when this node's certificate is valid, in seconds since 1970; reads the files here and
+    /// now.
+    package var validUntil: Int64 { store.reread().validUntil }
 
     package func dialed(_ socket: Socket, to peer: ReplicaID) async throws -> Socket {
         let secured = try await secure(socket, .client)

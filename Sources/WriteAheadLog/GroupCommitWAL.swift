@@ -323,9 +323,21 @@ package final class GroupCommitWAL: Sendable {
     /// Never of a poisoned log: it takes nothing in, and waiting would not help.
     package var isOverLimit: Bool { !isPoisoned && inventory.excessBytes > 0 }
 
+    /// An eighth over the limit: whoever was let in before it was noticed has come.
+    package var isPastLimit: Bool {
+        !isPoisoned && inventory.excessBytes > configuration.totalBytes / 8
+    }
+
     /// What may be written again at the limit, so that files can be given back: up to as much as the
     /// limit once more.
     package var bytesLeftToMove: Int { max(0, 2 * configuration.totalBytes - inventory.liveBytes) }
+
+    /// Bytes that may be written again at once, for the disk's sake: where no next file can be made,
+    /// what surely fits into the one in use, and nothing of the last room, which is for others.
+    package var roomToMove: Int {
+        if isShort { return 0 }
+        return inventory.cannotMakeNext ? configuration.reserveBytes / 2 : .max
+    }
 
     /// Even what cannot be put off takes more than a quarter over the limit.
     package var isFarOverLimit: Bool { inventory.excessBytes > configuration.totalBytes / 4 }

@@ -50,7 +50,6 @@ enum ChronikServer {
         var settings = settings
         // One core is left to the thread that writes the log: every loop more costs wake-ups.
         let loopCount = configuration.eventLoops ?? max(1, RealPlatform.processorCount - 1)
-        RealPlatform.tuneMemory(loopCount: loopCount)
         let files = RealPlatform.raiseFileLimit()
         // The other half is for the other nodes, the admin server, the log and segments.
         if settings.broker.maxConnections > files / 2 {

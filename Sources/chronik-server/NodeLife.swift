@@ -67,8 +67,13 @@ actor NodeLife {
     }
 
     private static func describe(_ error: any Error) -> String {
-        guard case .cannotListen = error as? NetworkError else { return "\(error)" }
-        return "\(error); end what listens there, or set another address (listen.addr, raft.addr)"
+        guard case .cannotListen(_, let reason) = error as? NetworkError else { return "\(error)" }
+        let advice =
+            reason == String(cString: strerror(EADDRINUSE))
+            ? "end what listens there, or set another address (listen.addr, raft.addr)"
+            : "a machine listens on addresses of its own: check node.id, or listen on 0.0.0.0 and "
+                + "set what it is reached by (advertised.addr, advertised.raft.addr)"
+        return "\(error); \(advice)"
     }
 
     private func stop() async {

@@ -25,7 +25,8 @@ struct NodeSecurity {
             files,
             hosts: hosts,
             fileSystem: platform.files,
-            worker: platform.makeWorker(name: "tls")
+            worker: platform.makeWorker(name: "tls"),
+            clock: platform.clock
         )
     }
 }

@@ -49,6 +49,11 @@ enum NodeSettings {
         guard let tls = wire.stage as? NodeTLS else {
             preconditionFailure("TLS asked for, and nothing to check certificates with")
         }
+        wire.metrics.sampled(
+            "raft_tls_certificate_expiry_timestamp_seconds",
+            "Until when this node's certificate is valid, in seconds since 1970.",
+            kind: .gauge
+        ) { Double(tls.validUntil) }
         return CallSecurity(files, checkedBy: tls)
     }
 

@@ -136,6 +136,8 @@ import Testing
         #expect(await get(path + "1", method: "POST").status == 409)
         #expect(await get(path + "9", method: "POST").status == 404)
         #expect(await get(path + "x", method: "POST").body.contains("node is 'x'"))
+        let removed = await get("/admin/cluster/remove-node/3", method: "POST")
+        #expect(removed.status == 200 && removed.body.contains(#""removed":true"#))
     }
 
     @Test func `web pages give no orders`() async {

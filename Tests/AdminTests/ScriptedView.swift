@@ -88,9 +88,11 @@ final class ScriptedView: AdminView, Sendable {
 
     func health() async -> ClusterHealth { health }
 
-    func replaceNode(_ id: Int32) async -> NodeReplacement {
-        id == 3 ? .mayStart : id == 1 ? .refused(reason: "node 1 is alive") : .unknownNode
+    func replaceNode(_ id: Int32) async -> NodeFarewell {
+        id == 3 ? .done : id == 1 ? .refused(reason: "node 1 is alive") : .unknownNode
     }
+
+    func removeNode(_ id: Int32) async -> NodeFarewell { await replaceNode(id) }
 
     func transferLeadership(
         topic: String,

@@ -354,6 +354,40 @@ import Testing
         try alone.finish()
     }
 
+    @Test func `a partition that lost what nobody else has stays offline, and is in nobody's way`()
+        throws
+    {
+        let cluster = try NodeCluster(seed: 23)
+        try cluster.createTopic("alone", on: [[3]])
+        let third = cluster.machine(3)
+        _ = cluster.simulation.run(for: .seconds(5))
+        let begin = try third.endsOfLog()
+        let load = NodeLoad(cluster, "alone")
+        try load.waitAcknowledged(5)
+        try load.finish()
+        let end = try third.endsOfLog()
+        try cluster.createTopic("orders", on: [[3, 1, 2]])
+        third.kill()
+        third.damage = { Self.damage($0, from: begin, to: end) }
+        for _ in 1...3 {
+            third.start()
+            try third.waitReady()
+            func produce(_ value: ByteSlice, to topic: String) throws -> Int16? {
+                let request = ProduceRequest(value, to: topic, 0)
+                let response = try cluster.ask(request, version: 9, of: third)
+                return response.responses.first?.partitionResponses.first?.errorCode
+            }
+            let value = ByteSlice([UInt8](repeating: 7, count: 64 << 10))
+            try cluster.eventually("it leads the other") {
+                (try? produce(value, to: "orders")) == 0
+            }
+            // More than the log may have; the damage is gone with its file then.
+            for _ in 0..<100 { #expect(try produce(value, to: "orders") == 0) }
+            #expect(try produce(ByteSlice("new"), to: "alone") != 0)
+            third.kill()
+        }
+    }
+
     @Test func `a single node whose log is gone does not begin anew beside its topics`() throws {
         let cluster = try NodeCluster(1, seed: 20)
         try cluster.createTopic("orders", on: [[1]])

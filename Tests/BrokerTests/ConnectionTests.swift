@@ -182,7 +182,8 @@ private struct Silence: RequestHandler {
             for _ in 1...count { _ = try await client.receive() }
             return turns.withLock { $0 } - before
         }
-        #expect(taken >= Int(count) / 16)
+        // The last turn may come after the last response.
+        #expect(taken >= Int(count) / 16 - 1)
     }
 
     @Test func `a request without an answer does not hold up the next`() async throws {

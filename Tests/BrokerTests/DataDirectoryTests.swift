@@ -1,3 +1,4 @@
+import Bytes
 import KafkaMessages
 import Platform
 import Simulator
@@ -69,6 +70,14 @@ import Testing
         } throws: { error in
             (error as? DataDirectoryProblem)?.description.contains("replace the node") == true
         }
+    }
+
+    @Test func `a directory of Apache Kafka is left alone`() throws {
+        try files.createDirectory("/data/__cluster_metadata-0")
+        let meta = "version=1\ncluster.id=abc\nnode.id=1\n"
+        try files.replaceAtomically("/data/meta.properties", with: ByteSlice(meta))
+        #expect(throws: DataDirectoryProblem.self) { try open() }
+        #expect(files.contents("/data/meta.properties") == Array(meta.utf8))
     }
 
     @Test func `directories that are disks of their own are no data`() throws {

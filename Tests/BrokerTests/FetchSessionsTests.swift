@@ -39,7 +39,7 @@ import Testing
     private func request(
         session: Int32 = 0,
         epoch: Int32,
-        _ partitions: [(String, Int32, Int64)] = [],
+        _ partitions: some Sequence<(String, Int32, Int64)> = [],
         forgetting: [(String, Int32)] = []
     ) -> FetchRequest {
         var request = FetchRequest()
@@ -62,6 +62,18 @@ import Testing
             return entry
         }
         return request
+    }
+
+    @Test func `who reads very many partitions names them each time`() async throws {
+        let many = (0...500_000).map { ("t", Int32($0), Int64(0)) }
+        #expect(try await open(request(epoch: 0, many)).sessionID == 0)
+        let session = try await open(request(epoch: 0, many.dropLast())).sessionID
+        #expect(session != 0)
+        #expect(try await open(request(epoch: 0, [("u", 0, 0)])).sessionID == 0)
+        await #expect(throws: Rejected.self) {
+            _ = try await open(request(session: session, epoch: 1, [("t", 500_000, 0)]))
+        }
+        #expect(try await open(request(epoch: 0, [("u", 0, 0)])).sessionID != 0)
     }
 
     private func open(_ request: FetchRequest) async throws -> FetchPlan {
@@ -100,6 +112,22 @@ import Testing
         response.responses.flatMap { topic in
             topic.partitions.map { "\(topic.topic)-\($0.partitionIndex)" }
         }
+    }
+
+    @Test func `a session ends with its connection`() async throws {
+        let log = Logger("test")
+        let client = ClientConnection(
+            peer: "client:1",
+            loop: sessions.loop,
+            log: log,
+            limiter: LogLimiter(every: .seconds(1), clock: clock)
+        )
+        let plan = try await open(request(epoch: 0, [("t", 0, 5)]))
+        sessions.keep(plan.sessionID, for: client)
+        _ = try await open(request(session: plan.sessionID, epoch: 1))
+        client.end()
+        let code = await rejection(request(session: plan.sessionID, epoch: 2))
+        #expect(code == .fetchSessionIdNotFound)
     }
 
     @Test func `a fetch without a session leaves none behind`() async throws {

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -50,9 +51,102 @@ import Testing
         try machine.waitReady()
         try cluster.deleteTopic("t")
         try cluster.eventually("its files are gone") { !machine.hasFiles(of: "t") }
+        // The log looks for room twice a second.
+        _ = cluster.simulation.run(for: .seconds(1))
         try cluster.createTopic("t", on: [[1]])
         try cluster.eventually("records are taken again") {
             (try? Self.produce(in: cluster)) == 0
+        }
+    }
+
+    @Test func `what was deleted makes room though the rest cannot be written`() throws {
+        let cluster = try NodeCluster(
+            1,
+            seed: 55,
+            brokerConfigs: ["log.segment.bytes": "1048576"],
+            retentionCheckMilliseconds: 1_000
+        )
+        let machine = cluster.machine(1)
+        try cluster.createTopic("t", on: [[1]])
+        for _ in 0..<150 { #expect(try Self.produce(in: cluster) == 0) }
+        try cluster.flush(machine)
+        // To be written when retention comes.
+        for _ in 0..<10 { #expect(try Self.produce(in: cluster) == 0) }
+        let full = machine.disk.usedBytes
+        // Enough for a checkpoint.
+        machine.disk.capacity = full + 64 << 10
+        var partition = DeleteRecordsRequest.DeleteRecordsPartition()
+        partition.offset = 150
+        var topic = DeleteRecordsRequest.DeleteRecordsTopic()
+        topic.name = "t"
+        topic.partitions = [partition]
+        var request = DeleteRecordsRequest()
+        request.topics = [topic]
+        request.timeoutMs = 10_000
+        let response = try cluster.ask(request, version: 2)
+        #expect(response.topics.first?.partitions.first?.errorCode == 0)
+        try cluster.eventually("the files are gone") {
+            machine.disk.usedBytes < full - 1 << 20
+        }
+    }
+
+    /// Its log has room on a disk of its own.
+    @Test(arguments: [41, 53, 61, 67] as [UInt64])
+    func `a follower takes in only what its memory has room for, and catches up`(
+        seed: UInt64
+    ) throws {
+        let cluster = try NodeCluster(seed: seed)
+        try cluster.createTopic("t", on: [[1, 2, 3]])
+        let (leader, follower) = (cluster.machine(1), cluster.machine(3))
+        let led = { leader.partition("t")?.leadership }
+        try cluster.eventually("the first leads") { led()?.leader == 1 }
+        follower.disk.failure = { operation, path in
+            operation == .write && path.hasPrefix("/data/topics/") ? .noSpace : nil
+        }
+        let value = ByteSlice([UInt8](repeating: 7, count: 512 << 10))
+        for _ in 0..<100 {
+            let request = ProduceRequest(value, to: "t", 0)
+            let response = try cluster.ask(request, version: 9, of: leader)
+            #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
+        }
+        let shard = try #require(follower.node?.admin.shards.first)
+        #expect(shard.environment.budget.heldBytes < 24 << 20)
+        try cluster.eventually("it lags") { led()?.inSync.sorted() == [1, 2] }
+        follower.disk.failure = nil
+        try cluster.eventually("it has everything") { led()?.inSync.sorted() == [1, 2, 3] }
+    }
+
+    /// What its write-ahead log has of it is nowhere else.
+    @Test(arguments: [false, true])
+    func `a partition that cannot be started does not fill the log`(restarts: Bool) throws {
+        let cluster = try NodeCluster(1, seed: 54)
+        let machine = cluster.machine(1)
+        try cluster.createTopic("bad", on: [[1]])
+        try cluster.createTopic("t", on: [[1]])
+        for value in ["flushed", "kept"] {
+            let request = ProduceRequest(ByteSlice(value), to: "bad", 0)
+            let answer = try cluster.ask(request, version: 9)
+            #expect(answer.responses.first?.partitionResponses.first?.errorCode == 0)
+            if value == "flushed" { try cluster.flush(machine) }
+        }
+        machine.kill()
+        machine.disk.failure = { _, path in
+            path.hasPrefix("/data/topics/bad-") ? .inputOutput : nil
+        }
+        machine.start()
+        try machine.waitReady()
+        try cluster.eventually("the other is led") { (try? Self.produce(in: cluster)) == 0 }
+        // Several times what the log may have.
+        for _ in 0..<500 { #expect(try Self.produce(in: cluster) == 0) }
+        if restarts { machine.kill() }
+        machine.disk.failure = nil
+        if restarts {
+            machine.start()
+            try machine.waitReady()
+        }
+        try cluster.eventually("it has its record") {
+            (try? cluster.content(of: "bad", on: machine))
+                == [ByteSlice("flushed"), ByteSlice("kept")]
         }
     }
 

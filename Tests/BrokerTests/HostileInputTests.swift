@@ -98,6 +98,39 @@ import Testing
         #expect(tested == Set(SupportedAPIs.versions.map(\.0)))
     }
 
+    @Test func `a request of very many elements ends its connection`() async throws {
+        let node = try await TestNode.start()
+        defer { TestNode.remove(node.directory) }
+        var request = MetadataRequest()
+        request.topics = Array(repeating: .init(), count: 1 << 19 + 1)
+        let many = request
+        try await node.client { client in
+            try await client.send(TestClient.frame(many, version: 1, correlationID: 1))
+            #expect(try await client.receive() == nil)
+        }
+        try await node.stop()
+    }
+
+    @Test func `who asks for a thing a thousand times is told of it once`() async throws {
+        let node = try await TestNode.start()
+        defer { TestNode.remove(node.directory) }
+        try await node.client { client in
+            try await client.createTopic("topic")
+            var topic = MetadataRequest.MetadataRequestTopic()
+            topic.name = "topic"
+            var metadata = MetadataRequest()
+            metadata.topics = Array(repeating: topic, count: 1_000)
+            #expect(try await client.call(metadata, version: 9).topics.count == 1)
+            var resource = DescribeConfigsRequest.DescribeConfigsResource()
+            resource.resourceType = 2
+            resource.resourceName = "topic"
+            var configs = DescribeConfigsRequest()
+            configs.resources = Array(repeating: resource, count: 1_000)
+            #expect(try await client.call(configs, version: 4).results.count == 1)
+        }
+        try await node.stop()
+    }
+
     private static func damaged(
         _ whole: [UInt8],
         _ generator: inout SeededGenerator

@@ -41,6 +41,7 @@ import Testing
                 inflightBytes: 0,
                 isPaused: false,
                 isRecentlyActive: true,
+                wasRecentlyActive: true,
                 isLearner: false
             )
         }

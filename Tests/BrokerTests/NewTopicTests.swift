@@ -45,6 +45,28 @@ import Testing
         }
     }
 
+    @Test func `the first versions of requests still make, describe and delete topics`() throws {
+        let cluster = try NodeCluster(1, seed: 5)
+        var topic = CreateTopicsRequest.CreatableTopic()
+        topic.name = "t"
+        topic.numPartitions = 1
+        topic.replicationFactor = 1
+        var creation = CreateTopicsRequest()
+        creation.topics = [topic]
+        #expect(try cluster.ask(creation, version: 0).topics.map(\.errorCode) == [0])
+        var resource = DescribeConfigsRequest.DescribeConfigsResource()
+        resource.resourceType = 2
+        resource.resourceName = "t"
+        resource.configurationKeys = ["retention.ms"]
+        var question = DescribeConfigsRequest()
+        question.resources = [resource]
+        let described = try cluster.ask(question, version: 0).results.flatMap(\.configs)
+        #expect(described.map(\.name) == ["retention.ms"] && described.allSatisfy(\.isDefault))
+        var deletion = DeleteTopicsRequest()
+        deletion.topicNames = ["t"]
+        #expect(try cluster.ask(deletion, version: 0).responses.map(\.errorCode) == [0])
+    }
+
     @Test func `nodes are at rest again soon after topics are deleted`() throws {
         let cluster = try NodeCluster(seed: 6)
         let names = (0..<6).map { "t\($0)" }

@@ -244,6 +244,22 @@ import Testing
         #expect(lost == [])
     }
 
+    @Test func `who follows the log of groups may be a little behind when it is cut`() throws {
+        let cluster = try NodeCluster(1, seed: 2, groupSnapshotRecords: 200) {
+            $0.groups.keptRecords = 150
+        }
+        try cluster.createTopic("t", on: [[1]])
+        try Self.findCoordinator(cluster)
+        let address = cluster.machine(1).address
+        _ = try cluster.perform { loop in
+            try await Self.commit(0, times: 250, at: address, on: loop)
+        }
+        try cluster.eventually("the log is cut") {
+            ((try? Self.logStart(in: cluster)) ?? 0) > 0
+        }
+        #expect((50...60).contains(try Self.logStart(in: cluster)))
+    }
+
     @Test func `what producers may send at most is no limit for groups`() throws {
         let cluster = try NodeCluster(
             1,

@@ -69,7 +69,7 @@ import Testing
         let admin = try #require(cluster.machine(1).node).admin
         try cluster.eventually("their disks are given up") {
             [4, 5].allSatisfy { id in
-                (try? cluster.perform { _ in await admin.replaceNode(id) }) == .mayStart
+                (try? cluster.perform { _ in await admin.replaceNode(id) }) == .done
             }
         }
         try cluster.eventually("they vote no more") { (try? Self.voters(cluster)) == [1, 2, 3] }
@@ -79,6 +79,105 @@ import Testing
         try cluster.eventually("the other votes", seconds: 30) {
             (try? Self.voters(cluster))?.contains(4) == true
         }
+    }
+
+    @Test func `a node that was given up while it was down comes back with its disk`() throws {
+        let cluster = try NodeCluster(seed: 10)
+        let third = cluster.machine(3)
+        try cluster.createTopic("t", on: [[1, 2, 3]])
+        third.kill()
+        let admin = try #require(cluster.machine(1).node).admin
+        try cluster.eventually("its disk is given up") {
+            (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
+        }
+        try cluster.eventually("it votes no more") { (try? Self.voters(cluster)) == [1, 2] }
+        _ = cluster.simulation.run(for: .seconds(20))
+        third.start()
+        try third.waitReady()
+        try cluster.eventually("it votes") { (try? Self.voters(cluster))?.contains(3) == true }
+        try cluster.waitPlaced("t", on: [1, 2, 3])
+    }
+
+    @Test func `who is cut off from the metadata's leader alone leads nothing clients need`() throws
+    {
+        let cluster = try NodeCluster(seed: 11)
+        let admin = try #require(cluster.machine(1).node).admin
+        let leader = try #require(try cluster.perform { _ in await admin.metadataLeader() })
+        let others = [1, 2, 3].filter { $0 != leader }
+        let (lost, heir) = (others[0], others[1])
+        try cluster.createTopic("t", on: [[lost, heir, leader]])
+        let led = { cluster.machine(heir).partition("t")?.leadership.leader }
+        try cluster.eventually("it leads") { led() == lost }
+        cluster.simulation.network.partition("node\(lost)", "node\(leader)")
+        try cluster.eventually("another leads", seconds: 30) { led() != lost }
+        let told = try cluster.told(of: ["t"], by: cluster.machine(leader))
+        #expect(told.topics.first?.partitions.first?.leaderId != -1)
+    }
+
+    /// As after a mistake in a configuration, which an operator corrects.
+    @Test(arguments: [[2, 3], [1, 2, 3], [2], [1]] as [[Int32]])
+    func `new nodes that could not reach each other form a cluster after a restart`(
+        restarted: [Int32]
+    ) throws {
+        let cluster = try NodeCluster(seed: 12, starts: false)
+        cluster.simulation.network.partition("node2", "node3")
+        for machine in cluster.machines { machine.start() }
+        // The first has heard both others, and begins.
+        _ = cluster.simulation.run(for: .seconds(20))
+        #expect(cluster.machines.allSatisfy { $0.node == nil && $0.problem == nil })
+        for id in restarted { cluster.machine(id).kill() }
+        cluster.simulation.network.heal("node2", "node3")
+        for id in restarted { cluster.machine(id).start() }
+        for machine in cluster.machines { try machine.waitReady() }
+    }
+
+    @Test func `a late word of an earlier life does not keep a node out`() throws {
+        let cluster = try NodeCluster(seed: 14)
+        let second = cluster.machine(2)
+        let old = try #require(second.image.broker(2)).registration
+        second.kill()
+        second.start()
+        try second.waitReady()
+        let metadata = try #require(cluster.machine(1).node).admin.metadata
+        // What was sent before that life ended, and was long on its way.
+        let late = MetadataCommand(.registerBroker(old, clusterID: "simulated-cluster-0001"))
+        let answer = try cluster.perform { _ in try await metadata.write(late) }
+        guard case .brokerEpoch = answer else { throw answer.problem }
+        _ = cluster.simulation.run(for: .seconds(20))
+        for machine in cluster.up {
+            let known = try #require(machine.image.broker(2))
+            #expect(!known.isFenced && known.registration.incarnation != old.incarnation)
+        }
+    }
+
+    @Test func `a node that is not to come back is removed once it has no replicas`() throws {
+        let cluster = try NodeCluster(4, seed: 13)
+        let leaving = cluster.machine(4)
+        try cluster.createTopic("t", on: [[1, 2, 4]])
+        let admin = try #require(cluster.machine(1).node).admin
+        let remove = { try cluster.perform { _ in await admin.removeNode(4) } }
+        #expect(try cluster.reassign("t", to: [1, 2, 3]) == ErrorCode.none)
+        try cluster.waitPlaced("t", on: [1, 2, 3])
+        guard case .refused(let alive) = try remove() else {
+            Issue.record("a node that is alive is removed")
+            return
+        }
+        #expect(alive.contains("alive"))
+        leaving.kill()
+        #expect(try cluster.reassign("t", to: [1, 2, 4]) == ErrorCode.none)
+        guard case .refused(let needed) = try remove() else {
+            Issue.record("a node with replicas is removed")
+            return
+        }
+        #expect(needed.contains("1 partitions"))
+        #expect(try cluster.reassign("t", to: nil) == ErrorCode.none)
+        try cluster.eventually("it is removed") { (try? remove()) == .done }
+        #expect(try Self.voters(cluster) == [1, 2, 3])
+        try cluster.eventually("all know") { cluster.up.allSatisfy { $0.image.broker(4) == nil } }
+        #expect(try remove() == .unknownNode)
+        // Two of three are a majority again.
+        cluster.machine(3).kill()
+        try cluster.createTopic("u", on: [[1, 2]])
     }
 
     private static func voters(_ cluster: NodeCluster) throws -> [Int32] {

@@ -361,7 +361,9 @@ extension PartitionShard {
     /// Where the log begins after a flush, while which retention was looked at.
     fileprivate func flushWhileRetaining(_ id: TopicPartition) async -> Int64? {
         guard let partition = partition(id) else { return nil }
-        loop.execute { self.assumeIsolated { $0.flusher.applyRetention(to: [partition]) } }
+        loop.execute {
+            self.assumeIsolated { $0.flusher.applyRetention(to: [partition]) }
+        }
         await flusher.flushAndWait(partition)
         await loop.sleep(nanoseconds: .milliseconds(10))
         return partition.log.logStartOffset.rawValue

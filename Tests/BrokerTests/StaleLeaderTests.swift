@@ -3,6 +3,8 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Raft
+import RaftRuntime
 import Simulator
 import Testing
 
@@ -10,6 +12,30 @@ import Testing
 
 /// What a node says that led and does not know yet that another does.
 @Suite struct StaleLeaderTests {
+    @Test func `who hands its leadership over sends nobody back to itself`() throws {
+        let cluster = try NodeCluster(seed: 21)
+        try cluster.createTopic("t", on: [[1, 2, 3]])
+        let leader = cluster.machine(1)
+        try cluster.eventually("it leads") { leader.partition("t")?.leadership.leader == 1 }
+        // The heir hears nothing of it.
+        cluster.simulation.network.partition("node1", "node2")
+        let shards = try #require(leader.node).admin.shards
+        let answer = try cluster.perform { loop in
+            for shard in shards {
+                _ = await shard.readEach { partition in
+                    guard partition.id.topic == "t" else { return }
+                    try? partition.replica.transferLeadership(to: ReplicaID(2))
+                }
+            }
+            let client = try await TestClient.open(leader.address, on: loop)
+            defer { client.socket.close() }
+            return try await client.call(ProduceRequest(ByteSlice("x"), to: "t", 0), version: 10)
+        }
+        let found = try #require(answer.responses.first?.partitionResponses.first)
+        #expect(found.errorCode == ErrorCode.notLeaderOrFollower.rawValue)
+        #expect(found.currentLeader.leaderId == -1 && answer.nodeEndpoints.isEmpty)
+    }
+
     @Test(arguments: 1...8 as ClosedRange<UInt64>)
     func `one that is cut off does not call an offset out of range`(seed: UInt64) throws {
         let cluster = try PartitionCluster(seed: seed)
@@ -17,6 +43,16 @@ import Testing
         #expect(try leader.produce(.of("0")).baseOffset == 0)
         try cluster.settle()
         cluster.wire.isolate(leader.replicaID, from: cluster.ids)
+        let epoch = try #require(leader.epoch)
+        let end = try leader.on { shard in
+            await shard.endOffset(
+                of: PartitionCluster.topic,
+                group: PartitionCluster.group,
+                epoch: epoch,
+                clientEpoch: epoch
+            )
+        }
+        #expect(end.error == .notLeaderOrFollower, "nor where an epoch ends")
         // Others may lead by now; this one believes that it does.
         let outcome = try leader.read(from: 2, mayFollow: false)
         #expect(outcome.error == .notLeaderOrFollower)

@@ -53,10 +53,14 @@ def test_a_consumer_reads_from_the_replica_in_its_rack(racks, history, topic):
     eventually(all_read, "everything is read", SECONDS)
     consumer.close()
     assert offsets == list(range(total))
-    grown = {node: node.metric("chronik_network_sent_bytes_total") - sent[node]
-             for node in racks.nodes}
-    assert grown[near] > total * 5_000 > 10 * grown[leader]
-    assert grown[far] < grown[near] / 10
+
+    def grown(node):
+        return node.metric("chronik_network_sent_bytes_total") - sent[node]
+
+    # What is on its way is counted once all of it has left.
+    eventually(lambda: grown(near) > total * 5_000, "the replica in the rack sent everything")
+    assert grown(leader) < total * 5_000 / 10
+    assert grown(far) < total * 5_000 / 10
     racks_known = {node: rack for node, (_, rack) in near.metadata().brokers.items()}
     assert racks_known == {1: "a", 2: "b", 3: "c"}
 

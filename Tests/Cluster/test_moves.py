@@ -192,7 +192,7 @@ def move(cluster, admin, topic, target):
 
 
 def bytes_of(cluster, topic, holders):
-    """What each of these nodes holds of the topic, the same of all."""
+    """What these nodes hold of the topic, all the same; while a load runs, one of them."""
 
     def read():
         found = []
@@ -212,7 +212,7 @@ def test_a_partition_moves_under_load_and_back_with_all_its_bytes(cluster, admin
     create_on(cluster, history, topic, [1, 2])
     load = ProducerLoad(cluster, history, topic, 1).start()
     load.wait_acknowledged(200)
-    before = bytes_of(cluster, topic, [1, 2])
+    _, _, before = bytes_of(cluster, topic, [1])
     # The leader leaves, both leave, and those that left come back.
     for target in ([2, 3], [1], [3, 2], [1, 2, 3]):
         move(cluster, admin, topic, target)
@@ -221,7 +221,7 @@ def test_a_partition_moves_under_load_and_back_with_all_its_bytes(cluster, admin
     low, high, batches = bytes_of(cluster, topic, [1, 2, 3])
     assert low == 0 and high == load.acknowledged
     # But for the epochs of later leaders, which are not in these.
-    assert batches[: len(before[2])] == before[2]
+    assert batches[: len(before)] == before
 
 
 def test_three_replicas_of_four_nodes_become_others_under_load(cluster_factory, history, topic):
@@ -231,7 +231,7 @@ def test_three_replicas_of_four_nodes_become_others_under_load(cluster_factory, 
     load = ProducerLoad(cluster, history, topic, 1).start()
     try:
         load.wait_acknowledged(200)
-        before = bytes_of(cluster, topic, [1, 2, 3])
+        _, _, before = bytes_of(cluster, topic, [1])
         for target in ([2, 3, 4], [4, 1, 2]):
             move(cluster, client, topic, target)
             load.wait_acknowledged(50)
@@ -240,7 +240,7 @@ def test_three_replicas_of_four_nodes_become_others_under_load(cluster_factory, 
         load.finish()
     low, high, batches = bytes_of(cluster, topic, [1, 2, 4])
     assert (low, high) == (0, load.acknowledged)
-    assert batches[: len(before[2])] == before[2]
+    assert batches[: len(before)] == before
 
 
 def test_a_move_goes_on_when_its_leader_and_the_joiner_restart(cluster, admin, history, topic):

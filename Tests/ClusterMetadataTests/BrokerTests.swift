@@ -123,7 +123,10 @@ import Testing
 
     @Test mutating func `a broker leaves the cluster when it has no replicas`() {
         cluster.create("t", assignments: [[1, 2]])
-        #expect(cluster.run(.unregisterBroker(id: 2)).code == .invalidRequest)
+        cluster.silence(2)
+        #expect(cluster.run(.unregisterBroker(id: 2)).text.contains("1 partitions"))
+        #expect(cluster.run(.unregisterBroker(id: 3)).text.contains("alive at node3:5001"))
+        cluster.silence(3)
         #expect(cluster.run(.unregisterBroker(id: 3)).code == ErrorCode.none)
         #expect(cluster.run(.unregisterBroker(id: 3)).code == .brokerIdNotRegistered)
         #expect(cluster.run(.unregisterBroker(id: 3), isRetry: true).code == ErrorCode.none)

@@ -110,7 +110,10 @@ import Testing
         }
         #expect(configured.reconfiguredTopics.map(\.name) == ["t"])
         #expect(configured.brokerConfigsChanged && configured.partitions.isEmpty)
-        let gone = delta { $0.run(.unregisterBroker(id: 4)) }
+        let gone = delta {
+            $0.silence(4)
+            $0.run(.unregisterBroker(id: 4))
+        }
         #expect(gone.removedBrokers.map(\.id) == (cluster.image.broker(4) == nil ? [4] : []))
     }
 

@@ -142,14 +142,12 @@ import Testing
         #expect(again.id != topic.id && again.partitions[0].groupID == 4)
     }
 
-    @Test mutating func `the broker's own topics stay`() throws {
+    /// Nothing else helps where a partition of it is lost.
+    @Test mutating func `the topic of committed offsets can be deleted and made again`() throws {
         let topic = try create(NewTopic(name: "__consumer_offsets"))
-        do {
-            _ = try controller.deleteTopic(topic)
-            Issue.record("deleted")
-        } catch {
-            #expect(error.code == .topicDeletionDisabled)
-        }
+        _ = try controller.deleteTopic(topic)
+        let again = try create(NewTopic(name: "__consumer_offsets"))
+        #expect(again.id != topic.id)
     }
 
     // MARK: Adding partitions

@@ -22,6 +22,11 @@ import Testing
         #expect(outcome.produced > 0)
     }
 
+    @Test func `a node killed after a topic was deleted has lost nothing that counts`() {
+        let outcome = Self.play(ClusterPlan(seed: 500_421, seconds: 13))
+        #expect(outcome.produced > 0)
+    }
+
     @Test(arguments: [11] as [UInt64])
     func `two runs of one seed are the same to the last event`(seed: UInt64) {
         let plan = ClusterPlan(seed: seed, seconds: 3)

@@ -88,8 +88,7 @@ import Testing
         ]
         for (key, value) in bad {
             coordinator.shard.replay(
-                key: ByteSlice(key),
-                value: value.map { ByteSlice($0) },
+                CoordinatorRecord(key: ByteSlice(key), value: value.map { ByteSlice($0) }),
                 isLoading: true
             )
         }

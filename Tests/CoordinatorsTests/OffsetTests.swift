@@ -35,6 +35,17 @@ import Testing
         #expect(coordinator.state() == "Empty")
     }
 
+    @Test func `tools of any age can read what is committed, with the topic's id beside it`() throws
+    {
+        let id = KafkaUUID(high: 1, low: 2)
+        coordinator.askToCommit([("t", 0, 5)], topicIDs: ["t": id])
+        let record = try #require(coordinator.log.last)
+        #expect(record.value.map { Array($0.array.prefix(2)) } == [0, 3])
+        #expect(record.headers.map(\.key) == ["topic.id"])
+        let known = coordinator.replayed().committedOffset(group: "g", topic: "t", partition: 0)
+        #expect(known?.topicID == id)
+    }
+
     @Test func `a later commit takes the place of the earlier, even when it goes back`() {
         for offset: Int64 in [10, 20, 3] {
             coordinator.askToCommit([("t", 0, offset)])

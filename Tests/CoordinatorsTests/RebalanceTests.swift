@@ -178,18 +178,18 @@ import Testing
         #expect(try coordinator.joined(back).code == ErrorCode.none)
     }
 
-    @Test func `ids given out count towards the size of a group`() throws {
+    /// An id whose owner never learned of it must not keep that one out.
+    @Test func `of those that were given an id the first to come back are in`() throws {
         let coordinator = Coordinator { $0.maxGroupSize = 2 }
-        let first = try coordinator.joined(coordinator.join(Joiner(version: 9))).memberId
-        #expect(
-            try coordinator.joined(coordinator.join(Joiner(version: 9))).code == .memberIdRequired
-        )
-        #expect(
-            try coordinator.joined(coordinator.join(Joiner(version: 9))).code
-                == .groupMaxSizeReached
-        )
-        coordinator.join(Joiner(id: first, version: 9))
-        #expect(coordinator.memberIDs() == [first])
+        let ids = try (0..<3).map { _ in
+            let answer = try coordinator.joined(coordinator.join(Joiner(version: 9)))
+            #expect(answer.code == .memberIdRequired)
+            return answer.memberId
+        }
+        for id in ids.prefix(2) { coordinator.join(Joiner(id: id, version: 9)) }
+        let last = coordinator.join(Joiner(id: ids[2], version: 9))
+        #expect(try coordinator.joined(last).code == .groupMaxSizeReached)
+        #expect(coordinator.memberIDs() == Array(ids.prefix(2)))
     }
 
     @Test func `there are only so many groups`() throws {

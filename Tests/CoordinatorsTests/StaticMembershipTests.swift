@@ -52,6 +52,35 @@ import Testing
         #expect(coordinator.heartbeat(new, generation: 2, instance: "c") == .unknownMemberId)
     }
 
+    @Test func `who restarted in a rebalance is known to the next coordinator`() throws {
+        let members = try pair()
+        let token = coordinator.join(Joiner(instance: "b", protocols: [("range", "new")]))
+        coordinator.join(Joiner(id: members[0].id, instance: "a"))
+        let back = try coordinator.joined(token)
+        #expect(back.code == ErrorCode.none && back.generationId == 3)
+        // Before anybody had an assignment.
+        coordinator.loseLead()
+        coordinator.lead()
+        let beat = coordinator.heartbeat(back.memberId, generation: 3, instance: "b")
+        #expect(beat == .illegalGeneration)
+        let join = coordinator.join(Joiner(id: back.memberId, instance: "b"))
+        coordinator.join(Joiner(id: members[0].id, instance: "a", protocols: [("range", "new")]))
+        #expect(try coordinator.joined(join).code == ErrorCode.none)
+    }
+
+    @Test(arguments: [false, true])
+    func `in a rebalance too the new id is told only once it is written`(fails: Bool) throws {
+        let members = try pair()
+        coordinator.commitsAtOnce = false
+        let token = coordinator.join(Joiner(instance: "b", protocols: [("range", "new")]))
+        coordinator.join(Joiner(id: members[0].id, instance: "a"))
+        #expect(coordinator.isWaiting(token))
+        if fails { coordinator.fail(.requestTimedOut) } else { coordinator.commit() }
+        let answer = try coordinator.joined(token)
+        #expect(answer.code == (fails ? .coordinatorNotAvailable : ErrorCode.none))
+        #expect(answer.memberId.isEmpty == fails)
+    }
+
     @Test func `the new id is told only once it is written`() throws {
         let old = try pair()[1]
         coordinator.commitsAtOnce = false

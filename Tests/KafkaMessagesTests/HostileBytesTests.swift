@@ -118,17 +118,16 @@ import Testing
         }
     }
 
-    @Test func `an array of more elements than any client sends is refused`() {
-        let many = (1 << 20) + 1
-        var writer = ByteWriter()
-        writer.write(Int32(many))
-        ByteSlice([UInt8](repeating: 0, count: many)).withUnsafeBytes {
-            writer.write(contentsOf: $0)
-        }
-        var reader = ByteReader(writer.finishContiguous())
-        #expect(throws: MalformedBytes.invalidLength(Int64(many))) {
+    @Test func `all lists of a message together have no more elements than were allowed`() throws {
+        var reader = ByteReader(ByteSlice([0, 0, 0, 2, 2, 0, 0, 0, 0, 0, 0, 0, 2]))
+        reader.elementsLeft = 5
+        func count() throws -> Int? {
             try reader.readCount(flexible: false, elementBytes: 1, nullable: false, field: "f")
         }
+        #expect(try count() == 2)
+        #expect(try reader.readTaggedFields().count == 2)
+        #expect(reader.elementsLeft == 1)
+        #expect(throws: MalformedBytes.invalidLength(2)) { try count() }
     }
 
     @Test func `more tagged fields than bytes are refused`() {

@@ -139,7 +139,7 @@ import Testing
         leader.log.deleteRecords(before: Offset(start))
         if let removal = leader.log.applyRetention(now: 1) {
             try leader.flush()
-            try removal.perform()
+            #expect(removal.perform() == nil)
         }
         try leader.flush()
         try Self.send(leader, to: follower)

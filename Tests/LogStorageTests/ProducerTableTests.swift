@@ -35,7 +35,8 @@ import Testing
     }
 
     private func check(_ table: ProducerTable, _ batch: RecordBatch) -> ProducerTable.Verdict {
-        table.check(batch, now: 0)
+        var table = table
+        return table.check(batch, now: 0)
     }
 
     @Test func `a batch without a producer is always new and leaves no trace`() {
@@ -63,6 +64,26 @@ import Testing
         #expect(check(table, batch(0, epoch: 3)) == .new)
         table.commit(batch(0, epoch: 3))
         #expect(check(table, batch(1, epoch: 3)) == .new)
+    }
+
+    /// aiokafka never begins anew: the batch that had its first sequences was given up before it left.
+    @Test func `a producer that goes on without its beginning is taken once nothing can follow`() {
+        var table = ProducerTable()
+        let end = ProducerTable.patienceWithStrangers
+        for time in [0, 60_000, end - 1] {
+            #expect(table.check(batch(7), now: time) == .rejected(.outOfOrderSequenceNumber))
+        }
+        #expect(table.check(batch(9), now: end) == .new)
+        table.stage(batch(9), now: end)
+        #expect(table.check(batch(10), now: end) == .new)
+        #expect(table.check(batch(11), now: end) == .rejected(.outOfOrderSequenceNumber))
+    }
+
+    @Test func `a producer with a clock ahead of all others is forgotten like them`() {
+        var table = ProducerTable()
+        table.commit(batch(0, timestamp: .max), now: 1_000)
+        table.expire(before: 1_001)
+        #expect(table.producers.isEmpty)
     }
 
     @Test func `a first batch that is lost with its leader is not overtaken by what follows it`() {

@@ -31,7 +31,7 @@ import Testing
     private func retain(_ fixture: LogFixture, now: Int64) throws -> Bool {
         guard let removal = fixture.log.applyRetention(now: now) else { return false }
         try fixture.flush()
-        try removal.perform()
+        #expect(removal.perform() == nil)
         return true
     }
 
@@ -101,6 +101,22 @@ import Testing
         try fixture.checkAll()
     }
 
+    @Test func `a record from the future keeps no others`() throws {
+        let fixture = try LogFixture(
+            configuration: LogConfiguration(
+                segmentBytes: Self.batchBytes * 4,
+                retentionMilliseconds: 5_000
+            )
+        )
+        for n in Int64(0)..<20 {
+            fixture.append(LogFixture.batch(timestamp: n == 2 ? .max / 2 : 1_000 * (n + 1)))
+        }
+        try fixture.flush()
+        // What was flushed at second 10 ended then, whatever its records say.
+        #expect(try retain(fixture, now: 16_001))
+        #expect(fixture.log.logStartOffset == Offset(8))
+    }
+
     @Test func `an old segment goes though there are newer records in memory`() throws {
         let fixture = try fixture(batches: 4, retentionMilliseconds: 5_000)
         fixture.append(count: 2, from: 9_000)
@@ -109,7 +125,7 @@ import Testing
         // On a full disk, where those in memory cannot be written.
         let work = try #require(fixture.log.beginRemoval(now: 9_001))
         try fixture.log.finishFlush(work.perform())
-        try removal.perform()
+        #expect(removal.perform() == nil)
         #expect(logNames(fixture).isEmpty)
         try fixture.checkAll()
         try fixture.flush()

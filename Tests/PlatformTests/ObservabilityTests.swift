@@ -1,8 +1,15 @@
-import Platform
 import Testing
+
+@testable import Platform
 
 @Suite struct MetricsTests {
     private let registry = MetricsRegistry()
+
+    @Test func `a sum of times that is full goes on from 0`() {
+        let latencies = LatencyHistogram()
+        for _ in 0..<3 { latencies.record(.max) }
+        #expect(latencies.histogram.snapshot.total == 3)
+    }
 
     @Test func `counters, gauges and sampled values are printed by name`() {
         let requests = registry.counter("requests_total", "Requests.", labels: ["api": "Fetch"])

@@ -112,6 +112,16 @@ import Testing
         }
     }
 
+    @Test func `a group has a thousand members of a kind at most`() {
+        // Unpacked, each is a field of its own.
+        let voters = (0...1_000).flatMap { id -> [UInt8] in
+            [0x08, UInt8(id & 0x7f) | 0x80, UInt8(id >> 7)]
+        }
+        #expect(throws: ProtobufError.tooManyElements(limit: 1_000)) {
+            try Membership(protobuf: ByteSlice(voters))
+        }
+    }
+
     @Test func `an entry of a kind nobody knows is refused`() {
         #expect(throws: ProtobufError.invalid("an entry of kind 9")) {
             try RaftEntry(protobuf: ByteSlice([0x10, 0x09]))

@@ -22,6 +22,7 @@ import Testing
             .outcomeUnknown, .timedOut, .storageFailed,
             .logConflict(index: LogIndex(5), commit: LogIndex(6)), .snapshotFailed("disk"),
             .unknownGroup(77), .changePending, .logHasNoBase, .stopped,
+            .tooLarge(limit: 64 << 20),
         ] + rejections.map { .rejected($0) }
 
     static let all: [RaftCallError] =
@@ -84,6 +85,6 @@ import Testing
             let error = RaftCallError(9, "text", ErrorDetail(code))
             if case .status = error { Issue.record("\(code)") }
         }
-        #expect(Set(Self.all.compactMap { $0.status.detail?.code }).count == 34)
+        #expect(Set(Self.all.compactMap { $0.status.detail?.code }).count == 35)
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import Foundation
+import Platform
 import Raft
 import RaftRuntime
 import RaftTransport
@@ -7,6 +8,11 @@ import RaftTransport
 /// Directories of hosts, gone when nobody holds this any more.
 final class Folder: Sendable {
     static let threads = RaftThreads(eventLoops: 2)
+
+    /// Runs `body` on an event loop, where it does not wait for its turn among all tests.
+    static func onLoop(_ body: @escaping @Sendable () async throws -> Void) async throws {
+        try await Task(executorPreference: threads.platform.loops[0], operation: body).value
+    }
 
     let path = NSTemporaryDirectory() + "raft-hosts-\(UUID().uuidString)"
 

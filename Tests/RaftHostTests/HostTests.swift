@@ -44,6 +44,24 @@ import Testing
         try await again.close()
     }
 
+    /// Waits where the log has no room.
+    private func write(_ count: Int, to group: RaftGroup<MemoryStateMachine>) async throws {
+        let value = String(repeating: "v", count: 4 << 10)
+        try await Folder.onLoop {
+            for number in 0..<count {
+                while true {
+                    do throws(RaftError) {
+                        _ = try await group.propose(.set("key \(number % 7)", value))
+                        break
+                    } catch {
+                        try #require(error == .overloaded)
+                        await Task.yield()
+                    }
+                }
+            }
+        }
+    }
+
     @Test func `a log that fills up is compacted by itself`() async throws {
         let folder = Folder()
         var configuration = folder.configuration(1)
@@ -53,18 +71,7 @@ import Testing
         let busy = try await host.createGroup(1, voters: [ReplicaID(1)]) { MemoryStateMachine() }
         let idle = try await host.createGroup(2, voters: [ReplicaID(1)]) { MemoryStateMachine() }
         _ = try await idle.propose(.set("seldom", "asked"))
-        let value = String(repeating: "v", count: 4 << 10)
-        for number in 0..<1_000 {
-            while true {
-                do throws(RaftError) {
-                    _ = try await busy.propose(.set("key \(number % 7)", value))
-                    break
-                } catch {
-                    try #require(error == .overloaded)
-                    await Task.yield()
-                }
-            }
-        }
+        try await write(1_000, to: busy)
         #expect(await busy.info.firstIndex > LogIndex(500))
         try await host.close()
         #expect(try folder.size(of: 1) < 2 << 20)
@@ -208,6 +215,91 @@ import Testing
         await #expect(throws: RaftHostError.groupExists(1)) {
             try await again.openGroup(1) { MemoryStateMachine() }
         }
+        try await again.close()
+    }
+
+    @Test func `a log that is gone is not begun anew`() async throws {
+        let folder = Folder()
+        let host = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
+        let group = try await host.createGroup(1, voters: [ReplicaID(1)]) { MemoryStateMachine() }
+        _ = try await group.propose(.set("a", "1"))
+        try await group.compact()
+        try await host.close()
+        let directory = folder.path + "/1"
+        for name in try FileManager.default.contentsOfDirectory(atPath: directory + "/log") {
+            try FileManager.default.removeItem(atPath: directory + "/log/" + name)
+        }
+        await #expect(throws: RaftHostError.self) {
+            try await RaftHost.open(folder.configuration(1), on: Folder.threads)
+        }
+        // Whoever insists is stopped by what the group has left.
+        try FileManager.default.removeItem(atPath: directory + "/node")
+        let again = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
+        await #expect(throws: RaftHostError.self) {
+            try await again.createGroup(1, voters: [ReplicaID(1)]) { MemoryStateMachine() }
+        }
+        try await again.close()
+    }
+
+    @Test func `a command that no frame carries is refused`() async throws {
+        let folder = Folder()
+        let host = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
+        let group = try await host.createGroup(1, voters: [ReplicaID(1)]) { MemoryStateMachine() }
+        let command = ByteSlice([UInt8](repeating: 0, count: (64 << 20) + 1))
+        await #expect(throws: RaftError.tooLarge(limit: 64 << 20)) {
+            try await group.propose(command)
+        }
+        try await host.close()
+    }
+
+    /// A state machine that does not know some commands, or cannot be written down.
+    private final class Fussy: StateMachine {
+        private let memory = MemoryStateMachine()
+        var lastApplied: LogIndex { memory.lastApplied }
+
+        func apply(_ entry: RaftEntry) -> ByteSlice { memory.apply(entry) }
+
+        func canApply(_ entry: RaftEntry) -> Bool {
+            ByteSlice(entry.payload) != .set("later", "version")
+        }
+
+        func snapshot(lastIndex: LogIndex, lastTerm: Term) throws -> ByteSlice { throw Problem() }
+
+        func restore(_ snapshot: ByteSlice, lastIndex: LogIndex, lastTerm: Term) throws {
+            throw Problem()
+        }
+
+        private struct Problem: Error {}
+    }
+
+    @Test func `a command of a later version ends the replica, and is not passed over`()
+        async throws
+    {
+        let folder = Folder()
+        let host = try await RaftHost.open(folder.configuration(1), on: Folder.threads)
+        let group = try await host.createGroup(1, voters: [ReplicaID(1)]) { Fussy() }
+        _ = try await group.propose(.set("a", "1"))
+        let before = await group.readLocally { $0.lastApplied }
+        await #expect(throws: RaftError.self) { try await group.propose(.set("later", "version")) }
+        #expect(await group.readLocally { $0.lastApplied } == before)
+        try await host.close()
+    }
+
+    @Test(.timeLimit(.minutes(10)))
+    func `a state that cannot be written keeps no other group from going on`() async throws {
+        let folder = Folder()
+        var configuration = folder.configuration(1)
+        configuration.logFileBytes = 64 << 10
+        configuration.logBytes = 256 << 10
+        let host = try await RaftHost.open(configuration, on: Folder.threads)
+        let bad = try await host.createGroup(2, voters: [ReplicaID(1)]) { Fussy() }
+        _ = try await bad.propose(.set("a", "1"))
+        let good = try await host.createGroup(1, voters: [ReplicaID(1)]) { MemoryStateMachine() }
+        try await write(500, to: good)
+        try await host.close()
+        let again = try await RaftHost.open(configuration, on: Folder.threads)
+        let back = try await again.openGroup(2) { MemoryStateMachine() }
+        #expect(try await back.read { $0.values } == ["a": "1"])
         try await again.close()
     }
 

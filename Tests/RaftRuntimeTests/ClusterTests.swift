@@ -22,6 +22,22 @@ import Testing
         #expect(cluster.ledger.disagreements.isEmpty)
     }
 
+    @Test func `followers keep up at every moment, until one is no longer heard`() throws {
+        var config = RaftConfig()
+        config.quiesceTicks = 0
+        let cluster = try Cluster(config: config)
+        try cluster.createGroup()
+        let leader = try cluster.leader()
+        try cluster.write(1, "a", "1")
+        #expect(cluster.run(2_000) { cluster.isWhole() })
+        let keepingUp = { leader.replica()?.status.followersThatKeepUp.count }
+        #expect(!cluster.run(5_000) { keepingUp() != 2 })
+        let silent = cluster.followers()[0].id
+        cluster.wire.passes = { _, from in from != silent }
+        #expect(cluster.run(5_000) { keepingUp() == 1 })
+        #expect(leader.replica()?.isReadyLeader == true)
+    }
+
     @Test(arguments: [0, 2])
     func `a commit is told at once, or with the next entries and soon when none follow`(
         delay: Int
@@ -290,6 +306,25 @@ import Testing
         )
         #expect(cluster.run(5_000) { cluster.isWhole() })
         #expect(new.values().count == 20)
+    }
+
+    /// What it promised then it has broken if it forgets and loses the snapshot.
+    @Test func `a replica remembers how far it once was until a snapshot is taken over`() throws {
+        let cluster = try Cluster()
+        try cluster.createGroup()
+        let leader = try cluster.leader()
+        for number in 0..<20 { try cluster.write(1, "\(number)", "v") }
+        for node in cluster.nodes { try node.compact() }
+        let new = try cluster.addNode()
+        new.holdsSnapshots = true
+        var hasArrived = false
+        new.onSnapshotArrived = { _ in hasArrived = true }
+        try new.join(1, after: LogPosition(term: Term(1), index: LogIndex(9)))
+        let change = ConfigurationChange([.init(.addLearner, new.id)])
+        try leader.on { try $0?.proposeChange(change) }
+        #expect(cluster.run(5_000) { hasArrived })
+        cluster.run(2_000)
+        #expect(new.replica()?.storage.earlierEnd.index == LogIndex(9))
     }
 
     @Test func `a leader that is removed steps down, and the others go on`() throws {

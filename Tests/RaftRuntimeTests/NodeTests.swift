@@ -228,6 +228,8 @@ import WriteAheadLog
                 .append(
                     .init(previousIndex: .max, previousTerm: .zero, entries: [], commit: .zero)
                 ),
+                // Nobody appends for others what they have not checked.
+                .propose([.init(payload: RaftPayload(ByteSlice([0])))]),
             ] {
                 let term = replica?.info.term ?? .zero
                 replica?.step(
@@ -235,7 +237,8 @@ import WriteAheadLog
                 )
             }
         }
-        #expect((leader.replica()?.refusedMessages ?? 0) >= 2)
+        #expect((leader.replica()?.refusedMessages ?? 0) >= 3)
+        #expect(leader.replica()?.info.lastIndex == before?.lastIndex)
         #expect(leader.replica()?.info.term == before?.term && leader.replica()?.hasFailed == false)
     }
 

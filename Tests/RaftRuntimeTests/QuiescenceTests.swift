@@ -117,6 +117,17 @@ import Testing
         }
     }
 
+    @Test func `a follower that fails while its node lives is counted on no more`() throws {
+        let (cluster, leader) = try silentCluster()
+        let failed = cluster.nodes[1]
+        try failed.on(1) { $0?.fail(.storageFailed) }
+        let done = cluster.run(2_000) {
+            leader.replica(1)?.status.followersThatKeepUp.map(\.id) == [cluster.nodes[2].id]
+        }
+        #expect(done)
+        try cluster.write(1, "b", "2")
+    }
+
     @Test func `a replica that is stopped while its node lives hands over`() throws {
         let (cluster, leader) = try silentCluster()
         for group in Self.groups { try leader.on(group) { $0?.stop() } }

@@ -371,6 +371,8 @@ import Testing
         #expect(throws: RecoveryProblem.self) {
             try groups.storage(of: 1, membership: alone, isNew: false)
         }
+        // Its files must not go, or the next start would find no damage and nothing lacking.
+        #expect(groups.oldestFiles.keys.contains(1))
         #expect(throws: RecoveryProblem.self) {
             try groups.storage(of: 2, membership: alone, isNew: false)
         }

@@ -167,6 +167,17 @@ import Testing
         #expect(throws: RaftStepError.notAddressedHere(ReplicaID(3))) {
             try step(.timeoutNow, to: 3)
         }
+        // Leader epochs have 31 bits, and nobody would ever lead again.
+        for number in [1 << 22, 1 << 31 - 1 << 20 - 1, 1 << 31, .max] as [UInt64] {
+            let far = Message(
+                from: ReplicaID(1),
+                to: ReplicaID(2),
+                term: Term(number),
+                body: .heartbeat(.init(commit: .zero))
+            )
+            #expect(throws: RaftStepError.self) { try cluster.node(2).raft.step(far) }
+        }
+        #expect(cluster.node(2).term == term)
         let gap = RaftEntry(index: LogIndex(9), term: term, payload: .empty)
         let append = Message.Append(
             previousIndex: LogIndex(2),

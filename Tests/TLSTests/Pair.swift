@@ -26,7 +26,8 @@ enum Machine {
             files,
             hosts: Dictionary(uniqueKeysWithValues: hosts.map { (ReplicaID($0.key), $0.value) }),
             fileSystem: platform.files,
-            worker: worker
+            worker: worker,
+            clock: platform.clock
         )
     }
 }

@@ -51,6 +51,21 @@ import Testing
         #expect(try await shown(by: stage, to: caller) == ["new.example", "127.0.0.1"])
     }
 
+    @Test func `an expired one does not take the place of one that is valid`() async throws {
+        let files = try authority.issue("node")
+        let caller = try Machine.stage(try authority.issue("caller"))
+        let stage = try Machine.stage(files)
+        let end = stage.validUntil
+        let left = end - Machine.platform.clock.wallMilliseconds / 1_000
+        #expect((86_400...2 * 86_400).contains(left))
+        try authority.copy(
+            try authority.issue("old", for: "DNS:old.example,IP:127.0.0.1", expired: true),
+            over: files
+        )
+        #expect(try await shown(by: stage, to: caller) == ["127.0.0.1"])
+        #expect(stage.validUntil == end)
+    }
+
     @Test func `an authority taken away lets nobody of its own in any more`() async throws {
         let files = try authority.issue("node")
         let other = try CertificateAuthority()

@@ -73,6 +73,11 @@ extension NodeAdmin {
         }
     }
 
+    /// Asks a node that is fenced for a leadership, which it may not know that nobody is sent to.
+    func claim(_ wanted: LeaderBalance.Transfer) async -> Bool {
+        await ask(wanted.from, wanted.partition, to: wanted.to) == .transferred
+    }
+
     /// Hands a leadership of this node over.
     func transferHere(_ id: TopicPartition, to node: Int32) async -> LeadershipTransfer {
         guard let shard = shard(of: id) else { return .unknownPartition }

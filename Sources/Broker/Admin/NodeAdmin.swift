@@ -172,6 +172,9 @@ package final class NodeAdmin: AdminView {
         for id in nodeIDs where id == nodeID ? isDiskFull : found[id]?.isDiskFull == true {
             problems.append(.diskFull(node: id))
         }
+        for id in nodeIDs where found[id]?.hasOffline == true {
+            problems.append(.other("node \(id) has partitions that are offline; its log says why"))
+        }
         return ClusterHealth(problems + (await worker.run { view.problems(readings) }))
     }
 
@@ -213,11 +216,20 @@ package final class NodeAdmin: AdminView {
         all[nodeID] = await status()
         let full = Set(all.filter(\.value.isFull).keys)
         let image = published.current
+        // Clients are not sent to them, and whoever cut them off from the metadata's leader keeps that
+        // from them.
+        let lost = Set(
+            nodeIDs.filter { $0 != nodeID && hears($0) && image.broker($0)?.isFenced == true }
+        )
+        let own = image.broker(nodeID)?.isFenced == false ? nodeID : -1
         return await worker.run {
             let balance = LeaderBalance(image, full: full)
+            let isSettled = balance.isSettled
+            let transfers = balance.transfers(limit: .max)
             return LeadershipBalance.Finding(
-                isSettled: balance.isSettled,
-                transfers: balance.transfers(limit: .max),
+                isSettled: isSettled,
+                transfers: transfers,
+                claims: transfers.filter { $0.to == own && lost.contains($0.from) },
                 hasFullDisk: !full.isEmpty
             )
         }
@@ -225,9 +237,11 @@ package final class NodeAdmin: AdminView {
 
     private func status() async -> NodeStatus {
         var status = NodeStatus()
+        status.hasOffline = shards[0].environment.leaders.hasAbandoned
         for shard in shards {
-            if await shard.isDiskFull { status.isDiskFull = true }
-            if await shard.isLogStuck { status.isLogStuck = true }
+            let part = await shard.status
+            status.isDiskFull = status.isDiskFull || part.isDiskFull
+            status.isLogStuck = status.isLogStuck || part.isLogStuck
         }
         return status
     }

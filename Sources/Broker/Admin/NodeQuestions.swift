@@ -4,17 +4,25 @@ import KafkaProtocol
 
 /// What a node tells another of itself.
 ///
-///     version u8 = 1, flags u8: 1 its disk is full, 2 its write-ahead log stays at its limit
+///     version u8 = 1, flags u8: 1 its disk is full, 2 its write-ahead log stays at its limit,
+///     4 it has partitions that are offline
 struct NodeStatus: Sendable, Equatable {
-    var isDiskFull = false
-    var isLogStuck = false
+    var isDiskFull: Bool
+    var isLogStuck: Bool
+    /// Replicas could not be started, or have failed, and nobody else is known to lead.
+    var hasOffline = false
 
     /// It can write nothing now.
     var isFull: Bool { isDiskFull || isLogStuck }
 
-    init() {}
+    init(isDiskFull: Bool = false, isLogStuck: Bool = false) {
+        self.isDiskFull = isDiskFull
+        self.isLogStuck = isLogStuck
+    }
 
-    func encoded() -> ByteSlice { ByteSlice([1, (isDiskFull ? 1 : 0) | (isLogStuck ? 2 : 0)]) }
+    func encoded() -> ByteSlice {
+        ByteSlice([1, (isDiskFull ? 1 : 0) | (isLogStuck ? 2 : 0) | (hasOffline ? 4 : 0)])
+    }
 
     init(decoding slice: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(slice)
@@ -23,6 +31,7 @@ struct NodeStatus: Sendable, Equatable {
         let flags: UInt8 = try reader.read()
         isDiskFull = flags & 1 != 0
         isLogStuck = flags & 2 != 0
+        hasOffline = flags & 4 != 0
     }
 }
 
@@ -49,6 +58,7 @@ struct TransferRequest: Sendable, Equatable {
     init(decoding slice: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(slice)
         node = try reader.read()
+        guard node >= 0 else { throw .invalidLength(Int64(node)) }
         let partition: Int32 = try reader.read()
         id = TopicPartition(topic: try reader.readShortText(), partition: partition)
     }

@@ -26,7 +26,8 @@ final class ClusterDuties: Sendable {
         shards: [PartitionShard],
         metadata: MetadataService,
         published: PublishedImage,
-        look: @escaping @Sendable () async -> LeadershipBalance.Finding?
+        look: @escaping @Sendable () async -> LeadershipBalance.Finding?,
+        claim: @escaping @Sendable (LeaderBalance.Transfer) async -> Bool
     ) {
         self.loop = loop
         self.nodeID = nodeID
@@ -46,7 +47,8 @@ final class ClusterDuties: Sendable {
             nodeID: nodeID,
             look: look
         ) { wanted in
-            await duties[Placement.loop(of: wanted.groupID, of: duties.count)]
+            guard wanted.from == nodeID else { return await claim(wanted) }
+            return await duties[Placement.loop(of: wanted.groupID, of: duties.count)]
                 .transfer(wanted.groupID, to: wanted.to)
         }
     }

@@ -118,12 +118,13 @@ final class ClusterLink: NodeCalls {
     /// without one of them. A new cluster forms once so many nodes are there.
     ///
     /// - Throws: ``NodeProblem/logLost(_:directory:)`` when the cluster knows it.
-    func introduce() async throws(NodeProblem) -> PartitionBeginning {
+    func introduce() async throws(NodeProblem) -> (beginning: PartitionBeginning, votedUpTo: Term) {
         let founder = PartitionBeginning.founder(voters: settings.nodes.map(\.id))
         let majority = settings.nodes.count / 2 + 1
         var missing = others.count - majority + 2
         var unheard = others.map(\.id)
         var rounds = 0
+        var votedUpTo = Term.zero
         while missing > 0 && !unheard.isEmpty {
             for id in unheard {
                 guard let known = await introduction(by: id) else { continue }
@@ -134,31 +135,33 @@ final class ClusterLink: NodeCalls {
                         throw .logLost(nodeID, directory: known.directory)
                     }
                     log.info("the node joins the cluster", ["told-by": "\(id)"])
-                    return .joiner(
-                        after: Int32(truncatingIfNeeded: end.term.rawValue),
-                        index: end.index.rawValue
-                    )
+                    let epoch = Int32(truncatingIfNeeded: known.term.rawValue)
+                    return (.joiner(after: epoch, index: end.rawValue), .zero)
                 }
+                votedUpTo = max(votedUpTo, known.term)
                 unheard.removeAll { $0 == id }
                 missing -= 1
             }
-            guard missing > 0 && !unheard.isEmpty else { return founder }
+            guard missing > 0 && !unheard.isEmpty else { break }
             rounds += 1
             if rounds % 50 == 5 {
                 log.warning(
-                    "a node that is new waits for others to form the cluster",
+                    "a node that is new waits for others to form the cluster; if all are up, restart them",
                     ["waiting-for": unheard.map(String.init).joined(separator: ",")]
                 )
             }
             await loop.sleep(nanoseconds: .milliseconds(100))
         }
-        return founder
+        return (founder, votedUpTo)
     }
 
     private func introduction(by id: Int32) async -> Introduction? {
-        guard
-            let answer = try? await call(id, .introduce, ByteSlice(), within: .seconds(2))
-        else { return nil }
+        var writer = ByteWriter(capacity: 16)
+        writer.write(directoryID)
+        let payload = ByteRope(writer.finishContiguous())
+        guard let answer = try? await call(id, .introduce, payload, within: .seconds(2)) else {
+            return nil
+        }
         return try? Introduction(decoding: answer)
     }
 
@@ -173,11 +176,16 @@ final class ClusterLink: NodeCalls {
             nodeID: nodeID,
             shards: shards,
             metadata: metadata,
-            published: published
-        ) { [weak self] in
-            let admin = self?.admin.withLock { $0 }
-            return await admin?.balance()
-        }
+            published: published,
+            look: { [weak self] in
+                let admin = self?.admin.withLock { $0 }
+                return await admin?.balance()
+            },
+            claim: { [weak self] wanted in
+                let admin = self?.admin.withLock { $0 }
+                return await admin?.claim(wanted) ?? false
+            }
+        )
         self.duties.withLock { $0 = duties }
         self.published.withLock { $0 = published }
         learnDirectories()

@@ -13,7 +13,9 @@ actor LeadershipBalance {
     /// While there is nothing to do but to wait for room on a disk.
     private static let longPause = Int64.seconds(2)
     private static let transfersPerRound = 8
+    /// Doubled each time the same group comes back, as from a node that cannot read all of it.
     private static let rest = Int64.seconds(10)
+    private static let longestRest = Int64.seconds(3_600)
     /// Of a group that could not be handed over.
     private static let shortRest = Int64.seconds(1)
 
@@ -25,6 +27,8 @@ actor LeadershipBalance {
         /// Whether every partition has its preferred leader.
         let isSettled: Bool
         let transfers: [LeaderBalance.Transfer]
+        /// What this node should lead in place of one that is fenced, lives, and may not know.
+        var claims: [LeaderBalance.Transfer] = []
         /// Whether a disk has no room: when it has again, nobody says so.
         let hasFullDisk: Bool
     }
@@ -40,6 +44,8 @@ actor LeadershipBalance {
     private var isOver = false
     /// When groups that were tried may be tried again.
     private var resting: [UInt64: Int64] = [:]
+    /// How long each of those that were handed over rests the next time.
+    private var rests: [UInt64: Int64] = [:]
 
     init(
         loop: EventLoop,
@@ -59,6 +65,7 @@ actor LeadershipBalance {
         if !delta.brokers.isEmpty || !delta.removedBrokers.isEmpty {
             calmFrom = loop.clock.monotonicNanoseconds + Self.calm
             hasNews = true
+            rests = [:]
         }
         if !hasNews {
             hasNews = delta.partitions.contains {
@@ -92,14 +99,18 @@ actor LeadershipBalance {
                 continue
             }
             isSettled = found.isSettled
-            let own = found.transfers.filter { $0.from == nodeID }
+            let own = found.transfers.filter { $0.from == nodeID } + found.claims
             resting = resting.filter { $0.value > now }
             var begun = 0
             for wanted in own where resting[wanted.groupID] == nil {
                 guard begun < Self.transfersPerRound, !isOver else { break }
                 let isUnderWay = await transfer(wanted)
-                if isUnderWay { begun += 1 }
-                resting[wanted.groupID] = now + (isUnderWay ? Self.rest : Self.shortRest)
+                let rest = isUnderWay ? rests[wanted.groupID] ?? Self.rest : Self.shortRest
+                if isUnderWay {
+                    begun += 1
+                    rests[wanted.groupID] = min(2 * rest, Self.longestRest)
+                }
+                resting[wanted.groupID] = now + rest
             }
             // Those that rest, or were one too many, come later; and a full disk will have room.
             if !own.isEmpty || found.hasFullDisk { hasNews = true }

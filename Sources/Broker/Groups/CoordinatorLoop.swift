@@ -19,6 +19,8 @@ actor CoordinatorLoop {
     private static let expiryNanoseconds = Int64.milliseconds(600_000)
     private static let appendTimeoutMilliseconds: Int32 = 5_000
     private static let snapshotBatchBytes = 64 << 10
+    /// What a group's deletion takes may be many records.
+    private static let writeBatchBytes = 16 << 20
 
     private final class Hosted: @unchecked Sendable {
         // Unchecked: confined to the loop.
@@ -62,6 +64,7 @@ actor CoordinatorLoop {
     private var nextToken: UInt64 = 1
     private var deadlineTimer: LoopTimer?
     private var isExpiring = false
+    private var expiry = ExpiryClock()
 
     init(
         loop: EventLoop,
@@ -148,8 +151,7 @@ actor CoordinatorLoop {
         for record in records {
             guard let key = record.key else { continue }
             entry.coordinator.replay(
-                key: key,
-                value: record.value,
+                CoordinatorRecord(key: key, value: record.value, headers: record.headers),
                 isLoading: !entry.isActive
             )
         }
@@ -219,6 +221,13 @@ actor CoordinatorLoop {
         hosted[partition]?.isElected == true ? .coordinatorLoadInProgress : .notCoordinator
     }
 
+    func confirmsLead(partition: Int32) async -> Bool {
+        guard let entry = hosted[partition], entry.isActive, let log = entry.log else {
+            return false
+        }
+        return await log.confirmsLead()
+    }
+
     /// Reads a coordinator's state; `nil` when this node is not the group's coordinator.
     func read<T: Sendable>(
         partition: Int32,
@@ -254,7 +263,7 @@ actor CoordinatorLoop {
     private func append(_ write: GroupEffects.Write, for entry: Hosted) {
         guard !entry.snapshot.isAwaited else { return entry.held.append(write) }
         let coordinator = entry.coordinator
-        let items = batches(of: write.records, for: entry, maxBytes: .max)
+        let items = batches(of: write.records, for: entry, maxBytes: Self.writeBatchBytes)
         entry.underWay += 1
         Task.immediate(executorPreference: loop) {
             let results = await self.shard.append(
@@ -264,7 +273,7 @@ actor CoordinatorLoop {
             entry.underWay -= 1
             let effects = coordinator.appendFinished(
                 write.id,
-                Self.outcome(results[0].error),
+                Self.outcome(results.lazy.map(\.error).first { $0 != .none } ?? .none),
                 now: self.now
             )
             self.carryOut(effects, for: entry)
@@ -285,7 +294,11 @@ actor CoordinatorLoop {
             while let record = rest.first,
                 builder.count == 0 || builder.byteCount + record.byteCount <= maxBytes
             {
-                builder.append(key: record.key, value: record.value)
+                builder.append(
+                    key: record.key,
+                    value: record.value,
+                    headers: record.headers.map { ($0.key, $0.value) }
+                )
                 rest.removeFirst()
             }
             items.append(
@@ -363,7 +376,11 @@ actor CoordinatorLoop {
         guard let start = entry.snapshot.committed(at: offset) else { return }
         CoverageMark.groupsWrittenAgain.hit()
         let reign = entry.reign
-        _ = await shard.deleteRecords(of: entry.partition, group: entry.groupID, before: start)
+        _ = await shard.deleteRecords(
+            of: entry.partition,
+            group: entry.groupID,
+            before: max(0, start - settings.keptRecords)
+        )
         if entry.reign == reign { entry.snapshot.end(logEnd: entry.logEnd) }
     }
 
@@ -399,12 +416,26 @@ actor CoordinatorLoop {
 
     private func expireOffsets() {
         isExpiring = false
+        let newest = hosted.values.lazy.compactMap(\.coordinator.newestCommit)
+        let mayExpire = expiry.mayExpire(by: loop.clock, newest: newest.max()) {
+            shard.environment.log.warning(
+                "the clock is far from where it was when offsets were last committed: none expires"
+                    + " for an hour; see that it is right"
+            )
+        }
+        guard mayExpire else { return startExpiring() }
         for (_, entry) in hosted.sorted(by: { $0.key < $1.key }) where entry.isActive {
-            let effects = entry.coordinator.expireOffsets { [published] topic, id in
-                published.read { $0.topic(topic)?.id == id }
-            }
-            carryOut(effects, for: entry)
+            // One a turn: each may have very many groups.
+            loop.execute { [weak self] in self?.assumeIsolated { $0.expireOffsets(of: entry) } }
             startExpiring()
         }
+    }
+
+    private func expireOffsets(of entry: Hosted) {
+        guard entry.isActive else { return }
+        let effects = entry.coordinator.expireOffsets { [published] topic, id in
+            published.read { $0.topic(topic)?.id == id }
+        }
+        carryOut(effects, for: entry)
     }
 }

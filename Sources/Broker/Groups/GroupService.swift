@@ -67,6 +67,12 @@ final class GroupService: Sendable {
         )
     }
 
+    /// Whether no other node can have taken the group over before this was asked.
+    func confirmsLead(group: String) async -> Bool {
+        guard let place = locate(group) else { return false }
+        return await place.loop.confirmsLead(partition: place.partition.index)
+    }
+
     func read<T: Sendable>(
         group: String,
         _ body: @Sendable (GroupCoordinatorShard) -> T

@@ -181,7 +181,8 @@ final class AppendPlan: @unchecked Sendable {
     private func passed(_ way: Int) -> ProduceRequest {
         var passed = ProduceRequest()
         passed.acks = request.acks
-        passed.timeoutMs = timeout
+        // An answer may be lost without anybody noticing, and would be waited for.
+        passed.timeoutMs = min(timeout, 60_000)
         var topic: Int?
         for index in targets.indices where goes(index, way) {
             if targets[index].topic != topic {

@@ -10,15 +10,24 @@ private enum ConfigResource {
 
 /// DescribeConfigs: every key of a topic, or of the broker, with its source and synonyms.
 struct DescribeConfigsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 1...4
+    static let versions: ClosedRange<Int16> = 0...4
     let broker: BrokerServices
+
+    private struct Asked: Hashable {
+        let type: Int8
+        let name: String
+        let keys: [String]?
+    }
 
     func handle(
         _ request: DescribeConfigsRequest,
         _ context: RequestContext
     ) async -> DescribeConfigsResponse? {
         var response = DescribeConfigsResponse()
-        for resource in request.resources {
+        let resources = request.resources.distinct {
+            Asked(type: $0.resourceType, name: $0.resourceName, keys: $0.configurationKeys)
+        }
+        for resource in resources {
             var result = DescribeConfigsResponse.DescribeConfigsResult()
             result.resourceType = resource.resourceType
             result.resourceName = resource.resourceName
@@ -111,6 +120,7 @@ struct DescribeConfigsHandler: RequestHandler {
         var entry = DescribeConfigsResponse.DescribeConfigsResourceResult()
         entry.name = name
         entry.value = layers[0].value
+        entry.isDefault = isDefault
         entry.configSource = layers[0].source.rawValue
         entry.configType = key.kind.wireType
         entry.readOnly = key.whyFixed != nil

@@ -4,7 +4,7 @@ import KafkaProtocol
 
 /// CreateTopics: answers once the topics' partitions have leaders.
 struct CreateTopicsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 2...7
+    static let versions: ClosedRange<Int16> = 0...7
 
     let broker: BrokerServices
 

@@ -4,7 +4,7 @@ import KafkaProtocol
 
 /// DeleteTopics: by name, and from version 6 by id.
 struct DeleteTopicsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 1...6
+    static let versions: ClosedRange<Int16> = 0...6
 
     let broker: BrokerServices
 

@@ -23,6 +23,9 @@ struct FetchHandler: RequestHandler {
             return response
         case .plan(let made): plan = made
         }
+        if plan.sessionID != 0 && !plan.isIncremental {
+            sessions.keep(plan.sessionID, for: context.client)
+        }
         // From here on consumers know that they may read from followers (KIP-392).
         let mayFollow = context.apiVersion >= 11 && request.isFromConsumer
         var reader = FetchReader(
@@ -35,6 +38,7 @@ struct FetchHandler: RequestHandler {
         await reader.read()
         reader.rememberReferrals()
         var response = await sessions.close(plan, reader.results)
+        if context.apiVersion < 6 { response.translateErrors() }
         if context.apiVersion >= 16 {
             response.nodeEndpoints = LeaderHints.endpoints(
                 of: reader.results.lazy.compactMap(\.outcome.leader),
@@ -113,7 +117,11 @@ private struct FetchReader {
 
     func rememberReferrals() {
         guard rack != nil else { return }
-        let referred = results.indices.filter { results[$0].outcome.preferredReplica != nil }
+        // Who asks again where there was nothing yet has not been sent in vain.
+        let referred = results.indices.filter {
+            results[$0].outcome.preferredReplica != nil
+                && plan.partitions[$0].fetchOffset < results[$0].outcome.highWatermark
+        }
         guard !referred.isEmpty else { return }
         let now = client.loop.clock.monotonicNanoseconds
         client.referrals.withLock { referrals in
@@ -164,8 +172,14 @@ private struct FetchReader {
             if !isEnough { await client.wait(for: signal, atMost: left) }
             await unregister(signal)
             await readOnce()
+            // All there is was read again for what has come: not for every commit.
+            if !isEnough && !isNothing { await client.loop.sleep(nanoseconds: Self.pause) }
         }
     }
+
+    private static let pause = Int64.milliseconds(5)
+
+    private var isNothing: Bool { results.allSatisfy(\.outcome.records.isEmpty) }
 
     private var isEnough: Bool {
         var bytes = 0
@@ -215,6 +229,17 @@ private struct FetchReader {
     private func unregister(_ signal: FetchSignal) async {
         for (loop, places) in byLoop {
             await broker.shards[loop].forget(signal, of: places.map(id))
+        }
+    }
+}
+
+extension FetchResponse {
+    /// Before version 6 clients do not know the error of a disk.
+    fileprivate mutating func translateErrors() {
+        for topic in responses.indices {
+            for place in responses[topic].partitions.indices {
+                responses[topic].partitions[place].errorCode.hideStorageError()
+            }
         }
     }
 }

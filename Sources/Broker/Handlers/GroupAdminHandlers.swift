@@ -131,7 +131,7 @@ struct DescribeGroupsHandler: RequestHandler {
         _ context: RequestContext
     ) async -> DescribeGroupsResponse? {
         var response = DescribeGroupsResponse()
-        for id in request.groups {
+        for id in request.groups.distinct(by: \.self) {
             if let described = await broker.groups.read(group: id, { $0.describe(id) }) {
                 response.groups.append(described)
             } else {

@@ -95,7 +95,7 @@ struct OffsetFetchHandler: RequestHandler {
     ) async -> OffsetFetchResponse? {
         var response = OffsetFetchResponse()
         if context.apiVersion >= 8 {
-            for group in request.groups {
+            for group in request.groups.distinct(by: \.groupId) {
                 let asked = group.topics?.map {
                     Asked(topic: $0.name, partitions: $0.partitionIndexes)
                 }
@@ -133,7 +133,14 @@ struct OffsetFetchHandler: RequestHandler {
         guard found.contains(where: { $0.hasStale(in: image) }) else { return found }
         // Either the topic was deleted or this node has not heard of it yet.
         do { image = try await broker.metadata.linearizableImage() } catch { return nil }
-        return found.map { $0.withoutStale(in: image) }
+        let answers = found.map { $0.withoutStale(in: image) }
+        guard asked == nil else { return answers }
+        // Who asks for all is told of what there is: tools go on to ask for the ends of its logs.
+        return answers.compactMap { answer in
+            var answer = answer
+            answer.partitions.removeAll { $0.offset == nil }
+            return answer.partitions.isEmpty ? nil : answer
+        }
     }
 
     private func committed(of group: String, _ asked: [Asked]?) async -> [Answer]? {
@@ -141,6 +148,8 @@ struct OffsetFetchHandler: RequestHandler {
         _ = await broker.groups.request(group: group) { coordinator, token, _ in
             coordinator.awaitCommits(of: group, token: token)
         }
+        // Another may coordinate the group by now, and have later commits.
+        guard await broker.groups.confirmsLead(group: group) else { return nil }
         return await broker.groups.read(group: group) { coordinator in
             if let asked {
                 return asked.map { topic in

@@ -10,6 +10,11 @@ struct MetadataHandler: RequestHandler {
 
     let broker: BrokerServices
 
+    private struct Asked: Hashable {
+        let name: String?
+        let id: KafkaUUID
+    }
+
     func handle(_ request: MetadataRequest, _ context: RequestContext) async -> MetadataResponse? {
         var response = MetadataResponse()
         response.brokers = broker.brokersForClients.map(describe)
@@ -19,7 +24,8 @@ struct MetadataHandler: RequestHandler {
         if wantsAll {
             response.topics = broker.image.sortedTopics.map(describe)
         } else {
-            for topic in request.topics ?? [] {
+            let asked = request.topics ?? []
+            for topic in asked.distinct(by: { Asked(name: $0.name, id: $0.topicId) }) {
                 response.topics.append(
                     await describe(topic, mayCreate: request.allowAutoTopicCreation)
                 )

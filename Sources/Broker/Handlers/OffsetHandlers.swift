@@ -58,36 +58,53 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 2...4
     let broker: BrokerServices
 
+    private typealias Entry = OffsetForLeaderEpochResponse.EpochEndOffset
+
     func handle(
         _ request: OffsetForLeaderEpochRequest,
         _ context: RequestContext
     ) async -> OffsetForLeaderEpochResponse? {
         var response = OffsetForLeaderEpochResponse()
-        let image = broker.image
-        for topic in request.topics {
+        response.topics = request.topics.map { topic in
             var answer = OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult()
             answer.topic = topic.topic
-            for asked in topic.partitions {
-                var entry = OffsetForLeaderEpochResponse.EpochEndOffset()
-                entry.partition = asked.partition
-                if let partition = image.topic(topic.topic)?.partitions[checked: asked.partition] {
-                    let found = await broker.shard(of: partition).endOffset(
-                        of: TopicPartition(topic: topic.topic, partition: asked.partition),
-                        group: partition.groupID,
-                        epoch: asked.leaderEpoch,
-                        clientEpoch: asked.currentLeaderEpoch
-                    )
-                    entry.errorCode = found.error.rawValue
-                    entry.leaderEpoch = found.epoch
-                    entry.endOffset = found.endOffset
-                } else {
-                    entry.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
+            answer.partitions = topic.partitions.map { _ in Entry() }
+            return answer
+        }
+        // Each leader asks the others whether it still leads: all at the same time.
+        await withTaskGroup(of: (topic: Int, place: Int, entry: Entry).self) { group in
+            for (number, topic) in request.topics.enumerated() {
+                for (place, asked) in topic.partitions.enumerated() {
+                    group.addTask { (number, place, await look(up: asked, in: topic.topic)) }
                 }
-                answer.partitions.append(entry)
             }
-            response.topics.append(answer)
+            for await found in group {
+                response.topics[found.topic].partitions[found.place] = found.entry
+            }
         }
         return response
+    }
+
+    private func look(
+        up asked: OffsetForLeaderEpochRequest.OffsetForLeaderPartition,
+        in topic: String
+    ) async -> Entry {
+        var entry = Entry()
+        entry.partition = asked.partition
+        guard let partition = broker.image.topic(topic)?.partitions[checked: asked.partition] else {
+            entry.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
+            return entry
+        }
+        let found = await broker.shard(of: partition).endOffset(
+            of: TopicPartition(topic: topic, partition: asked.partition),
+            group: partition.groupID,
+            epoch: asked.leaderEpoch,
+            clientEpoch: asked.currentLeaderEpoch
+        )
+        entry.errorCode = found.error.rawValue
+        entry.leaderEpoch = found.epoch
+        entry.endOffset = found.endOffset
+        return entry
     }
 }
 

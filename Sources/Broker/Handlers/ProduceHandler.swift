@@ -24,7 +24,9 @@ struct ProduceHandler: CallbackHandler {
     ) {
         append(request, on: context.client.loop, passing: broker.proxy) { [broker] plan in
             if request.acks != 0 {
-                answer.give(plan.response(broker.image))
+                var response = plan.response(broker.image)
+                if context.apiVersion < 4 { response.translateErrors() }
+                answer.give(response)
             } else if let failure = plan.firstFailure {
                 answer.close(ConnectionEnd(reason: failure))
             } else {
@@ -63,5 +65,25 @@ struct ProduceHandler: CallbackHandler {
         if ![-1, 0, 1].contains(request.acks) { return .invalidRequiredAcks }
         if request.transactionalId != nil { return .transactionalIdAuthorizationFailed }
         return nil
+    }
+}
+
+extension ProduceResponse {
+    /// Before version 4 clients do not know the error of a disk.
+    fileprivate mutating func translateErrors() {
+        for topic in responses.indices {
+            for place in responses[topic].partitionResponses.indices {
+                responses[topic].partitionResponses[place].errorCode.hideStorageError()
+            }
+        }
+    }
+}
+
+extension Int16 {
+    /// Has clients that do not know the error of a disk look for another leader.
+    mutating func hideStorageError() {
+        if self == ErrorCode.kafkaStorageError.rawValue {
+            self = ErrorCode.notLeaderOrFollower.rawValue
+        }
     }
 }

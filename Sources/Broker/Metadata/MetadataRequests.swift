@@ -16,15 +16,10 @@ extension MetadataService {
     ) async -> ByteSlice? {
         switch operation {
         case .introduce:
-            // A node without a log has promised nothing before its group is started.
-            guard let partition else { return isNew ? Introduction().encoded() : nil }
-            // Nor to one that began in this life and has heard of no other life of the asking node.
-            // It may wait for that node's voice, so without a leader it must not wait to answer.
-            if isNew && !hasRestarted && leader == nil && pipeline.committed.brokers.isEmpty {
-                return Introduction().encoded()
-            }
-            guard let image = try? await linearizableImage() else { return nil }
-            return introduction(to: image.broker(node), node, in: partition.replica.info)?.encoded()
+            var reader = ByteReader(payload)
+            guard let directoryID = try? reader.readUUID() else { return nil }
+            if !hasRestarted && newDirectories[node] == nil { newDirectories[node] = directoryID }
+            return await introduction(to: node, directoryID)?.encoded()
         case .forwardWrite:
             guard let command = try? MetadataCommand(decoding: payload) else {
                 return MetadataAttempt.refused(
@@ -43,19 +38,36 @@ extension MetadataService {
         }
     }
 
+    /// What a node is told that has no log of the metadata; `nil` if that is not known now.
+    private func introduction(to node: Int32, _ directoryID: KafkaUUID) async -> Introduction? {
+        // A node without a log has promised nothing before its group is started.
+        guard let partition else { return isNew ? Introduction() : nil }
+        // One that began in this life, or has acknowledged nothing yet, knows of no promise if it has
+        // heard the asking node with this directory alone. It may wait for that node's voice, so
+        // without a leader it must not wait to answer.
+        let isEmpty = isNew || partition.replica.storage.isAsFounded
+        if isEmpty && newDirectories[node] == directoryID && leader == nil
+            && pipeline.committed.brokers.isEmpty
+        {
+            return Introduction(term: partition.replica.info.term)
+        }
+        guard let image = try? await linearizableImage() else { return nil }
+        return introduction(to: image.broker(node), node, in: partition.replica.info)
+    }
+
     /// `nil` while it is a member yet whose disk was given up: it is about to be taken out.
     private func introduction(
         to broker: MetadataImage.Broker?,
         _ node: Int32,
         in group: PartitionReplica.Info
     ) -> Introduction? {
-        let end = LogPosition(term: group.term, index: group.commit)
         if let broker, !broker.mayBeReplaced {
-            return Introduction(directory: broker.registration.directoryID, end: end)
+            let directoryID = broker.registration.directoryID
+            return Introduction(directory: directoryID, term: group.term, end: group.commit)
         }
         if GroupMembers(group.membership).contains(node) {
-            return broker == nil ? Introduction() : nil
+            return broker == nil ? Introduction(term: group.term) : nil
         }
-        return Introduction(end: end)
+        return Introduction(term: group.term, end: group.commit)
     }
 }

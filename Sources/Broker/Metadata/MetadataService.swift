@@ -48,9 +48,12 @@ actor MetadataService: MetadataStore {
     private var onLeading: ((Bool) -> Void)?
     /// What this node registered as; 0 before that.
     var brokerEpoch: Int64 = 0
+    var registration: (own: BrokerRegistration, clusterID: String)?
     let log = Logger("metadata")
     /// Whether this node starts without a log of the metadata.
     let isNew: Bool
+    /// The data directories of nodes that started without a log, since they are heard here.
+    var newDirectories: [Int32: KafkaUUID] = [:]
     private let acknowledgement: MetadataAcknowledgement
     private let early: EarlyAcknowledgements
     let snapshotRecords: Int64
@@ -92,7 +95,8 @@ actor MetadataService: MetadataStore {
     /// Opens the metadata's log and takes part in its group.
     func start(
         recovered: RecoveredGroup?,
-        beginning: MetadataImage.Partition.Beginning
+        beginning: MetadataImage.Partition.Beginning,
+        votedUpTo: Term = .zero
     ) async throws {
         let configuration = EffectiveTopicConfiguration { key in
             switch key.name {
@@ -108,6 +112,7 @@ actor MetadataService: MetadataStore {
             groupID: Self.groupID,
             configuration: configuration,
             beginning: beginning,
+            votedUpTo: votedUpTo,
             recovered: recovered,
             prepare: { [weak self] partition, stateMachine, replayed in
                 self?.assumeIsolated { $0.load(replayed, partition, stateMachine) }
@@ -227,6 +232,7 @@ actor MetadataService: MetadataStore {
         guard let follow else { return }
         let delta = MetadataDelta(from: before, to: pipeline.committed)
         if !delta.isEmpty { follow(delta) }
+        keepRegistered(delta)
     }
 
     private func leadershipChanged(_ epoch: Int32?) {
@@ -272,9 +278,12 @@ actor MetadataService: MetadataStore {
     var isLeading: Bool { pipeline.isLeading }
 
     /// Who leads the metadata, as far as this node knows.
+    ///
+    /// A replica that has failed learns nothing more, of the metadata neither.
     var leader: Int32? {
-        pipeline.isLeading
-            ? nodeID : partition?.replica.info.leader.map { Int32(truncatingIfNeeded: $0.rawValue) }
+        guard let partition, !partition.hasFailed else { return nil }
+        return pipeline.isLeading
+            ? nodeID : partition.replica.info.leader.map { Int32(truncatingIfNeeded: $0.rawValue) }
     }
 
     func view() -> ClusterNode.View {
@@ -339,10 +348,11 @@ actor MetadataService: MetadataStore {
         }
     }
 
-    /// No leader speaks to a node that is no member yet: one of the others may be it.
+    /// No leader speaks to a node that is no member yet, or was given up while it was down and does
+    /// not know: one of the others may be it.
     private func nextToAsk() -> Int32? {
         guard let replica = partition?.replica, !others.isEmpty,
-            !GroupMembers(replica.info.membership).contains(nodeID)
+            brokerEpoch == 0 || !GroupMembers(replica.info.membership).contains(nodeID)
         else { return nil }
         others.append(others.removeFirst())
         return others.last

@@ -16,11 +16,34 @@ extension MetadataService {
                 let answer = try await write(command)
                 guard case .brokerEpoch(let epoch) = answer else { throw answer.problem }
                 brokerEpoch = epoch
-                return
+                self.registration = (registration, clusterID)
+                if !isOutrun(in: pipeline.committed.brokers) { return }
             } catch {
                 if error.rejectsRegistration || partition?.hasFailed == true { throw error }
                 log.warning("the node waits to be taken into the cluster: \(error.message)")
                 await loop.sleep(nanoseconds: Self.registrationPause)
+            }
+        }
+    }
+
+    /// Whether an earlier life of this node is registered: its word was longer on its way.
+    ///
+    /// Nobody would ever hear that life again, and the node would stay fenced.
+    private func isOutrun(in brokers: [MetadataImage.Broker]) -> Bool {
+        guard let own = registration?.own, let known = brokers.first(where: { $0.id == nodeID })
+        else { return false }
+        return known.registration.directoryID == own.directoryID
+            && known.registration.incarnation != own.incarnation
+    }
+
+    func keepRegistered(_ delta: MetadataDelta) {
+        guard let (own, clusterID) = registration, isOutrun(in: delta.brokers) else { return }
+        log.warning("an earlier life of this node was registered after it; it registers again")
+        Task.immediate(executorPreference: loop) {
+            do throws(MetadataProblem) {
+                try await register(own, clusterID: clusterID)
+            } catch {
+                log.error("the node is not taken into the cluster again: \(error.message)")
             }
         }
     }

@@ -4,6 +4,7 @@ import KafkaProtocol
 import Platform
 import Raft
 import RaftRuntime
+import WriteAheadLog
 
 /// Starts and removes this node's replicas as the committed metadata says, in its order.
 actor TopologyFollower {
@@ -22,7 +23,7 @@ actor TopologyFollower {
     private let log: Logger
     private let limiter: LogLimiter
     private let recovered: RecoveredGroups
-    /// What the log has of partitions whose files are tried again.
+    /// What the log has of partitions that could not be started.
     private var waiting: [UInt64: RecoveredGroup] = [:]
     private var queue: [Step] = []
     /// Replicas that the metadata had here no more.
@@ -58,6 +59,8 @@ actor TopologyFollower {
         case configureAll
         /// What left this node while it was down goes.
         case sweep
+        /// What waits to be started leaves the log's files below this one.
+        case moveWaiting(below: UInt64)
     }
 
     init(
@@ -121,6 +124,18 @@ actor TopologyFollower {
         mayBeOld = false
         queue.append(.sweep)
         runInBackground()
+    }
+
+    /// The log wants its oldest files back, which partitions may need that cannot be started.
+    func moveWaiting(outOfFilesBelow file: UInt64) {
+        guard unstarted.contains(where: { $0.oldestFile < file }) else { return }
+        queue.append(.moveWaiting(below: file))
+        runInBackground()
+    }
+
+    /// What the log has of partitions that were not started, and will not be before something changes.
+    private var unstarted: [RecoveredGroup] {
+        (waiting.values + recovered.refused).sorted { $0.group < $1.group }
     }
 
     private func runInBackground() {
@@ -239,6 +254,18 @@ actor TopologyFollower {
             queue += postponed
             postponed = []
             await sweepLeft()
+        case .moveWaiting(let file): await moveWaiting(below: file)
+        }
+    }
+
+    private func moveWaiting(below file: UInt64) async {
+        let (wal, reader) = (shards[0].environment.wal, shards[0].coldReader)
+        // Of more than this they would fill the files that are wanted next, and be moved for ever.
+        let bytes = unstarted.reduce(0) { $0 + $1.neededBytes }
+        guard wal.isOverLimit || bytes <= wal.totalBytes / 6 else { return }
+        for storage in unstarted where storage.oldestFile < file {
+            guard await storage.writeAgain(in: wal, on: loop, reader: reader) else { continue }
+            await relief.pin(storage.group, from: storage.oldestFile)
         }
     }
 
@@ -291,6 +318,7 @@ actor TopologyFollower {
         }
         leaders.remove(groupID)
         waiting[groupID] = nil
+        if isDeleted { recovered.forget(groupID) }
         await relief.unpin(groupID)
     }
 
@@ -299,7 +327,7 @@ actor TopologyFollower {
     /// Of a damaged log that can only be said of groups that are younger than the damage.
     private func takeRecovered(_ group: UInt64, _ voters: [Int32]) throws -> RecoveredGroup? {
         let mayBeLost = !hasMetAll && !recovered.damage.isEmpty
-        guard mayBeLost || recovered.groups.contains(group) else { return nil }
+        guard mayBeLost || recovered.has(group) else { return nil }
         return try recovered.storage(
             of: group,
             membership: Membership(voters: voters.map { ReplicaID(UInt64($0)) }),
@@ -365,6 +393,7 @@ actor TopologyFollower {
         leaders.abandon(groupID)
         // What the write-ahead log has of it must be there when it can be started.
         if let remembered { await relief.pin(groupID, from: remembered.oldestFile) }
+        waiting[groupID] = remembered
         // A full disk will have room, and too many open files or an I/O error may pass.
         guard error is FileError else {
             log.error(
@@ -379,7 +408,6 @@ actor TopologyFollower {
                 ["partition": "\(id)", "error": "\(error)", "suppressed": "\(suppressed)"]
             )
         }
-        waiting[groupID] = remembered
         _ = loop.schedule(after: Self.retryNanoseconds) { [weak self] in
             self?.assumeIsolated {
                 $0.queue.append(.start(id, topicID: topicID, groupID: groupID))

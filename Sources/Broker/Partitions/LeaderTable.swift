@@ -121,6 +121,9 @@ final class LeaderTable: Sendable {
         for waiter in waiters { waiter.signal.fire() }
     }
 
+    /// Whether there are replicas that cannot come up, and nobody else is known to lead.
+    var hasAbandoned: Bool { state.withLock { !$0.abandoned.isEmpty } }
+
     /// How many partitions lead here.
     var count: Int { state.withLock { $0.epochs.count } }
 

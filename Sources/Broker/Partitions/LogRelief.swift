@@ -39,18 +39,27 @@ actor LogRelief {
     }
 
     /// Takes up the log's wishes; call once every group that it remembers is started or pinned.
-    nonisolated func begin() {
+    ///
+    /// - Parameter movePinned: Writes what it can of those that are pinned to files below one again,
+    ///   and pins them where they are then.
+    nonisolated func begin(movePinned: @escaping @Sendable (_ file: UInt64) async -> Void) {
         let loop = loop
         wal.onPressure { [weak self] file in
             guard let self else { return }
             loop.execute {
-                Task.immediate(executorPreference: loop) { await self.relieve(below: file) }
+                Task.immediate(executorPreference: loop) {
+                    await self.relieve(below: file)
+                    await movePinned(file)
+                }
             }
         }
     }
 
     /// Keeps the log from `file` on for the sake of a group.
-    func pin(_ group: UInt64, from file: UInt64) { pins[group] = file }
+    func pin(_ group: UInt64, from file: UInt64) {
+        let before = pins.updateValue(file, forKey: group)
+        if let before, before < file, !isRunning { giveBack() }
+    }
 
     /// The group runs, or is not wanted any more: it is asked for room as others are.
     func unpin(_ group: UInt64) {
@@ -97,7 +106,7 @@ actor LogRelief {
 /// A produce waits here before it is appended, so that the order of a connection's requests stays.
 /// Whoever has waited in vain goes on and is refused.
 final class ProduceGate: Sendable {
-    private static let patience = Int64.seconds(5)
+    static let patience = Int64.seconds(5)
 
     private let wal: GroupCommitWAL
     private let waiting = Mutex<[FetchSignal]>([])
@@ -111,17 +120,20 @@ final class ProduceGate: Sendable {
 
     /// Waits for room; of somebody who came earlier, only for what is left of the patience.
     func wait(on loop: EventLoop, since arrival: Int64? = nil) async {
-        let now = loop.clock.monotonicNanoseconds
-        let left = (arrival ?? now) + Self.patience - now
-        guard isClosed, left > 0 else { return }
-        let signal = FetchSignal()
-        waiting.withLock { $0.append(signal) }
-        // Room may have come between the look and the wait.
-        if !isClosed { open() }
-        let timer = loop.schedule(after: left) { signal.fire() }
-        await signal.wait()
-        timer.cancel()
-        waiting.withLock { $0.removeAll { $0 === signal } }
+        let end = (arrival ?? loop.clock.monotonicNanoseconds) + Self.patience
+        // Others may have been faster.
+        while isClosed {
+            let left = end - loop.clock.monotonicNanoseconds
+            guard left > 0 else { return }
+            let signal = FetchSignal()
+            waiting.withLock { $0.append(signal) }
+            // Room may have come between the look and the wait.
+            if !isClosed { open() }
+            let timer = loop.schedule(after: left) { signal.fire() }
+            await signal.wait()
+            timer.cancel()
+            waiting.withLock { $0.removeAll { $0 === signal } }
+        }
     }
 
     /// Call when there may be room.

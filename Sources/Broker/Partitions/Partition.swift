@@ -175,7 +175,7 @@ final class Partition: @unchecked Sendable {
         appended: (AppendResult, _ lastOffset: Int64, LogIndex?) -> Void,
         duplicate: (AppendResult) -> Void
     ) throws(AppendProblem) {
-        guard !hasFailed else { throw AppendProblem(.kafkaStorageError) }
+        guard !hasFailed else { throw AppendProblem(failure) }
         // Before the sequence is looked at: of several batches of a producer the first would not be
         // taken, and the others called out of order.
         guard let epoch = leaderEpoch, replica.takesProposals(in: Term(UInt64(epoch))) else {
@@ -243,6 +243,12 @@ final class Partition: @unchecked Sendable {
                 "the timestamps lie outside what the topic allows"
             )
         }
+    }
+
+    /// Whether nobody else can have led before this was asked.
+    func confirmsLead() async -> Bool {
+        if replica.isAlone { return true }
+        return (try? await replica.readIndex()) != nil
     }
 
     /// A retry of a batch still under way waits for an offset that others already wait for.
@@ -348,7 +354,7 @@ final class Partition: @unchecked Sendable {
             // An idempotent producer may send them again: whoever leads next knows which of them
             // are in the log before it takes any.
             if hasPendingProduces { CoverageMark.leadershipLostWhileProducing.hit() }
-            endProduces(hasFailed ? .kafkaStorageError : .notLeaderOrFollower)
+            endProduces(hasFailed ? failure : .notLeaderOrFollower)
             wakeFetches()
         }
         onLeadership?(epoch)
@@ -400,17 +406,22 @@ final class Partition: @unchecked Sendable {
 
     /// Checks what a client believes of the leader (KIP-320).
     func checkLeadership(clientEpoch: Int32) -> ErrorCode? {
-        if hasFailed { return .kafkaStorageError }
+        if hasFailed { return failure }
         guard let leaderEpoch else { return .notLeaderOrFollower }
         if clientEpoch < 0 || clientEpoch == leaderEpoch { return nil }
         return clientEpoch < leaderEpoch ? .fencedLeaderEpoch : .unknownLeaderEpoch
     }
 
-    /// Who leads, as far as this replica knows; asked when a client came to the wrong node.
-    var knownLeader: KnownLeader {
+    /// Who else leads, as far as this replica knows; asked when a client came to the wrong node.
+    ///
+    /// Never this node, which is not ready yet or is handing over: clients that are sent back to it
+    /// come at once, again and again.
+    var knownLeader: KnownLeader? {
+        guard !hasFailed else { return nil }
         let info = replica.info
+        let other = info.leader == replica.manager.replicaID ? nil : info.leader
         return KnownLeader(
-            id: info.leader.map { Int32(truncatingIfNeeded: $0.rawValue) },
+            id: other.map { Int32(truncatingIfNeeded: $0.rawValue) },
             epoch: Int32(truncatingIfNeeded: info.term.rawValue)
         )
     }
@@ -422,11 +433,7 @@ final class Partition: @unchecked Sendable {
         guard leaderEpoch == nil, mayFollow, !hasFailed, !isRemoved else {
             return checkLeadership(clientEpoch: clientEpoch)
         }
-        let leader = knownLeader
-        // It leads and is not ready, or has not heard from a leader.
-        guard let id = leader.id,
-            id != Int32(truncatingIfNeeded: replica.manager.replicaID.rawValue)
-        else { return .notLeaderOrFollower }
+        guard let leader = knownLeader, leader.id != nil else { return .notLeaderOrFollower }
         if clientEpoch >= 0 && clientEpoch != leader.epoch {
             return clientEpoch < leader.epoch ? .fencedLeaderEpoch : .unknownLeaderEpoch
         }
@@ -436,7 +443,11 @@ final class Partition: @unchecked Sendable {
 
     /// What is said of an offset below the log's start: that of a follower may be later than the
     /// leader's, which is to say whether the consumer has lost its place.
-    var outOfRange: ErrorCode { leaderEpoch == nil ? .offsetNotAvailable : .offsetOutOfRange }
+    var outOfRange: ErrorCode { leaderEpoch == nil ? .notLeaderOrFollower : .offsetOutOfRange }
+
+    /// What is said of a replica that has failed: others go on without it, and clients are to look for
+    /// them.
+    private var failure: ErrorCode { replica.isAlone ? .kafkaStorageError : .notLeaderOrFollower }
 
     // MARK: DeleteRecords
 
@@ -502,6 +513,7 @@ struct AppendProblem: Error {
         case .notLeader, .stopped, .unknownGroup: self.init(.notLeaderOrFollower)
         // Retriable, and true: it did not get in before its time.
         case .overloaded, .outcomeUnknown, .timedOut: self.init(.requestTimedOut)
+        case .tooLarge: self.init(.messageTooLarge)
         case .storageFailed, .logConflict, .snapshotFailed:
             self.init(.kafkaStorageError)
         case .rejected, .changePending, .logHasNoBase: self.init(.notLeaderOrFollower)

@@ -80,7 +80,12 @@ extension PartitionShard {
         case .founder(let voters):
             let membership = Membership(voters: voters.map { ReplicaID(UInt64($0)) })
             if log.appliedRaftIndex == 0 {
-                let storage = WALRaftStorage.bootstrapped(group: group, membership: membership)
+                let storage = WALRaftStorage.bootstrapped(
+                    group: group,
+                    membership: membership,
+                    votedUpTo: start.votedUpTo,
+                    as: own
+                )
                 storage.letPendingRest()
                 return storage
             }

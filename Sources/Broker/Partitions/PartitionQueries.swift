@@ -75,15 +75,21 @@ extension PartitionShard {
         }
     }
 
+    /// Where an epoch ended; a consumer goes back to there.
     func endOffset(
         of id: TopicPartition,
         group: UInt64,
         epoch: Int32,
         clientEpoch: Int32
-    ) -> (error: ErrorCode, epoch: Int32, endOffset: Int64) {
+    ) async -> (error: ErrorCode, epoch: Int32, endOffset: Int64) {
         guard let partition = partition(id, of: group) else {
             return (.notLeaderOrFollower, -1, -1)
         }
+        if let error = partition.checkLeadership(clientEpoch: clientEpoch) {
+            return (error, -1, -1)
+        }
+        // Others may lead by now, and have what this one lacks.
+        guard await partition.confirmsLead() else { return (.notLeaderOrFollower, -1, -1) }
         if let error = partition.checkLeadership(clientEpoch: clientEpoch) {
             return (error, -1, -1)
         }

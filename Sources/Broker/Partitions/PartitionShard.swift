@@ -91,10 +91,10 @@ actor PartitionShard {
     private var lastOldest: UInt64 = 0
     /// When the log last had room, or was seen to give back a file.
     private var logMoved: Int64 = 0
-    private(set) var isLogStuck = false
+    private var isLogStuck = false
     private var retreat = DiskFullRetreat()
     private let limiter: LogLimiter
-    private let readLimiter: LogLimiter
+    let readLimiter: LogLimiter
 
     nonisolated var nodeID: Int32 { Int32(truncatingIfNeeded: environment.replicaID.rawValue) }
 
@@ -114,16 +114,22 @@ actor PartitionShard {
         manager.urgeRelief()
         watchDisk()
         watchLog(now)
-        if isDiskFull || isLogStuck { giveWay() } else { retreat.end() }
-        let rests = swept.isEmpty && !manager.isUnderPressure && !isDiskFull && !isLogStuck
+        let isFull = status.isFull
+        if isFull { giveWay() } else { retreat.end() }
+        let rests = swept.isEmpty && !manager.isUnderPressure && !isFull
         planSweep(
             after: rests
                 ? min(Self.restingInterval, max(0, retentionDue - now)) : Self.sweepInterval
         )
     }
 
-    /// Neither the log nor segments find room.
-    var isDiskFull: Bool { flusher.isDiskFull || environment.wal.isShort }
+    /// Whether the log and segments find room.
+    var status: NodeStatus {
+        NodeStatus(
+            isDiskFull: flusher.isDiskFull || environment.wal.isShort,
+            isLogStuck: isLogStuck
+        )
+    }
 
     private func produceWaits(in partition: Partition) {
         swept.append(partition)
@@ -174,7 +180,7 @@ actor PartitionShard {
     }
 
     /// Has the best of the followers lead, if there is one that can.
-    private func handOver(_ partition: Partition) {
+    func handOver(_ partition: Partition) {
         let status = partition.replica.status
         guard let heir = DiskFullRetreat.heir(of: status, linked: manager.peers) else { return }
         try? partition.replica.transferLeadership(to: heir)
@@ -387,303 +393,6 @@ actor PartitionShard {
     func relieve(below file: UInt64) async {
         await withUnsafeContinuation { continuation in
             manager.relieve(below: file) { _ in continuation.resume() }
-        }
-    }
-
-    // MARK: Requests
-
-    /// Appends batches in their order; returns once all are where `point` says.
-    func append(
-        _ items: [AppendItem],
-        until point: AppendPoint = .committed,
-        timeoutMilliseconds: Int32
-    ) async -> [AppendResult] {
-        await withUnsafeContinuation { continuation in
-            append(items, until: point, timeoutMilliseconds: timeoutMilliseconds) {
-                continuation.resume(returning: $0)
-            }
-        }
-    }
-
-    /// Appends batches in their order, and calls `done` once all are where `point` says.
-    ///
-    /// `done` is called on this loop, and before this returns if there is nothing to wait for.
-    func append(
-        _ items: [AppendItem],
-        until point: AppendPoint,
-        timeoutMilliseconds: Int32,
-        done: @escaping @Sendable ([AppendResult]) -> Void
-    ) {
-        let deadline =
-            loop.clock.monotonicNanoseconds + .milliseconds(Int64(max(0, timeoutMilliseconds)))
-        let wait = ProduceWait(count: items.count, deadline: deadline)
-        for (slot, item) in items.enumerated() {
-            guard let partition = partition(item.partition, of: item.groupID) else {
-                wait.settle(slot, AppendResult(error: .notLeaderOrFollower))
-                continue
-            }
-            if let problem = refusal(to: partition) {
-                partition.log.producers.refuse(item.batch)
-                wait.settle(slot, AppendResult(error: .kafkaStorageError, message: problem))
-                continue
-            }
-            partition.append(
-                item.batch,
-                // The limit is for producers, which do not write to the broker's own topics.
-                maxBytes: partition.isInternal ? .max : partition.configuration.maxMessageBytes,
-                until: point,
-                to: wait,
-                slot: slot
-            )
-        }
-        wait.whenDone { done(self.resultsWithLeaders($0, items)) }
-    }
-
-    /// Tells those who came to the wrong node where to go.
-    private func resultsWithLeaders(
-        _ results: [AppendResult],
-        _ items: [AppendItem]
-    ) -> [AppendResult] {
-        guard results.contains(where: { $0.error == .notLeaderOrFollower }) else { return results }
-        var results = results
-        for slot in results.indices where results[slot].error == .notLeaderOrFollower {
-            results[slot].leader =
-                partition(items[slot].partition, of: items[slot].groupID)?.knownLeader
-        }
-        return results
-    }
-
-    /// Why nothing may be appended now; what is appended must have room in the log and later in
-    /// segments.
-    private func refusal(to partition: Partition) -> String? {
-        let wal = environment.wal
-        if partition.replica.usesReserve { return wal.isFull ? Self.diskFull : nil }
-        if wal.isShort { return Self.diskFull }
-        // The broker's own records are few.
-        if partition.isInternal { return wal.isFarOverLimit ? Self.overLimit : nil }
-        if flusher.isDiskFull { return Self.diskFull }
-        if partition.replica.cannotRelease,
-            partition.log.unflushedBytes >= SegmentFlusher.flushBytes
-        {
-            return "the partition's segments cannot be written"
-        }
-        return wal.isOverLimit ? Self.overLimit : nil
-    }
-
-    private static let diskFull = "the disk is full"
-    private static let overLimit = "the write-ahead log is at its limit"
-
-    /// Reads partitions in their order until `maxBytes` are found.
-    func read(
-        _ items: [ReadItem],
-        maxBytes: Int,
-        mustReturnOne: Bool
-    ) async -> [ReadOutcome] {
-        var outcomes: [ReadOutcome] = []
-        outcomes.reserveCapacity(items.count)
-        var left = maxBytes
-        var mustReturnOne = mustReturnOne
-        for item in items {
-            let outcome = await read(item, maxBytes: left, mustReturnOne: mustReturnOne)
-            left -= outcome.records.count
-            if !outcome.records.isEmpty { mustReturnOne = false }
-            outcomes.append(outcome)
-        }
-        return outcomes
-    }
-
-    private func read(_ item: ReadItem, maxBytes: Int, mustReturnOne: Bool) async -> ReadOutcome {
-        guard let partition = partition(item.partition, of: item.groupID) else {
-            return ReadOutcome(error: .notLeaderOrFollower)
-        }
-        if let error = partition.checkReadable(
-            clientEpoch: item.currentLeaderEpoch,
-            offset: item.offset,
-            mayFollow: item.mayFollow
-        ) {
-            var outcome = ReadOutcome(error: error)
-            if error == .notLeaderOrFollower || error == .fencedLeaderEpoch {
-                outcome.leader = partition.knownLeader
-            }
-            return outcome
-        }
-        var outcome = ReadOutcome(error: .none)
-        outcome.highWatermark = partition.log.logEndOffset.rawValue
-        outcome.logStartOffset = partition.log.logStartOffset.rawValue
-        let range = outcome.logStartOffset...outcome.highWatermark
-        if let rack = item.rack, range.contains(item.offset),
-            let near = preferredReplica(of: partition, rack: rack)
-        {
-            outcome.preferredReplica = near
-            return outcome
-        }
-        if item.lastFetchedEpoch >= 0,
-            let diverging = partition.log.divergence(
-                offset: Offset(item.offset),
-                epoch: LeaderEpoch(item.lastFetchedEpoch),
-                current: LeaderEpoch(partition.leaderEpoch ?? -1)
-            )
-        {
-            outcome.diverging = (diverging.epoch.rawValue, diverging.endOffset.rawValue)
-            return outcome
-        }
-        let limit = min(maxBytes, item.maxBytes)
-        guard limit > 0 || mustReturnOne else { return outcome }
-        if partition.leaderEpoch != nil, item.offset > partition.log.logEndOffset.rawValue,
-            !partition.replica.isAlone
-        {
-            // Whoever asks may have read more than is here: from another that leads by now, of which
-            // this one has not heard. To be told that the offset is out of range would cost that
-            // consumer its place.
-            guard (try? await partition.replica.readIndex()) != nil else {
-                return ReadOutcome(error: .notLeaderOrFollower)
-            }
-            outcome.highWatermark = partition.log.logEndOffset.rawValue
-        }
-        switch partition.log.read(
-            from: Offset(item.offset),
-            maxBytes: max(0, limit),
-            minOneBatch: mustReturnOne
-        )
-        {
-        case .bytes(let rope):
-            outcome.records = rope
-            outcome.isFinal = partition.log.bytesInMemory(from: Offset(item.offset)) > rope.count
-        case .offsetOutOfRange: outcome.error = partition.outOfRange
-        case .cold(let cold):
-            let buffers = environment.readBuffers
-            let found = await environment.coldReader.run {
-                Result { try cold.perform(with: buffers) }
-            }
-            switch found {
-            case .success(let rope):
-                outcome.records = rope
-                outcome.isFinal = true
-            case .failure(let error):
-                outcome.error = cannotRead(partition, from: Offset(item.offset), error)
-            }
-        }
-        return outcome
-    }
-
-    /// Why segments could not be read; what cannot be read here another replica may have, and it is to
-    /// lead.
-    func cannotRead(
-        _ partition: Partition,
-        from offset: Offset,
-        _ error: any Error
-    ) -> ErrorCode {
-        guard partitions[partition.id] === partition else { return .notLeaderOrFollower }
-        // Retention was faster.
-        guard offset >= partition.log.logStartOffset else { return partition.outOfRange }
-        readLimiter.limited { suppressed in
-            environment.log.error(
-                "a partition's segments cannot be read",
-                [
-                    "partition": "\(partition.id)", "error": "\(error)",
-                    "suppressed": "\(suppressed)",
-                ]
-            )
-        }
-        if partition.leaderEpoch != nil { handOver(partition) }
-        return .kafkaStorageError
-    }
-
-    /// Of the followers that keep up, one in the consumer's rack; `nil` if the leader is there too.
-    private func preferredReplica(of partition: Partition, rack: String) -> Int32? {
-        guard partition.leaderEpoch != nil, !partition.replica.isAlone else { return nil }
-        let rackOf = environment.rackOf
-        let own = Int32(truncatingIfNeeded: environment.replicaID.rawValue)
-        guard rackOf(own) != rack else { return nil }
-        let status = partition.replica.status
-        let near = status.followersThatKeepUp.filter { peer in
-            peer.match >= status.commit && manager.peers.isLinked(peer.id)
-                && rackOf(Int32(truncatingIfNeeded: peer.id.rawValue)) == rack
-        }
-        return near.map { Int32(truncatingIfNeeded: $0.id.rawValue) }.min()
-    }
-
-    /// Fires `signal` when any of the partitions has news.
-    func notify(_ signal: FetchSignal, of ids: [TopicPartition]) {
-        for id in ids { partitions[id]?.notify(signal) }
-    }
-
-    func forget(_ signal: FetchSignal, of ids: [TopicPartition]) {
-        for id in ids { partitions[id]?.forget(signal) }
-    }
-}
-
-/// A batch on its way into a partition.
-struct AppendItem: Sendable {
-    let partition: TopicPartition
-    let groupID: UInt64
-    let batch: RecordBatch
-}
-
-/// A partition to read, and from where.
-struct ReadItem: Sendable {
-    let partition: TopicPartition
-    let groupID: UInt64
-    let offset: Int64
-    let maxBytes: Int
-    var currentLeaderEpoch: Int32 = -1
-    var lastFetchedEpoch: Int32 = -1
-    /// The consumer knows that it may read from a follower (KIP-392).
-    var mayFollow = false
-    /// Where the consumer is, if it would rather read from a replica there.
-    var rack: String?
-}
-
-/// What a read found.
-struct ReadOutcome: Sendable {
-    var error: ErrorCode
-    var highWatermark: Int64 = -1
-    var logStartOffset: Int64 = -1
-    var diverging: (epoch: Int32, endOffset: Int64)?
-    var records = ByteRope()
-    /// There is no use in waiting for more, as it ended at a limit; nor are segments read twice for it.
-    var isFinal = false
-    /// Who leads instead, where the client came to the wrong node.
-    var leader: KnownLeader?
-    /// Where the client should rather read; then there are no records.
-    var preferredReplica: Int32?
-
-    init(error: ErrorCode) { self.error = error }
-}
-
-/// What is needed to start a partition.
-struct PartitionStart: Sendable {
-    let id: TopicPartition
-    let topicID: KafkaUUID
-    let groupID: UInt64
-    let configuration: EffectiveTopicConfiguration
-    /// How the replica begins where nothing is remembered of it.
-    let beginning: PartitionBeginning
-    /// What the WAL remembered of the group.
-    var recovered: RecoveredGroup?
-    /// Called on the shard's loop when a leader is known, this node or another, or none any more.
-    var onLeaderChanged: (@Sendable (_ leader: Int32?, _ epoch: Int32) -> Void)?
-    /// Called on the shard's loop when a change of the group's members was applied here.
-    var onMembershipChanged: (@Sendable (Membership) -> Void)?
-    /// Called on the shard's loop before the replica campaigns, with what the segments hold; for
-    /// those that follow the log.
-    var prepare: (@Sendable (Partition, PartitionStateMachine, [RecordBatch]) -> Void)?
-}
-
-/// Why a partition could not be started.
-enum StartProblem: Error, CustomStringConvertible {
-    case missingEntries(TopicPartition, found: String, hasOthers: Bool)
-
-    var description: String {
-        switch self {
-        case .missingEntries(let id, let found, let hasOthers):
-            "\(id) lacks entries between its segments and the write-ahead log: its directory is"
-                + " gone or incomplete (\(found)); "
-                + (hasOthers
-                    ? "stop the node and delete the partition's directory, and it is fetched from"
-                        + " another replica"
-                    : "no other replica has them: restore the directory from a backup, or delete"
-                        + " the topic")
         }
     }
 }

@@ -35,7 +35,8 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     func canApply(_ entry: RaftEntry) -> Bool {
         let payload = ByteSlice(entry.payload)
-        return payload.isEmpty || payload[0] == 0 || PartitionCommand(decoding: payload) != nil
+        if payload.isEmpty || PartitionCommand(decoding: payload) != nil { return true }
+        return payload[0] == 0 && (try? RecordBatch.framed(payload))?.bytes.count == payload.count
     }
 
     func apply(_ entry: RaftEntry) -> ByteSlice {

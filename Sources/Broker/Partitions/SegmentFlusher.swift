@@ -34,7 +34,16 @@ final class SegmentFlusher {
     /// Bytes of entries that are in segments and kept all the same.
     private var keptBytes = 0
     private var reportedUnflushed = 0
+    /// Unflushed bytes from which the largest are looked for again.
+    private var looksFrom = 0
+    /// Of flushes under way or in the queue.
     private var flushingBytes = 0
+    /// Flushes at the worker: no more, so that others who need it have their turn, and a flush that
+    /// waits takes along what comes meanwhile.
+    private static let mostAtOnce = 2
+    private var underWay = 0
+    private var expiry = ExpiryClock()
+    private var queue: [Followed] = []
     /// The last flush found no room; true until one succeeds.
     private(set) var isDiskFull = false
     /// Who finds out whether there is room again.
@@ -43,7 +52,10 @@ final class SegmentFlusher {
     private final class Followed {
         let partition: Partition
         var isFlushing = false
+        var isQueued = false
         var flushingBytes = 0
+        /// When the flush under way, or the last, was handed to the worker.
+        var began: Int64 = 0
         var isWanted = false
         /// It failed, and the time of the next attempt has not come.
         var isBackingOff = false
@@ -92,7 +104,8 @@ final class SegmentFlusher {
         partition.onCommitted = { [unowned self] in committed(entry) }
         partition.replica.onReleaseWanted = { [unowned self] in
             entry.mustRelease = true
-            want(entry)
+            // It is asked again if that does not suffice.
+            if !entry.isFlushing { want(entry) }
         }
     }
 
@@ -101,6 +114,10 @@ final class SegmentFlusher {
         // They keep the partition, and it them.
         partition.onCommitted = nil
         partition.replica.onReleaseWanted = nil
+        if entry.isQueued {
+            queue.removeAll { $0 === entry }
+            dequeued(entry)
+        }
         forgetKept(entry)
         finishWaiting(entry)
         reportMemory()
@@ -115,13 +132,24 @@ final class SegmentFlusher {
         }
     }
 
+    /// Drops what is deleted, too much, or too old.
     func applyRetention(to partitions: [Partition]) {
+        let newest = partitions.lazy.compactMap { $0.log.maxTimestamp?.timestamp }
+        let expires = expiry.mayExpire(by: loop.clock, newest: newest.max()) {
+            log.warning(
+                "the clock is far from where it was when records were last written: none expires for"
+                    + " an hour; see that it is right"
+            )
+        }
         let now = loop.clock.wallMilliseconds
         for partition in partitions {
             guard let entry = followed[partition.groupID] else { continue }
             entry.isRetentionDue = entry.isFlushing
-            guard let removal = partition.log.applyRetention(now: now) else { continue }
-            entry.removals.append(removal)
+            if let removal = partition.log.applyRetention(now: now, expires: expires) {
+                entry.removals.append(removal)
+            } else if !isDiskFull || entry.removals.isEmpty || entry.isFlushing {
+                continue
+            }
             if isDiskFull { beginRemoving(entry) } else { want(entry) }
         }
     }
@@ -130,12 +158,15 @@ final class SegmentFlusher {
     private func performRemovals(_ entry: Followed) {
         let removals = entry.removals
         entry.removals = []
-        guard !removals.isEmpty else { return }
-        worker.execute { [log] in
-            do {
-                for removal in removals { try removal.perform() }
-            } catch {
+        // The files of a partition that is gone go with its directory; others may have their names.
+        guard !removals.isEmpty, followed[entry.partition.groupID] === entry else { return }
+        // What is left is tried again after the next flush.
+        let keep = LoopCompletion<PartitionLog.Removal> { entry.removals.append($0) }
+        worker.execute { [log, loop] in
+            for removal in removals {
+                guard let (left, error) = removal.perform() else { continue }
                 log.warning("old segments could not be removed", ["error": "\(error)"])
+                loop.execute { keep.run(left) }
             }
         }
     }
@@ -143,7 +174,7 @@ final class SegmentFlusher {
     private func committed(_ entry: Followed) {
         reportMemory()
         if entry.partition.log.unflushedBytes >= Self.flushBytes { want(entry) }
-        if entry.partition.replica.cannotRelease { holdBack(entry) }
+        if isDiskFull || entry.partition.replica.cannotRelease { holdBack(entry) }
         // What is being written will not be there much longer.
         if cache.isOverBudget(without: flushingBytes) { flushLargest() }
     }
@@ -153,25 +184,36 @@ final class SegmentFlusher {
     private func holdBack(_ entry: Followed) {
         let (log, replica) = (entry.partition.log, entry.partition.replica)
         // A snapshot has taken the place of what could not be written.
-        if log.unflushedBytes == 0 { replica.cannotRelease = false }
-        replica.isHeldBack = replica.cannotRelease && log.unflushedBytes >= Self.flushBytes
+        if log.unflushedBytes == 0 {
+            replica.cannotRelease = false
+            entry.isBackingOff = false
+        }
+        let isMuch = log.unflushedBytes >= Self.flushBytes
+        // On a full disk all of them wait, and together hold more than each may.
+        let lacksRoom = isDiskFull && !replica.usesReserve && (isMuch || cache.isOverBudget)
+        replica.isHeldBack = lacksRoom || (replica.cannotRelease && isMuch)
     }
 
     /// Tells the node how much memory cannot be given back before it is flushed.
     private func reportMemory() {
         let now = cache.unflushedBytes
+        looksFrom = min(looksFrom, now + cache.budget / 16)
         budget.add(now - reportedUnflushed)
         reportedUnflushed = now
     }
 
+    /// Flushes enough for a while: there may be very many partitions to look at.
     private func flushLargest() {
-        guard !isDiskFull else { return }
-        let largest = followed.values.filter { !$0.isFlushing && !$0.isBackingOff }
-            .max {
-                ($0.partition.log.unflushedBytes, $0.partition.groupID)
-                    < ($1.partition.log.unflushedBytes, $1.partition.groupID)
-            }
-        if let largest, largest.partition.log.unflushedBytes > 0 { want(largest) }
+        guard !isDiskFull, flushingBytes == 0 || cache.unflushedBytes >= looksFrom else { return }
+        let idle = followed.values.filter { !$0.isFlushing && !$0.isQueued && !$0.isBackingOff }
+            .map { (bytes: $0.partition.log.unflushedBytes, id: $0.partition.groupID, entry: $0) }
+            .filter { $0.bytes > 0 }
+            .sorted { ($1.bytes, $0.id) < ($0.bytes, $1.id) }
+        for next in idle {
+            want(next.entry)
+            guard cache.isOverBudget(without: flushingBytes - cache.budget / 8) else { break }
+        }
+        looksFrom = cache.unflushedBytes + cache.budget / 16
     }
 
     private func want(_ entry: Followed) {
@@ -184,10 +226,36 @@ final class SegmentFlusher {
             finishWaiting(entry)
             return
         }
-        begin(entry)
+        guard underWay >= Self.mostAtOnce else { return begin(entry) }
+        guard !entry.isQueued else { return }
+        entry.isQueued = true
+        entry.flushingBytes = entry.partition.log.unflushedBytes
+        flushingBytes += entry.flushingBytes
+        queue.append(entry)
+    }
+
+    private func dequeued(_ entry: Followed) {
+        entry.isQueued = false
+        flushingBytes -= entry.flushingBytes
+        entry.flushingBytes = 0
+    }
+
+    private func beginNext() {
+        var count = 0
+        while underWay < Self.mostAtOnce, count < queue.count {
+            let entry = queue[count]
+            count += 1
+            dequeued(entry)
+            want(entry)
+        }
+        queue.removeFirst(count)
     }
 
     private func begin(_ entry: Followed) {
+        if entry.isQueued {
+            queue.removeAll { $0 === entry }
+            dequeued(entry)
+        }
         let (log, replica) = (entry.partition.log, entry.partition.replica)
         // In the log the record of a change may be damaged.
         let work = log.beginFlush(
@@ -217,10 +285,14 @@ final class SegmentFlusher {
 
     private func perform(_ work: FlushWork, for entry: Followed) {
         entry.isFlushing = true
+        entry.began = loop.clock.monotonicNanoseconds
+        underWay += 1
         entry.flushingBytes = entry.partition.log.unflushedBytes
         flushingBytes += entry.flushingBytes
         let loop = loop
-        let completion = FlushCompletion { [unowned self] result in finished(entry, result) }
+        let completion = LoopCompletion<FlushResult> { [unowned self] result in
+            finished(entry, result)
+        }
         worker.execute {
             let result = work.perform()
             loop.execute { completion.run(result) }
@@ -230,6 +302,12 @@ final class SegmentFlusher {
     private func finished(_ entry: Followed, _ result: FlushResult) {
         entry.isFlushing = false
         flushingBytes -= entry.flushingBytes
+        underWay -= 1
+        defer {
+            beginNext()
+            // No commit may follow that would see it.
+            if cache.isOverBudget(without: flushingBytes) { flushLargest() }
+        }
         do {
             try entry.partition.log.finishFlush(result)
         } catch {
@@ -244,6 +322,8 @@ final class SegmentFlusher {
         finishWaiting(entry)
         reportMemory()
         if isDiskFull && (probe == nil || probe === entry) { diskHasRoom() }
+        // Whoever waits comes before this one's next.
+        beginNext()
         // Under load the next flush begins at once.
         if entry.isRetentionDue { applyRetention(to: [entry.partition]) }
         if entry.isWanted { want(entry) }
@@ -289,15 +369,27 @@ final class SegmentFlusher {
 
     private func backOff(_ entry: Followed) {
         entry.isBackingOff = true
-        _ = loop.schedule(after: entry.retryDelay) { [unowned self] in retry(entry) }
+        // A disk that takes long to fail would keep the worker from all others.
+        let took = loop.clock.monotonicNanoseconds - entry.began
+        let delay = max(entry.retryDelay, min(10 * took, .seconds(60)))
+        _ = loop.schedule(after: isDiskFull ? entry.retryDelay : delay) { [unowned self] in
+            retry(entry)
+        }
     }
 
     private func retry(_ entry: Followed) {
         entry.isBackingOff = false
         let isCurrent = followed[entry.partition.groupID] === entry
+        // What retention has dropped makes room.
+        if isCurrent && !entry.isFlushing && isDiskFull && !entry.removals.isEmpty {
+            beginRemoving(entry)
+        }
         if isCurrent && !entry.isFlushing { begin(entry) }
         // A snapshot was about to take the place of the log: nothing else would ask again.
-        if isCurrent && !entry.isFlushing && entry.partition.replica.isHeldBack { backOff(entry) }
+        if isCurrent && !entry.isFlushing && entry.partition.replica.isHeldBack {
+            entry.began = loop.clock.monotonicNanoseconds
+            backOff(entry)
+        }
         // Its topic was deleted, or nothing is left to write: another finds out.
         if probe === entry && !entry.isFlushing { diskHasRoom() }
     }
@@ -307,6 +399,7 @@ final class SegmentFlusher {
         if isDiskFull { budget.setStuck(false) }
         isDiskFull = false
         probe = nil
+        for entry in followed.values where entry.partition.replica.isHeldBack { holdBack(entry) }
         let waiting = followed.values.filter { $0.isWanted && !$0.isFlushing && !$0.isBackingOff }
         for entry in waiting.sorted(by: { $0.partition.groupID < $1.partition.groupID }) {
             entry.isWanted = false
@@ -364,9 +457,9 @@ final class SegmentFlusher {
 }
 
 /// Carries a loop-confined completion through a worker and back.
-private final class FlushCompletion: @unchecked Sendable {
+private final class LoopCompletion<Value>: @unchecked Sendable {
     // Unchecked: made and run on the same loop.
-    let run: (FlushResult) -> Void
+    let run: (Value) -> Void
 
-    init(_ run: @escaping (FlushResult) -> Void) { self.run = run }
+    init(_ run: @escaping (Value) -> Void) { self.run = run }
 }

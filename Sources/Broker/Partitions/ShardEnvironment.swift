@@ -13,8 +13,8 @@ struct ShardEnvironment: Sendable {
     let files: FileSystem
     let dataDirectory: String
     let wal: GroupCommitWAL
-    /// Segments are written and partitions opened here.
-    let segmentWriter: Worker
+    /// Segments are written and partitions opened here, those of each loop on a worker of its own.
+    var segmentWriter: Worker
     /// Segments and the WAL are read here.
     let coldReader: Worker
     let readBuffers: ReadBuffers

@@ -10,6 +10,8 @@ final class ClientConnection: Sendable {
     private let lastActive: Atomic<Int64>
     private let waits = Mutex(Waits())
     let referrals = Mutex(Referrals())
+    /// The fetch session it opened last; 0 before there is one.
+    let fetchSession = Atomic<Int32>(0)
 
     private struct Waits {
         var hasEnded = false

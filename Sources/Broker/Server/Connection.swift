@@ -45,6 +45,9 @@ actor Connection: ResponseOwner {
         )
     }
 
+    /// When the last wait for room in the log began that brought none.
+    private var vainSince: Int64?
+
     /// Serves the connection until either side ends it.
     func serve() async {
         let writer = Task.immediate(executorPreference: loop) { await self.writeResponses() }
@@ -152,9 +155,17 @@ actor Connection: ResponseOwner {
         await router.budget.waitForRoom()
     }
 
+    /// What is read right after a wait in vain had come while that lasted: it does not wait as long
+    /// again.
     private func waitForLog(with frame: ByteSlice) async {
         router.budget.add(frame.count)
-        await router.waitForLog(on: loop)
+        let now = loop.clock.monotonicNanoseconds
+        var since = now
+        if let last = vainSince, now - last < ProduceGate.patience + .milliseconds(50) {
+            since = last
+        }
+        await router.waitForLog(on: loop, since: since)
+        vainSince = router.mustWaitForLog(frame) ? since : nil
         router.budget.add(-frame.count)
     }
 

@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Synchronization
 
 /// What one fetch asks for, after its session is taken into account.
 struct FetchPlan: Sendable {
@@ -67,6 +68,9 @@ actor FetchSessions {
     private var generator: SeededGenerator
     /// A session unused for so long gives way to a new one when there is no room.
     private static let evictableAfter = Int64.seconds(120)
+    /// Of all sessions; whoever comes then names all it reads in each request.
+    private static let maxPartitions = 500_000
+    private var partitionCount = 0
 
     init(loop: EventLoop, capacity: Int, generator: SeededGenerator) {
         self.loop = loop
@@ -77,7 +81,7 @@ actor FetchSessions {
     func open(_ request: FetchRequest, usesTopicIDs: Bool) -> Opening {
         let asked = Self.partitions(of: request, usesTopicIDs: usesTopicIDs)
         if request.sessionEpoch == 0 || request.sessionEpoch == -1 {
-            if request.sessionId != 0 { sessions[request.sessionId] = nil }
+            if request.sessionId != 0 { _ = take(request.sessionId) }
             let id = request.sessionEpoch == 0 ? makeSession(asked) : 0
             return .plan(
                 FetchPlan(
@@ -88,11 +92,11 @@ actor FetchSessions {
                 )
             )
         }
-        guard var session = sessions.removeValue(forKey: request.sessionId) else {
+        guard var session = take(request.sessionId) else {
             return .rejected(.fetchSessionIdNotFound)
         }
         guard session.epoch == request.sessionEpoch else {
-            sessions[request.sessionId] = session
+            keep(session, as: request.sessionId)
             return .rejected(.invalidFetchSessionEpoch)
         }
         session.epoch = session.epoch == Int32.max ? 1 : session.epoch + 1
@@ -107,8 +111,11 @@ actor FetchSessions {
             session.order.removeAll { session.entries[$0] == nil }
         }
         for partition in asked { Self.put(partition, into: &session) }
+        guard partitionCount + session.entries.count <= Self.maxPartitions else {
+            return .rejected(.fetchSessionIdNotFound)
+        }
         let partitions = session.order.compactMap { session.entries[$0]?.partition }
-        sessions[request.sessionId] = session
+        keep(session, as: request.sessionId)
         return .plan(
             FetchPlan(
                 partitions: partitions,
@@ -117,6 +124,18 @@ actor FetchSessions {
                 usesTopicIDs: usesTopicIDs
             )
         )
+    }
+
+    /// Has the session end with the connection: a client that comes back opens another.
+    nonisolated func keep(_ id: Int32, for client: ClientConnection) {
+        let earlier = client.fetchSession.exchange(id, ordering: .relaxed)
+        guard earlier == 0 else {
+            return loop.execute { self.assumeIsolated { _ = $0.take(earlier) } }
+        }
+        _ = client.onEnd { [unowned client, self] in
+            let id = client.fetchSession.load(ordering: .relaxed)
+            loop.execute { self.assumeIsolated { _ = $0.take(id) } }
+        }
     }
 
     private static func key(_ partition: FetchPlan.Partition) -> Key {
@@ -135,6 +154,7 @@ actor FetchSessions {
 
     /// The new session's id, or 0 when there is no room for one.
     private func makeSession(_ partitions: [FetchPlan.Partition]) -> Int32 {
+        guard partitionCount + partitions.count <= Self.maxPartitions else { return 0 }
         let now = loop.clock.monotonicNanoseconds
         if sessions.count >= capacity {
             guard
@@ -143,7 +163,7 @@ actor FetchSessions {
                 }),
                 now - oldest.value.lastUsed > Self.evictableAfter
             else { return 0 }
-            sessions[oldest.key] = nil
+            _ = take(oldest.key)
         }
         var id: Int32
         repeat {
@@ -151,8 +171,19 @@ actor FetchSessions {
         } while id == 0 || sessions[id] != nil
         var session = Session(epoch: 1, lastUsed: now)
         for partition in partitions { Self.put(partition, into: &session) }
-        sessions[id] = session
+        keep(session, as: id)
         return id
+    }
+
+    private func keep(_ session: Session, as id: Int32) {
+        sessions[id] = session
+        partitionCount += session.entries.count
+    }
+
+    private func take(_ id: Int32) -> Session? {
+        let session = sessions.removeValue(forKey: id)
+        partitionCount -= session?.entries.count ?? 0
+        return session
     }
 
     /// The response, and in the session a note of what the client has been told.

@@ -10,8 +10,9 @@ struct Referrals {
         let at: Int64
         var staysUntil = Int64.min
     }
-    /// Nanoseconds within which the same question means that.
-    static let memory = Int64.seconds(60)
+    /// Nanoseconds within which the same question means that: more than the five minutes for which
+    /// librdkafka may stay with a follower that has nothing for it.
+    static let memory = Int64.seconds(360)
     static let stay = Int64.seconds(300)
     private static let most = 10_000
 

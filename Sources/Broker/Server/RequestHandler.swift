@@ -101,6 +101,9 @@ enum ResponseFrame {
         } catch {
             return .close("\(M.name) v\(version) cannot be encoded: \(error)")
         }
+        guard writer.count - 4 <= Int(Int32.max) else {
+            return .close("a response of \(writer.count) bytes; ask for less at a time")
+        }
         return .response(writer.finishLengthPrefixed())
     }
 

@@ -39,6 +39,11 @@ final class RequestRouter: Sendable {
         self.gate = gate
     }
 
+    /// Of all lists of a request, as each element takes more memory than it had bytes.
+    ///
+    /// Enough to move a hundred thousand partitions at once.
+    private static let maxElements = 1 << 19
+
     /// Begins the request in a frame, up to its ordering point.
     ///
     /// - Throws: What closes the connection, with nothing begun: a header or body that cannot be
@@ -61,6 +66,7 @@ final class RequestRouter: Sendable {
             )
         }
         reader = ByteReader(frame)
+        reader.elementsLeft = Self.maxElements
         let header = try RequestHeader(
             from: &reader,
             version: handler.api.requestHeaderVersion(for: version)
@@ -83,7 +89,9 @@ final class RequestRouter: Sendable {
         return frame.loadBigEndian(at: 0, as: Int16.self) == APIKey.produce.rawValue
     }
 
-    func waitForLog(on loop: EventLoop) async { await gate?.wait(on: loop) }
+    func waitForLog(on loop: EventLoop, since arrival: Int64) async {
+        await gate?.wait(on: loop, since: arrival)
+    }
 }
 
 /// Why a request could not be routed.

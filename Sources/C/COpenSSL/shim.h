@@ -108,6 +108,18 @@ static inline X509 *chronik_tls_read_certificate(BIO *from)
     return PEM_read_bio_X509(from, NULL, chronik_tls_no_password, NULL);
 }
 
+/* Until when the certificate is valid, in seconds since 1970; -1 if that cannot be told. */
+static inline long long chronik_tls_valid_until(const X509 *certificate)
+{
+    ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
+    int days = 0;
+    int seconds = 0;
+    int known = epoch != NULL
+        && ASN1_TIME_diff(&days, &seconds, epoch, X509_get0_notAfter(certificate)) == 1;
+    ASN1_TIME_free(epoch);
+    return known ? days * 86400LL + seconds : -1;
+}
+
 static inline int chronik_tls_add_chain(SSL_CTX *context, X509 *certificate)
 {
     return (int)SSL_CTX_add1_chain_cert(context, certificate);

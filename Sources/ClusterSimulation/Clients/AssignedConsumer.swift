@@ -20,7 +20,7 @@ final class AssignedConsumer: @unchecked Sendable {
     func run() async {
         let world = client.world
         let reader = PartitionReader(name, client, of: place, from: 0)
-        while !world.isDeleted(place.topic) {
+        while true {
             let wait = Int32([0, 500, 2_000][client.generator.below(3)])
             if case .nothing = await reader.poll(waitMilliseconds: wait) {
                 await client.rest(upTo: .milliseconds(300))

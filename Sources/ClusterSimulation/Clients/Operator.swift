@@ -91,7 +91,7 @@ final class Operator: @unchecked Sendable {
     private func deleteOne() async {
         guard !passing.isEmpty else { return }
         let topic = passing.remove(at: client.generator.below(passing.count))
-        world.record(.deleteTopic(topic.name))
+        world.deletes(topic.name)
         var request = DeleteTopicsRequest()
         request.topicNames = [topic.name]
         request.timeoutMs = 8_000
@@ -101,7 +101,7 @@ final class Operator: @unchecked Sendable {
     private func growOne() async {
         guard let topic = passing.popLast() else { return }
         // Whether it has grown may stay unknown: it is deleted next.
-        world.record(.deleteTopic(topic.name))
+        world.deletes(topic.name)
         var entry = CreatePartitionsRequest.CreatePartitionsTopic()
         entry.name = topic.name
         entry.count = topic.partitions + 1

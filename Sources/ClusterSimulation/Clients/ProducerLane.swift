@@ -53,9 +53,7 @@ final class ProducerLane: @unchecked Sendable {
         "\(producer.name) to \(place): \(pending.count) pending, \(inFlight) in flight"
     }
 
-    private var isDone: Bool {
-        world.isDeleted(place.topic) || (world.areProducersEnding && pending.isEmpty)
-    }
+    private var isDone: Bool { world.areProducersEnding && pending.isEmpty }
 
     func run() async {
         while !isDone {
@@ -147,7 +145,7 @@ final class ProducerLane: @unchecked Sendable {
 
     /// What is not acknowledged, oldest first, one request after the other.
     private func sendAgain() async {
-        while let batch = pending.first, !world.isDeleted(place.topic) {
+        while let batch = pending.first {
             await findWay()
             guard let way else { continue }
             let answer = await produce(batch, at: way.node, way.connection, isAgain: true)

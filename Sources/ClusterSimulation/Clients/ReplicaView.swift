@@ -18,7 +18,7 @@ enum ReplicaView {
             let part = answer.responses.first?.partitions.first
         else { return nil }
         switch ErrorCode(rawValue: part.errorCode) {
-        case .some(.none), .offsetOutOfRange, .offsetNotAvailable:
+        case .some(.none), .offsetOutOfRange, .notLeaderOrFollower:
             guard part.highWatermark >= 0, part.logStartOffset >= 0 else { return nil }
             return (part.logStartOffset, part.highWatermark)
         default: return nil

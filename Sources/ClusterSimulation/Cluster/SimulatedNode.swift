@@ -196,6 +196,7 @@ struct ClusterShape {
         groups.initialRebalanceDelay = 200
         groups.minSessionTimeout = 1_000
         groups.snapshotRecords = groupSnapshotRecords
+        groups.keptRecords = 0
         let raftAddress = { (id: Int) in SocketAddress(host: "node\(id)", port: 5001) }
         var cluster = ClusterSettings(
             clusterID: "simulated-cluster-0001",

@@ -45,7 +45,7 @@ final class Troubles {
     private func met(_ mark: CoverageMark, _ a: UInt64, _ b: UInt64) {
         guard let node = world.nodes.first(where: \.isInTurn) else { return }
         if mark == .electionWon { world.electionWon(by: node, group: a, term: b) }
-        if mark == .logEndLost { world.logEndLost(by: node) }
+        if mark == .logEndLost { world.logEndLost(by: node, of: a) }
         if isOn { upsets.met(mark, at: node) }
     }
 
@@ -268,7 +268,7 @@ final class Troubles {
             let outcome = await admin.replaceNode(handed.value.1.id)
             let (troubles, node) = handed.value
             if case .refused = outcome { node.mayBeReplaced = false }
-            guard outcome == .mayStart, node.state == .lost else {
+            guard outcome == .done, node.state == .lost else {
                 return troubles.after(.seconds(1)) { troubles.replace(node) }
             }
             troubles.tell("node \(node.id) is replaced")

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaHistory
 import KafkaProtocol
 import Platform
@@ -81,7 +82,8 @@ final class ClusterWorld: @unchecked Sendable {
     var isOver = false
     /// Where partitions end, once nobody writes any more.
     var finalEnds: [TopicPartition: Int64] = [:]
-    private var deleted: Set<String> = []
+    /// The Raft groups of topics that somebody asked to delete.
+    private var deletedGroups: Set<UInt64> = []
     private var producerIDs: [Int64: String] = [:]
     private var probeGenerator: ClusterGenerator
 
@@ -178,7 +180,12 @@ final class ClusterWorld: @unchecked Sendable {
         return topic.keepsReplicas && Int(topic.replicas) == nodes.count
     }
 
-    func isDeleted(_ topic: String) -> Bool { deleted.contains(topic) }
+    func deletes(_ topic: String) {
+        record(.deleteTopic(topic))
+        for known in nodes.compactMap({ $0.image.topic(topic) }) {
+            deletedGroups.formUnion(known.partitions.map(\.groupID))
+        }
+    }
 
     func producerStarted(_ name: String, id: Int64) {
         if let other = producerIDs.updateValue(name, forKey: id) {
@@ -200,9 +207,10 @@ final class ClusterWorld: @unchecked Sendable {
         )
     }
 
-    /// Nothing but damage takes away what a replica has acknowledged.
-    func logEndLost(by node: SimulatedNode) {
-        if faults.contains(.damage) { return }
+    /// Nothing takes away what a replica has acknowledged but damage, and that its topic is deleted:
+    /// a node may start with metadata that still names it.
+    func logEndLost(by node: SimulatedNode, of group: UInt64) {
+        if faults.contains(.damage) || deletedGroups.contains(group) { return }
         report(.acknowledgedBeforeDurable, "node \(node.id) lost entries that it had acknowledged")
     }
 

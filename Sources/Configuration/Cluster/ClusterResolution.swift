@@ -186,7 +186,7 @@ struct ClusterResolution {
                     )
                 }
                 if let address = node.kafkaAddress, address == other.kafkaAddress,
-                    other.id != node.id
+                    other.id != node.id, !configuration.cluster.producesAreProxied
                 {
                     problems.append(
                         "nodes \(other.id) and \(node.id) have the same kafka address \(address)"

@@ -26,7 +26,7 @@ extension ServerSettings {
                 "advertised.raft.addr",
                 optional: \.cluster.advertisedRaftAddress,
                 .address,
-                "Address other nodes are told to connect to; else this node's in the file, or raft.addr."
+                "Address the node is known by; the others connect to what their own [[nodes]] or peers say."
             ),
             Setting(
                 "peers",
@@ -108,7 +108,7 @@ extension ServerSettings {
                 "metadata.acks",
                 \.cluster.metadataAcks,
                 .named,
-                "When metadata writes are acknowledged: synced on a majority, or on the leader alone. CHRONIK_USE_METADATA_WAL=true says leader."
+                "When metadata writes are acknowledged: synced on a majority, or on the leader alone. CHRONIK_USE_METADATA_WAL=true is also accepted for leader."
             ),
             Setting(
                 "produce.proxy",

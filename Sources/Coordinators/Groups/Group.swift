@@ -33,6 +33,15 @@ struct GroupMember {
     /// Whether its SyncGroup of this generation has come.
     var hasSynced = false
 
+    /// What it tells of itself, and what it is given.
+    var byteCount: Int {
+        id.utf8.count + clientID.utf8.count + assignment.count + Self.byteCount(of: protocols)
+    }
+
+    static func byteCount(of protocols: [(name: String, metadata: ByteSlice)]) -> Int {
+        protocols.reduce(0) { $0 + $1.name.utf8.count + $1.metadata.count }
+    }
+
     /// Whether it must give signs of life: not while it waits for us.
     var isWatched: Bool { awaitingJoin == nil && awaitingSync == nil }
 
@@ -77,6 +86,11 @@ final class EarliestDeadline {
     func reset() { time = .max }
 }
 
+/// What the members of a coordinator's groups take, in bytes.
+final class MemberMemory {
+    fileprivate(set) var bytes = 0
+}
+
 /// A group: its members, and where they are in the rebalance.
 final class Group {
     let id: String
@@ -85,6 +99,9 @@ final class Group {
     var stateSince: Int64
     /// What the log says of the group; members and generation run ahead of it.
     var committed: GroupMetadataValue?
+    /// New ids of static members are on their way there, and others have come since.
+    var isWritingReplacements = false
+    var hasMoreReplacements = false
     var generation: Int32 = 0
     var protocolType: String?
     var protocolName: String?
@@ -104,11 +121,23 @@ final class Group {
     var assignmentWrite: UInt64?
     var offsets: [String: [Int32: CommittedOffset]] = [:]
     private let earliest: EarliestDeadline
+    private let memory: MemberMemory
 
-    init(id: String, wallMilliseconds: Int64, _ earliest: EarliestDeadline) {
+    init(
+        id: String,
+        wallMilliseconds: Int64,
+        _ earliest: EarliestDeadline,
+        _ memory: MemberMemory
+    ) {
         self.id = id
         stateSince = wallMilliseconds
         self.earliest = earliest
+        self.memory = memory
+    }
+
+    deinit {
+        for member in members { memory.bytes -= member.byteCount }
+        for pending in pendingMembers { memory.bytes -= pending.id.utf8.count }
     }
 
     var isEmpty: Bool { members.isEmpty }
@@ -123,22 +152,25 @@ final class Group {
     func member(instance: String) -> GroupMember? { members.first { $0.instanceID == instance } }
 
     func update(_ id: String, _ change: (inout GroupMember) -> Void) {
-        guard let index = index(of: id) else { return }
-        change(&members[index])
-        note(members[index])
+        if let index = index(of: id) { update(index, change) }
     }
 
     func updateAll(_ change: (inout GroupMember) -> Void) {
-        for index in members.indices {
-            change(&members[index])
-            note(members[index])
-        }
+        for index in members.indices { update(index, change) }
+    }
+
+    private func update(_ index: Int, _ change: (inout GroupMember) -> Void) {
+        let before = members[index].byteCount
+        change(&members[index])
+        memory.bytes += members[index].byteCount - before
+        note(members[index])
     }
 
     func add(_ member: GroupMember) {
         precondition(index(of: member.id) == nil, "member \(member.id) added twice")
         if leader == nil { leader = member.id }
         members.append(member)
+        memory.bytes += member.byteCount
         note(member)
     }
 
@@ -146,6 +178,7 @@ final class Group {
     func remove(_ id: String) -> GroupMember? {
         guard let index = index(of: id) else { return nil }
         let member = members.remove(at: index)
+        memory.bytes -= member.byteCount
         if leader == id { leader = members.first?.id }
         return member
     }
@@ -153,24 +186,32 @@ final class Group {
     /// A static member comes back under a new id, in the place of the old.
     func replace(_ old: String, with member: GroupMember) {
         guard let index = index(of: old) else { return }
-        members[index] = member
-        note(member)
+        update(index) { $0 = member }
         if leader == old { leader = member.id }
     }
 
     func addPending(_ id: String, until deadline: Int64) {
         pendingMembers.append((id, deadline))
+        memory.bytes += id.utf8.count
         note(deadline)
     }
 
     func isPending(_ id: String) -> Bool { pendingMembers.contains { $0.id == id } }
 
-    func removePending(_ id: String) { pendingMembers.removeAll { $0.id == id } }
+    func removePending(_ id: String) { _ = removePending { $0.id == id } }
 
     /// Whether the time of any was over.
-    func removePending(dueAt now: Int64) -> Bool {
+    func removePending(dueAt now: Int64) -> Bool { removePending { $0.deadline <= now } }
+
+    private func removePending(
+        where isOver: ((id: String, deadline: Int64)) -> Bool
+    ) -> Bool {
         let count = pendingMembers.count
-        pendingMembers.removeAll { $0.deadline <= now }
+        pendingMembers.removeAll { pending in
+            guard isOver(pending) else { return false }
+            memory.bytes -= pending.id.utf8.count
+            return true
+        }
         return pendingMembers.count < count
     }
 

@@ -1,4 +1,4 @@
-package import Bytes
+import Bytes
 package import KafkaMessages
 package import KafkaProtocol
 
@@ -11,9 +11,13 @@ package struct GroupSettings: Sendable {
     package var offsetMetadataMaxBytes = 4_096
     package var offsetsRetention: Int64 = 604_800_000
     package var maxGroups = 100_000
+    /// Bytes that all members of a partition's groups may tell of themselves.
+    package var memberBytes = 64 << 20
     /// Records of a partition of `__consumer_offsets` after which its groups are written to it once
     /// more, at least.
     package var snapshotRecords: Int64 = 10_000
+    /// How many older records stay in the log when it is cut, for tools that follow it.
+    package var keptRecords: Int64 = 5_000
 
     package init() {}
 }
@@ -28,6 +32,7 @@ package final class GroupCoordinatorShard {
     let settings: GroupSettings
     private(set) var groups: [String: Group] = [:]
     let earliest = EarliestDeadline()
+    let memory = MemberMemory()
     /// Called when a write is committed or has failed.
     private var writesUnderWay: [UInt64: (ErrorCode, inout GroupEffects, Int64) -> Void] = [:]
     private var nextWrite: UInt64 = 1
@@ -65,7 +70,7 @@ package final class GroupCoordinatorShard {
     func group(_ id: String) -> Group? { groups[id] }
 
     func makeGroup(_ id: String) -> Group {
-        let group = Group(id: id, wallMilliseconds: wallMilliseconds(), earliest)
+        let group = Group(id: id, wallMilliseconds: wallMilliseconds(), earliest, memory)
         groups[id] = group
         return group
     }
@@ -110,8 +115,8 @@ package final class GroupCoordinatorShard {
     ///
     /// Offsets always; members only while another node leads, because a live group is ahead of
     /// its log.
-    package func replay(key: ByteSlice, value: ByteSlice?, isLoading: Bool) {
-        guard let record = try? GroupRecords.decode(key: key, value: value) else {
+    package func replay(_ record: CoordinatorRecord, isLoading: Bool) {
+        guard let record = try? GroupRecords.decode(record) else {
             unknownRecords += 1
             return
         }
@@ -178,6 +183,11 @@ package final class GroupCoordinatorShard {
             let offsets = group.offsets.values.reduce(0) { $0 + $1.count }
             return sum + offsets + (group.committed == nil ? 0 : 1)
         }
+    }
+
+    /// When an offset was last committed, in milliseconds since 1970.
+    package var newestCommit: Int64? {
+        groups.values.lazy.flatMap(\.offsets.values).flatMap(\.values).map(\.commitTimestamp).max()
     }
 
     /// What the log says of a group, in as few records as there can be.
@@ -305,9 +315,10 @@ package final class GroupCoordinatorShard {
     /// A topic is gone, and with it the offsets in it; not those in another of the name.
     package func topicDeleted(_ topic: String, id: KafkaUUID, now: Int64) -> GroupEffects {
         var effects = GroupEffects()
-        for group in groups.values.sorted(by: { $0.id < $1.id }) where group.offsets[topic] != nil {
-            // One of them may be in the next topic of the name; the rest is found by its age.
-            guard !commitsUnderWay.hasAny(of: group.id) else { continue }
+        let readers = groups.values.filter { $0.offsets[topic] != nil }
+        // One of those under way may be in the next topic of the name; the rest is found by its age.
+        for group in readers.sorted(by: { $0.id < $1.id })
+        where !commitsUnderWay.hasAny(of: group.id) {
             let records = tombstones(of: group) { name, _, offset in
                 name == topic && (offset.topicID == id || offset.topicID == .zero)
             }
@@ -319,8 +330,8 @@ package final class GroupCoordinatorShard {
     /// An offset of that age, in a topic that is not known, is in one that was deleted.
     private static let unknownTopicPatience: Int64 = 3_600_000
 
-    /// Forgets the offsets of groups that have been empty for long, and groups without any; and those
-    /// in topics that are gone.
+    /// Forgets the offsets of groups that have been empty for long, and groups without any; those in
+    /// topics that a group reads no more; and those in topics that are gone.
     package func expireOffsets(
         isKnown: (_ topic: String, _ id: KafkaUUID) -> Bool = { _, _ in true }
     ) -> GroupEffects {
@@ -336,16 +347,25 @@ package final class GroupCoordinatorShard {
                 _ = write(orphans, &effects) { _, _, _ in }
                 continue
             }
-            guard group.isIdle else { continue }
+            guard group.isIdle else {
+                // What its members have not read for long they read no more.
+                guard group.state == .stable, let read = subscribedTopics(of: group) else {
+                    continue
+                }
+                let left = tombstones(of: group) { topic, _, offset in
+                    !read.contains(topic)
+                        && now - offset.commitTimestamp > settings.offsetsRetention
+                }
+                if !left.isEmpty { _ = write(left, &effects) { _, _, _ in } }
+                continue
+            }
             // A simple consumer's group has no state that changes: its commits keep it alive.
             let since = group.protocolType == nil ? Int64.min : group.stateSince
             var records = tombstones(of: group) { _, _, offset in
                 now - max(since, offset.commitTimestamp) > settings.offsetsRetention
             }
             let kept = group.offsets.values.reduce(0) { $0 + $1.count } - records.count
-            if kept == 0 && now - group.stateSince > settings.offsetsRetention {
-                records.append(GroupRecords.groupRemoved(group.id))
-            }
+            if kept == 0 { records.append(GroupRecords.groupRemoved(group.id)) }
             guard !records.isEmpty else { continue }
             _ = write(records, &effects) { _, _, _ in }
         }

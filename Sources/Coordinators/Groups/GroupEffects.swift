@@ -1,5 +1,6 @@
 package import Bytes
 package import KafkaMessages
+package import KafkaProtocol
 
 /// Names a request that waits for its reply.
 package struct ReplyToken: Hashable, Sendable {
@@ -27,8 +28,20 @@ package enum GroupReply: Sendable, Equatable {
 package struct CoordinatorRecord: Sendable, Equatable {
     package let key: ByteSlice
     package let value: ByteSlice?
+    /// What Kafka's formats have no place for.
+    package let headers: [Record.Header]
 
-    package var byteCount: Int { key.count + (value?.count ?? 0) }
+    package init(key: ByteSlice, value: ByteSlice?, headers: [Record.Header] = []) {
+        self.key = key
+        self.value = value
+        self.headers = headers
+    }
+
+    package var byteCount: Int {
+        headers.reduce(key.count + (value?.count ?? 0)) {
+            $0 + $1.key.utf8.count + ($1.value?.count ?? 0)
+        }
+    }
 }
 
 /// What a coordinator wants done, in order.

@@ -29,11 +29,27 @@ private struct Joining {
             ? Int64(request.sessionTimeoutMs) : Int64(request.rebalanceTimeoutMs)
     }
 
+    /// Clients name a handful; all are compared with those of all members.
+    private static let maxProtocols = 100
+    private static let maxMetadataBytes = 1 << 20
+
+    var byteCount: Int { client.clientID.utf8.count + GroupMember.byteCount(of: protocols) }
+
+    var isOfSaneSize: Bool {
+        protocols.count <= Self.maxProtocols
+            && protocols.reduce(0) { $0 + $1.metadata.count } <= Self.maxMetadataBytes
+    }
+
     var hasStorableNames: Bool {
         let limit = GroupRecords.maxNameBytes
         return client.clientID.utf8.count <= limit && request.protocolType.utf8.count <= limit
             && request.groupInstanceId?.utf8.count ?? 0 <= limit
             && protocols.allSatisfy { $0.name.utf8.count <= limit }
+    }
+
+    /// Without the request around them.
+    var ownProtocols: [(name: String, metadata: ByteSlice)] {
+        protocols.map { ($0.name, $0.metadata.copied()) }
     }
 
     func member(_ id: String) -> GroupMember {
@@ -44,7 +60,7 @@ private struct Joining {
             clientHost: client.host,
             sessionTimeout: Int64(request.sessionTimeoutMs),
             rebalanceTimeout: rebalanceTimeout,
-            protocols: protocols,
+            protocols: ownProtocols,
             awaitingJoin: token,
             sessionDeadline: now + Int64(request.sessionTimeoutMs)
         )
@@ -66,7 +82,7 @@ extension GroupCoordinatorShard {
             client: client,
             token: token,
             now: now,
-            protocols: request.protocols.map { ($0.name, $0.metadata.copied()) }
+            protocols: request.protocols.map { ($0.name, $0.metadata) }
         )
         if let code = join(joining, &effects) {
             effects.replies.append(
@@ -80,11 +96,14 @@ extension GroupCoordinatorShard {
     private func join(_ joining: Joining, _ effects: inout GroupEffects) -> ErrorCode? {
         let request = joining.request
         guard Self.isValid(groupID: request.groupId) else { return .invalidGroupId }
-        guard joining.hasStorableNames else { return .invalidRequest }
+        guard joining.isOfSaneSize && joining.hasStorableNames else { return .invalidRequest }
         let session = Int64(request.sessionTimeoutMs)
         guard session >= settings.minSessionTimeout, session <= settings.maxSessionTimeout else {
             return .invalidSessionTimeout
         }
+        let known = group(request.groupId)?.member(request.memberId)
+        let growth = joining.byteCount - (known?.byteCount ?? 0)
+        guard hasRoom(for: growth) else { return .coordinatorNotAvailable }
         guard let group = group(request.groupId) else {
             guard request.memberId.isEmpty else { return .unknownMemberId }
             guard groups.count < settings.maxGroups else { return .coordinatorNotAvailable }
@@ -100,8 +119,13 @@ extension GroupCoordinatorShard {
             ? joinUnknown(joining, group, &effects) : joinKnown(joining, group, &effects)
     }
 
+    /// Whether members may tell so much more of themselves; no more they always may.
+    func hasRoom(for bytes: Int) -> Bool {
+        bytes <= 0 || memory.bytes + bytes <= settings.memberBytes
+    }
+
     private func isFull(_ group: Group) -> Bool {
-        group.members.count + group.pendingMembers.count >= settings.maxGroupSize
+        group.members.count >= settings.maxGroupSize
     }
 
     /// A member without an id: a new one, or a static one that has restarted.
@@ -145,6 +169,11 @@ extension GroupCoordinatorShard {
         if group.isPending(id) {
             guard request.groupInstanceId == nil else { return .unknownMemberId }
             group.removePending(id)
+            // Many may have been given an id: who comes back first is in.
+            guard !isFull(group) else {
+                tryCompleteJoin(group, joining.now, &effects)
+                return .groupMaxSizeReached
+            }
             addMember(joining, group, id: id, &effects)
             return nil
         }
@@ -208,7 +237,7 @@ extension GroupCoordinatorShard {
                     (old, .join(Self.joinFailure(.rebalanceInProgress, memberID: member.id)))
                 )
             }
-            member.protocols = joining.protocols
+            member.protocols = joining.ownProtocols
             member.sessionTimeout = Int64(joining.request.sessionTimeoutMs)
             member.rebalanceTimeout = joining.rebalanceTimeout
             member.clientID = joining.client.clientID
@@ -243,6 +272,7 @@ extension GroupCoordinatorShard {
                 group.selectProtocol() == name && member.subscribes(like: old, by: name)
             } ?? false
         guard group.state == .stable && isUnchanged else {
+            writeReplacements(in: group, &effects)
             if group.state == .preparingRebalance {
                 tryCompleteJoin(group, joining.now, &effects)
             } else {
@@ -274,6 +304,66 @@ extension GroupCoordinatorShard {
                 namesLeader: wasLeader && knowsSkip,
                 skipsAssignment: wasLeader && knowsSkip
             )
+        }
+    }
+
+    /// Writes down the new ids of static members before anybody is told.
+    ///
+    /// The rebalance may end at another coordinator, which would take them for others.
+    func writeReplacements(in group: Group, _ effects: inout GroupEffects) {
+        // A whole group may restart: one write is under way at a time, for all that came meanwhile.
+        guard !group.isWritingReplacements else {
+            group.hasMoreReplacements = true
+            return
+        }
+        guard var value = group.committed else { return }
+        let ids = Dictionary(
+            group.members.compactMap { member in member.instanceID.map { ($0, member.id) } },
+            uniquingKeysWith: { first, _ in first }
+        )
+        var hasChanged = false
+        for place in value.members.indices {
+            guard let instance = value.members[place].groupInstanceId, let id = ids[instance],
+                id != value.members[place].memberId
+            else { continue }
+            if value.leader == value.members[place].memberId { value.leader = id }
+            value.members[place].memberId = id
+            hasChanged = true
+        }
+        guard hasChanged else { return }
+        group.isWritingReplacements = true
+        _ = write([GroupRecords.group(group.id, value)], &effects) {
+            [unowned self] code, effects, now in
+            group.isWritingReplacements = false
+            let hasMore = group.hasMoreReplacements
+            group.hasMoreReplacements = false
+            if code != .none {
+                refuseUnwritten(in: group, code, now, &effects)
+            } else if hasMore && group.assignmentWrite == nil {
+                // An assignment that is on its way names all members.
+                writeReplacements(in: group, &effects)
+            }
+            tryCompleteJoin(group, now, &effects)
+        }
+    }
+
+    /// Members whose ids are in no log ask again without one.
+    private func refuseUnwritten(
+        in group: Group,
+        _ code: ErrorCode,
+        _ now: Int64,
+        _ effects: inout GroupEffects
+    ) {
+        let logged = group.committed?.members ?? []
+        group.updateAll { member in
+            guard let token = member.awaitingJoin, let instance = member.instanceID,
+                logged.contains(where: {
+                    $0.groupInstanceId == instance && $0.memberId != member.id
+                })
+            else { return }
+            member.awaitingJoin = nil
+            member.sessionDeadline = now + member.sessionTimeout
+            effects.replies.append((token, .join(Self.joinFailure(code, memberID: ""))))
         }
     }
 
@@ -348,13 +438,21 @@ extension GroupCoordinatorShard {
     }
 
     func tryCompleteJoin(_ group: Group, _ now: Int64, _ effects: inout GroupEffects) {
-        guard group.state == .preparingRebalance, group.initialDelayLeft == nil, group.hasAllJoined
+        guard group.state == .preparingRebalance, group.initialDelayLeft == nil, group.hasAllJoined,
+            !group.isWritingReplacements
         else { return }
         completeJoin(group, now, &effects)
     }
 
+    /// Milliseconds between two looks at a write that the group waits for.
+    private static let writePause: Int64 = 100
+
     /// The time to join is up.
     func joinDeadlinePassed(_ group: Group, _ now: Int64, _ effects: inout GroupEffects) {
+        if group.isWritingReplacements {
+            group.joinDeadline = now + Self.writePause
+            return
+        }
         if let left = group.initialDelayLeft {
             // Somebody came during the delay: wait a little for more.
             if group.hasNewMember && left > 0 {

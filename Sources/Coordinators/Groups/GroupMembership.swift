@@ -36,6 +36,8 @@ extension GroupCoordinatorShard {
             return .inconsistentGroupProtocol
         }
         group.update(id) { $0.sessionDeadline = now + $0.sessionTimeout }
+        let given = request.assignments.reduce(0) { $0 + $1.assignment.count }
+        guard hasRoom(for: given) else { return .coordinatorNotAvailable }
         switch group.state {
         case .empty, .dead: return .unknownMemberId
         case .preparingRebalance: return .rebalanceInProgress
@@ -67,6 +69,10 @@ extension GroupCoordinatorShard {
         let record = GroupRecords.group(group, assignments: assignments)
         let id = write([record], &effects) { [unowned self] code, effects, now in
             guard group.state == .completingRebalance, group.generation == generation else {
+                // Static members may have restarted since.
+                if code == .none && group.assignmentWrite == nil {
+                    writeReplacements(in: group, &effects)
+                }
                 return
             }
             group.assignmentWrite = nil
@@ -246,7 +252,8 @@ extension GroupCoordinatorShard {
         var effects = GroupEffects()
         guard earliest.time <= now else { return effects }
         earliest.reset()
-        for group in groups.values.sorted(by: { $0.id < $1.id }) {
+        // Most groups only have offsets.
+        for group in groups.values.filter({ !$0.isIdle }).sorted(by: { $0.id < $1.id }) {
             defer { group.noteDeadlines() }
             if group.removePending(dueAt: now) {
                 tryCompleteJoin(group, now, &effects)

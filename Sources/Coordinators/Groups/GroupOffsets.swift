@@ -4,6 +4,9 @@ package import KafkaProtocol
 extension GroupCoordinatorShard {
     // MARK: OffsetCommit
 
+    /// Of the records that one request becomes: the group's name is in each.
+    private static let maxCommitBytes = 16 << 20
+
     /// Commits offsets, but for those in `refused`, for the reason given there.
     package func commitOffsets(
         _ request: OffsetCommitRequest,
@@ -22,6 +25,7 @@ extension GroupCoordinatorShard {
         let commitTimestamp = wallMilliseconds()
         var refused = refused
         var records: [CoordinatorRecord] = []
+        var bytes = 0
         for topic in request.topics {
             for partition in topic.partitions {
                 let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
@@ -47,6 +51,14 @@ extension GroupCoordinatorShard {
                         offset
                     )
                 )
+                bytes += records[records.count - 1].byteCount
+                guard bytes <= Self.maxCommitBytes else {
+                    let code = ErrorCode.invalidCommitOffsetSize
+                    effects.replies.append(
+                        (token, .offsetCommit(Self.commitResponse(request) { _, _ in code }))
+                    )
+                    return effects
+                }
             }
         }
         let problems = refused
@@ -162,6 +174,7 @@ extension GroupCoordinatorShard {
             return effects
         }
         var records: [CoordinatorRecord] = []
+        var deleted: Set<TopicPartition> = []
         for topic in request.topics {
             var answer = OffsetDeleteResponse.OffsetDeleteResponseTopic()
             answer.name = topic.name
@@ -171,7 +184,11 @@ extension GroupCoordinatorShard {
                 entry.partitionIndex = partition.partitionIndex
                 if isSubscribed {
                     entry.errorCode = ErrorCode.groupSubscribedToTopic.rawValue
-                } else if group.offsets[topic.name]?[partition.partitionIndex] != nil {
+                } else if group.offsets[topic.name]?[partition.partitionIndex] != nil,
+                    deleted.insert(
+                        TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                    ).inserted
+                {
                     records.append(
                         GroupRecords.offset(
                             group: group.id,
@@ -202,7 +219,7 @@ extension GroupCoordinatorShard {
     }
 
     /// The topics the members of a group of consumers subscribe to; `nil` when that is not known.
-    private func subscribedTopics(of group: Group) -> Set<String>? {
+    func subscribedTopics(of group: Group) -> Set<String>? {
         if group.isEmpty { return [] }
         guard group.protocolType == "consumer", let name = group.protocolName else { return nil }
         var topics: Set<String> = []

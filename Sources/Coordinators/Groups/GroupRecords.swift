@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import KafkaProtocol
 
 /// The records of `__consumer_offsets`, in Kafka's own formats: a version, then the message.
 enum GroupRecords {
@@ -30,11 +31,13 @@ enum GroupRecords {
             value.leaderEpoch = offset.leaderEpoch
             value.metadata = offset.metadata
             value.commitTimestamp = offset.commitTimestamp
-            guard offset.topicID != .zero else { return encode(value, version: 3) }
-            value.unknownTaggedFields = [topicIDField(offset.topicID)]
-            return encode(value, version: 4)
+            return encode(value, version: 3)
         }
-        return CoordinatorRecord(key: encode(key, version: 1), value: value)
+        return CoordinatorRecord(
+            key: encode(key, version: 1),
+            value: value,
+            headers: offset.map { topicIDHeader($0.topicID) } ?? []
+        )
     }
 
     static func group(_ group: Group, assignments: [String: ByteSlice]) -> CoordinatorRecord {
@@ -84,8 +87,8 @@ enum GroupRecords {
         return writer.finishContiguous()
     }
 
-    static func decode(key: ByteSlice, value: ByteSlice?) throws(MalformedBytes) -> Decoded {
-        var reader = ByteReader(key)
+    static func decode(_ record: CoordinatorRecord) throws(MalformedBytes) -> Decoded {
+        var reader = ByteReader(record.key)
         switch try reader.readInt16() {
         case 0, 1:
             let key = try OffsetCommitKey(from: &reader, version: 1)
@@ -93,16 +96,21 @@ enum GroupRecords {
                 group: key.group,
                 topic: key.topic,
                 partition: key.partition,
-                try value.map(decodeOffset)
+                try record.value.map { value throws(MalformedBytes) in
+                    try decodeOffset(value, record.headers)
+                }
             )
         case 2:
             let key = try GroupMetadataKey(from: &reader, version: 2)
-            return .group(id: key.group, try value.map(decodeGroup))
+            return .group(id: key.group, try record.value.map(decodeGroup))
         default: return .unknown
         }
     }
 
-    private static func decodeOffset(_ bytes: ByteSlice) throws(MalformedBytes) -> CommittedOffset {
+    private static func decodeOffset(
+        _ bytes: ByteSlice,
+        _ headers: [Record.Header]
+    ) throws(MalformedBytes) -> CommittedOffset {
         var reader = ByteReader(bytes)
         let version = try reader.readInt16()
         guard OffsetCommitValue.validVersions.contains(version) else {
@@ -115,20 +123,25 @@ enum GroupRecords {
             metadata: value.metadata,
             commitTimestamp: value.commitTimestamp
         )
-        if let field = value.unknownTaggedFields.first(where: { $0.tag == topicIDTag }) {
-            var reader = ByteReader(field.data)
+        let header = headers.first { $0.key == topicIDName }?.value
+        if let id = header ?? value.unknownTaggedFields.first(where: { $0.tag == 0 })?.data {
+            var reader = ByteReader(id)
             offset.topicID = try reader.readUUID()
         }
         return offset
     }
 
-    /// The field that Kafka 4.1 has added to the value.
-    private static let topicIDTag: UInt32 = 0
+    /// The header with the id of the offset's topic, 16 bytes.
+    ///
+    /// Kafka 4.1 has a field for it, in values of version 4, which many a tool that reads this topic
+    /// cannot read.
+    private static let topicIDName = "topic.id"
 
-    private static func topicIDField(_ id: KafkaUUID) -> TaggedField {
+    private static func topicIDHeader(_ id: KafkaUUID) -> [Record.Header] {
+        guard id != .zero else { return [] }
         var writer = ByteWriter(capacity: 16)
         writer.write(id)
-        return TaggedField(tag: topicIDTag, data: writer.finishContiguous())
+        return [Record.Header(key: topicIDName, value: writer.finishContiguous())]
     }
 
     private static func decodeGroup(_ bytes: ByteSlice) throws(MalformedBytes) -> GroupMetadataValue

@@ -53,7 +53,8 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     /// By thread.
     private static let watchers = Mutex<[pthread_t: Watch]>([:])
 
-    /// Told of a mark, and of what it was hit for: with an election, its group and term.
+    /// Told of a mark, and of what it was hit for: with an election, its group and term; with a lost
+    /// end, its group.
     package typealias Watch = @Sendable (_ mark: CoverageMark, _ a: UInt64, _ b: UInt64) -> Void
 
     /// This path is taken.

@@ -41,7 +41,8 @@ public final class Histogram: Sendable {
             bucket = min(boundCount, UInt64.bitWidth - ratio.leadingZeroBitCount)
         }
         cells.pointer[bucket].add(1, ordering: .relaxed)
-        cells.pointer[boundCount + 1].add(value, ordering: .relaxed)
+        // Idle consumers fill it in weeks; whoever scrapes takes that for a restart.
+        cells.pointer[boundCount + 1].wrappingAdd(value, ordering: .relaxed)
     }
 
     /// Upper bounds with cumulative counts, the count of all, and the sum.

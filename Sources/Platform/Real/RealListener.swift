@@ -15,20 +15,7 @@ final class RealListener: Listener, @unchecked Sendable {
 
     init(_ address: SocketAddress, on loop: RealEventLoop) throws(NetworkError) {
         precondition(loop.isCurrent, "a listener made outside its loop")
-        let endpoint = try SocketNames.resolve(address)[0]
-        let handle = socket(
-            Int32(endpoint.family),
-            Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue),
-            0
-        )
-        guard handle >= 0 else { throw SocketNames.descriptorFailure() }
-        var on: Int32 = 1
-        setsockopt(handle, SOL_SOCKET, SO_REUSEADDR, &on, socklen_t(MemoryLayout<Int32>.size))
-        guard endpoint.withAddress({ bind(handle, $0, $1) }) == 0 else {
-            let reason = String(cString: strerror(errno))
-            Glibc.close(handle)
-            throw .cannotListen(address: "\(address)", reason: reason)
-        }
+        let handle = try Self.bind(to: address)
         self.loop = loop
         descriptor = handle
         bound = SocketAddress(host: address.host, port: SocketNames.localPort(of: handle))
@@ -40,6 +27,45 @@ final class RealListener: Listener, @unchecked Sendable {
             acceptor = nil
             waiting.resume()
         }
+    }
+
+    /// A socket on the first of a name's addresses that this machine has, those of IPv4 before others:
+    /// clients that name this machine by number try them.
+    private static func bind(to address: SocketAddress) throws(NetworkError) -> Int32 {
+        let found: [SocketNames.Endpoint]
+        do {
+            found = try SocketNames.resolve(address)
+        } catch .refused(_, let reason) {
+            throw .cannotListen(address: "\(address)", reason: reason)
+        }
+        let isFirst = { (endpoint: SocketNames.Endpoint) in endpoint.family == sa_family_t(AF_INET)
+        }
+        var code: Int32 = 0
+        for endpoint in found.filter(isFirst) + found.filter({ !isFirst($0) }) {
+            let handle = socket(
+                Int32(endpoint.family),
+                Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue),
+                0
+            )
+            guard handle >= 0 else { throw SocketNames.descriptorFailure() }
+            var on: Int32 = 1
+            setsockopt(handle, SOL_SOCKET, SO_REUSEADDR, &on, socklen_t(MemoryLayout<Int32>.size))
+            if endpoint.withAddress({ Glibc.bind(handle, $0, $1) }) == 0 {
+                if endpoint.isLoopback && !address.isLoopback { warn(of: address) }
+                return handle
+            }
+            if code == 0 { code = errno }
+            Glibc.close(handle)
+            guard code == EADDRNOTAVAIL else { break }
+        }
+        throw .cannotListen(address: "\(address)", reason: String(cString: strerror(code)))
+    }
+
+    private static func warn(of address: SocketAddress) {
+        Logger("network").warning(
+            "\(address.host) is this machine's loopback address (see /etc/hosts): no other machine "
+                + "can connect; listen on 0.0.0.0, and set what it is reached by"
+        )
     }
 
     override var address: SocketAddress { bound }
@@ -87,6 +113,16 @@ enum SocketNames {
         var length: socklen_t = 0
 
         var family: sa_family_t { storage.ss_family }
+
+        /// 127.0.0.0/8; a name that is ::1 alone is meant to be.
+        var isLoopback: Bool {
+            family == sa_family_t(AF_INET)
+                && withUnsafePointer(to: storage) {
+                    $0.withMemoryRebound(to: sockaddr_in.self, capacity: 1) {
+                        UInt32(bigEndian: $0.pointee.sin_addr.s_addr) >> 24 == 127
+                    }
+                }
+        }
 
         func withAddress<R>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> R) -> R {
             withUnsafePointer(to: storage) {
@@ -204,5 +240,12 @@ enum SocketNames {
             String(decoding: bytes.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
         }
         return UInt16(text(port)).map { SocketAddress(host: text(host), port: $0) }
+    }
+}
+
+extension SocketAddress {
+    /// Whether it says that only this machine is to connect.
+    fileprivate var isLoopback: Bool {
+        host == "localhost" || host == "::1" || host.hasPrefix("127.")
     }
 }

@@ -31,18 +31,6 @@ public final class RealPlatform: HostPlatform {
         loop.execute { [SIGTERM, SIGINT].forEach { loop.watchSignal($0, body) } }
     }
 
-    /// Tells malloc how the process uses memory; for programs, not for libraries, and before the
-    /// first loop.
-    ///
-    /// A few megabytes of what is freed are kept: else each busy turn gives a few pages back to the
-    /// system, and the next one faults them in. One loop does nearly all the work of a small
-    /// machine: it gets the heap that grows by a megabyte, where that of another thread grows by a
-    /// page, each with a system call.
-    package static func tuneMemory(loopCount: Int) {
-        _ = clinux_keep_freed_memory(8 << 20, 4 << 20)
-        if loopCount == 1 { _ = clinux_share_one_heap(1 << 20) }
-    }
-
     /// Lets the process open as many files as the system allows it at most; tells how many that is.
     ///
     /// The usual limit of 1,024 is there for programs that use `select`.

@@ -48,6 +48,14 @@ public struct Term: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     public static let zero = Term(0)
 
+    /// The highest term accepted from outside: who leads in it is often told in 32 bits, and one
+    /// election a second does not get there in 60 years.
+    static let limit = Term(1 << 31 - 1 << 20)
+
+    /// How many elections another replica may be ahead: who followed it to the limit could never be
+    /// led again.
+    static let greatestLead: UInt64 = 1 << 20
+
     @inlinable
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 

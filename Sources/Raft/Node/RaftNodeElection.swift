@@ -186,7 +186,7 @@ extension RaftNode {
             return
         }
         for place in progress.replicas.indices where progress[place].id != id {
-            progress[place].isRecentlyActive = false
+            progress[place].quorumChecked()
         }
     }
 }

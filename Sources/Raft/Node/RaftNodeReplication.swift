@@ -148,7 +148,7 @@ extension RaftNode {
         do throws(RaftLogReadError) {
             let previousTerm = try log.term(at: previous)
             var entries: [RaftEntry] = []
-            if progress[place].state != .replicate || !progress[place].inflight.isFull {
+            if progress[place].takesEntries {
                 entries = try log.entries(
                     in: progress[place].next..<(log.lastIndex + 1),
                     maxBytes: configuration.maxMessageBytes

@@ -9,6 +9,9 @@ extension RaftNode {
         // Its own voice it hears in onPersisted, and never before.
         guard message.from != id else { throw .malformed("from itself") }
         try message.validate()
+        guard message.term.rawValue <= term.rawValue + Term.greatestLead else {
+            throw .malformed("term \(message.term) after \(term)")
+        }
         if isQuiescent && !message.isQuiescing { wake() }
         if try stepClientMessage(message) { return }
         if let commit = message.commitPoint { learn(commit) }
@@ -148,7 +151,7 @@ extension Message {
 
     /// Refuses what no correct replica sends and what arithmetic further on could trip over.
     func validate() throws(RaftStepError) {
-        guard from.rawValue != 0, term.rawValue < 1 << 62 else {
+        guard from.rawValue != 0, term < .limit else {
             throw .malformed("from \(from) in term \(term)")
         }
         switch body {

@@ -13,8 +13,16 @@ public struct PeerStatus: Sendable, Equatable {
     public var inflightMessages: Int
     public var inflightBytes: Int
     public var isPaused: Bool
+    /// Heard from since the last check of the quorum.
     public var isRecentlyActive: Bool
+    /// Heard from between the last two of these checks.
+    public var wasRecentlyActive: Bool
     public var isLearner: Bool
+
+    /// Heard from in the last one or two election timeouts.
+    ///
+    /// Right after a check of the quorum, `isRecentlyActive` holds for nobody.
+    public var isHeard: Bool { isRecentlyActive || wasRecentlyActive }
 }
 
 /// A replica at a glance.
@@ -40,7 +48,7 @@ public struct RaftStatus: Sendable, Equatable {
     /// Learners that lag no more than so many entries: ready to become voters.
     public func promotableLearners(maxLag: Int) -> [ReplicaID] {
         peers.filter { peer in
-            peer.isLearner && peer.isRecentlyActive && peer.state == .replicate
+            peer.isLearner && peer.isHeard && peer.state == .replicate
                 && peer.match.distance(to: lastIndex) <= maxLag
         }.map(\.id)
     }
@@ -79,6 +87,7 @@ extension PeerStatus {
             inflightBytes: progress.inflight.bytes,
             isPaused: progress.isPaused,
             isRecentlyActive: progress.isRecentlyActive,
+            wasRecentlyActive: progress.wasRecentlyActive,
             isLearner: progress.isLearner
         )
     }

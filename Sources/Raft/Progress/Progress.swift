@@ -25,8 +25,14 @@ struct Progress {
     /// Nothing is sent until an answer or a heartbeat's answer comes.
     var isFlowPaused = false
 
+    /// A probe has left since the last answer to one: it may have been too large for the follower now.
+    private(set) var isProbeUnanswered = false
+
     /// It has been heard from since the last check of the quorum.
     var isRecentlyActive: Bool
+
+    /// It was heard from between the last two of these checks.
+    private(set) var wasRecentlyActive = false
 
     /// The highest commit index it has been told, or will have learnt once `next` reaches it.
     var sentCommit = LogIndex.zero
@@ -56,6 +62,15 @@ struct Progress {
         return isFlowPaused
     }
 
+    /// Whether the next append carries entries; else it only asks.
+    var takesEntries: Bool {
+        switch state {
+        case .probe: !isProbeUnanswered
+        case .replicate: !inflight.isFull
+        case .snapshot: false
+        }
+    }
+
     var pendingSnapshot: LogIndex? {
         if case .snapshot(let index) = state { return index }
         return nil
@@ -66,6 +81,7 @@ struct Progress {
         self.match = match
         self.next = next
         isRecentlyActive = false
+        wasRecentlyActive = false
         sentCommit = .zero
         answeredRound = 0
         snapshotFailures = 0
@@ -73,9 +89,16 @@ struct Progress {
         enter(.probe)
     }
 
+    /// The quorum has been checked: it must be heard from anew.
+    mutating func quorumChecked() {
+        wasRecentlyActive = isRecentlyActive
+        isRecentlyActive = false
+    }
+
     private mutating func enter(_ state: State) {
         self.state = state
         isFlowPaused = false
+        isProbeUnanswered = false
         inflight.removeAll()
     }
 
@@ -128,6 +151,7 @@ struct Progress {
             isFlowPaused = inflight.isFull
         case .probe:
             isFlowPaused = true
+            isProbeUnanswered = true
         case .snapshot(let index):
             preconditionFailure(
                 "replica \(id) gets no appends while it waits for snapshot \(index)"
@@ -142,6 +166,7 @@ struct Progress {
 
     /// It has everything up to an index; answers whether that is news.
     mutating func acknowledge(_ index: LogIndex) -> Bool {
+        isProbeUnanswered = false
         guard index > match else { return false }
         match = index
         next = max(next, index + 1)
@@ -164,6 +189,7 @@ struct Progress {
             next = max(min(rejected, hint + 1), match + 1)
         }
         isFlowPaused = false
+        isProbeUnanswered = false
         sentCommit = min(sentCommit, next - 1)
         return true
     }

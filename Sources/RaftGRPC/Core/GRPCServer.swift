@@ -168,6 +168,8 @@ package final class GRPCServer: @unchecked Sendable {
             ("grpc.http2.min_ping_interval_without_data_ms", 1000),
             ("grpc.so_reuseport", 0),
             ("grpc.server_handshake_timeout_ms", 5_000),
+            // Those of nodes have a stream open.
+            ("grpc.max_connection_idle_ms", 60_000),
         ])
         let made = arguments.withUnsafe { cgrpc_server_create($0.baseAddress, $0.count) }
         guard let server = made else { preconditionFailure("gRPC made no server") }
@@ -194,6 +196,7 @@ package final class GRPCServer: @unchecked Sendable {
             } else if count > configuration.maxCalls {
                 call.finish(.failure(.tooManyCalls(limit: UInt64(configuration.maxCalls))))
             } else {
+                service.expectMessage(of: call)
                 service.serve(call)
             }
         }

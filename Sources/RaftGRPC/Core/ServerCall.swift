@@ -13,6 +13,8 @@ final class ServerCall: @unchecked Sendable {
     private let call: UnsafeMutablePointer<cgrpc_call>
     private let isFinished = Atomic(false)
     private let hasEnded = Atomic(false)
+    /// The caller has said something.
+    private let hasSpoken = Atomic(false)
     /// Batches under way, and one more until the call is finished.
     private let uses = Atomic(1)
     private let onOversized: @Sendable () -> Void
@@ -59,10 +61,10 @@ final class ServerCall: @unchecked Sendable {
     /// Whether nobody waits for the answer any more.
     var isOver: Bool { hasEnded.load(ordering: .acquiring) }
 
-    /// What the caller's certificate is, PEM; `nil` when it has shown none.
-    ///
-    /// Only before the call is finished.
+    /// What the caller's certificate is, PEM; `nil` when it has shown none, or the call is over.
     var certificate: ByteSlice? {
+        guard hold() else { return nil }
+        defer { release() }
         var count = 0
         guard let copy = cgrpc_call_certificate(call, &count) else { return nil }
         defer { free(copy) }
@@ -80,10 +82,16 @@ final class ServerCall: @unchecked Sendable {
             { [self] succeeded in
                 // A message was there, and gRPC itself did not take it.
                 if !succeeded && cgrpc_call_had_message(call) != 0 { onOversized() }
+                hasSpoken.store(true, ordering: .relaxed)
                 body(succeeded ? call.takeMessage() : nil)
             },
             from: { tag in cgrpc_receive(call, tag) }
         )
+    }
+
+    /// Ends a call of which nothing has come yet.
+    func finishIfSilent() {
+        if !hasSpoken.load(ordering: .relaxed) { finish(.failure(.deadlineExceeded)) }
     }
 
     /// Ends the call; a second time does nothing.
@@ -124,6 +132,19 @@ final class ServerCall: @unchecked Sendable {
         _ body: @escaping @Sendable (Bool) -> Void,
         from batch: (UnsafeMutableRawPointer) -> grpc_call_error
     ) -> Bool {
+        guard hold() else { return false }
+        Completion.expect(
+            { [self] succeeded in
+                body(succeeded)
+                release()
+            },
+            from: batch
+        )
+        return true
+    }
+
+    /// Keeps what gRPC writes to until ``release()``; false when it is gone.
+    private func hold() -> Bool {
         var known = uses.load(ordering: .acquiring)
         while known > 0 {
             let (exchanged, now) = uses.compareExchange(
@@ -131,16 +152,7 @@ final class ServerCall: @unchecked Sendable {
                 desired: known + 1,
                 ordering: .acquiringAndReleasing
             )
-            if exchanged {
-                Completion.expect(
-                    { [self] succeeded in
-                        body(succeeded)
-                        release()
-                    },
-                    from: batch
-                )
-                return true
-            }
+            if exchanged { return true }
             known = now
         }
         return false

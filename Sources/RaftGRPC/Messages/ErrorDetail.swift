@@ -40,6 +40,7 @@ struct ErrorDetail: ProtobufMessage, Equatable, Sendable {
         case unknownGroup = 32
         case changeUnderWay = 33
         case logHasNoBase = 34
+        case commandTooLarge = 35
     }
 
     /// A number of a later version stands as it came.

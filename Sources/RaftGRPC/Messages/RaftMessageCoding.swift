@@ -241,6 +241,8 @@ extension Message.Heartbeat: ProtobufMessage {
 }
 
 extension Membership: ProtobufMessage {
+    private static var maxReplicas: Int { 1_000 }
+
     init() { self.init(voters: []) }
 
     func encode<Sink: ProtobufSink & ~Copyable>(to sink: inout Sink) {
@@ -258,7 +260,12 @@ extension Membership: ProtobufMessage {
         var sets = [voters, outgoingVoters, learners, learnersNext]
         var leaves = autoLeave
         switch field.number {
-        case 1...4: try field.append(to: &sets[Int(field.number) - 1], &budget)
+        case 1...4:
+            let place = Int(field.number) - 1
+            try field.append(to: &sets[place], &budget)
+            guard sets[place].count <= Self.maxReplicas else {
+                throw .tooManyElements(limit: Self.maxReplicas)
+            }
         case 5: field.read(&leaves)
         default: return
         }

@@ -139,6 +139,16 @@ package final class RaftService: Sendable {
         max(0, min(installTimeout, call.nanosecondsLeft))
     }
 
+    /// Nanoseconds until the first message is whole: before it nobody knows who calls.
+    private static let patienceWithSilence = Int64.seconds(60)
+
+    func expectMessage(of call: ServerCall) {
+        let loop = loops[0]
+        loop.execute { [weak call] in
+            _ = loop.schedule(after: Self.patienceWithSilence) { call?.finishIfSilent() }
+        }
+    }
+
     /// Waits for the next message of a call; `nil` once its caller has no more.
     func receive<Request: ProtobufMessage & SendableMetatype>(
         from call: ServerCall,

@@ -127,7 +127,7 @@ extension RaftCallError {
             .transferInProgress, .removed, .tooManyUncommittedBytes, .changePending,
             .mustLeaveJoint, .notJoint, .invalidChange, .tooManyPendingReads, .notAVoter,
             .nothingToTransfer, .rejectedNotLeader, .timedOut, .logConflict,
-            .snapshotFailed, .unknownGroup, .changeUnderWay, .logHasNoBase:
+            .snapshotFailed, .unknownGroup, .changeUnderWay, .logHasNoBase, .commandTooLarge:
             guard let error = RaftError(code, detail) else { return nil }
             self = .raft(error)
         }
@@ -156,6 +156,10 @@ extension RaftError {
             return CallStatus(.failedPrecondition, Self.text(notLeader: leader), detail)
         case .overloaded:
             return CallStatus(.resourceExhausted, .overloaded, "too much is waiting: try again")
+        case .tooLarge(let limit):
+            var detail = ErrorDetail(.commandTooLarge)
+            detail.expected = UInt64(max(0, limit))
+            return CallStatus(.invalidArgument, "a command may have \(limit) bytes", detail)
         case .outcomeUnknown:
             return CallStatus(
                 .aborted,
@@ -216,6 +220,7 @@ extension RaftError {
         case .unknownGroup: self = .unknownGroup(detail.actual)
         case .changeUnderWay: self = .changePending
         case .logHasNoBase: self = .logHasNoBase
+        case .commandTooLarge: self = .tooLarge(limit: Int(clamping: detail.expected))
         default:
             guard let error = RaftProposalError(code, detail, leader: leader) else { return nil }
             self = .rejected(error)

@@ -14,32 +14,50 @@ struct HostFiles: Sendable {
     let directory: String
 
     /// Takes the directory for this host alone, until the returned lock is gone.
-    func take(cluster: String, node: ReplicaID) throws(RaftHostError) -> HeldLock {
+    func take() throws(RaftHostError) -> HeldLock {
         do {
             try files.createDirectory(directory + "/groups")
-            let lock = HeldLock(try files.lock(directory + "/lock"))
-            let identity = "cluster=\(cluster)\nnode=\(node)\n"
-            let path = directory + "/node"
-            guard files.exists(path) else {
-                try files.replaceAtomically(path, with: ByteSlice(identity))
-                return lock
-            }
-            let found = String(decoding: try files.readAll(path, limit: 4096).array, as: UTF8.self)
-            guard found == identity else {
-                throw RaftHostError.foreignDirectory(
-                    "\(directory) was made by a host that is not node \(node) of \(cluster)"
-                )
-            }
-            return lock
-        } catch let error as RaftHostError {
-            throw error
-        } catch let error as FileError {
+            return HeldLock(try files.lock(directory + "/lock"))
+        } catch {
             if error.reason == .locked { throw .directoryInUse(directory) }
             throw .storage("\(error)")
+        }
+    }
+
+    private var owner: String { directory + "/node" }
+
+    private static func identity(_ cluster: String, _ node: ReplicaID) -> String {
+        "cluster=\(cluster)\nnode=\(node)\n"
+    }
+
+    /// Whether the directory is this node's already; not when nobody had it yet.
+    func belongs(toNode node: ReplicaID, of cluster: String) throws(RaftHostError) -> Bool {
+        guard files.exists(owner) else { return false }
+        let found: String
+        do {
+            found = String(decoding: try files.readAll(owner, limit: 4096).array, as: UTF8.self)
+        } catch {
+            throw .storage("\(error)")
+        }
+        guard found == Self.identity(cluster, node) else {
+            throw .foreignDirectory(
+                "\(directory) was made by a host that is not node \(node) of \(cluster)"
+            )
+        }
+        return true
+    }
+
+    /// Says whose the directory is, once its log is there: from then on a log that is gone is a loss.
+    func give(toNode node: ReplicaID, of cluster: String) throws(RaftHostError) {
+        do {
+            try files.replaceAtomically(owner, with: ByteSlice(Self.identity(cluster, node)))
         } catch {
             throw .storage("\(error)")
         }
     }
+
+    /// Where the log's volume is not there, its empty directory may be.
+    var hasLog: Bool { (try? files.list(directory + "/log"))?.isEmpty == false }
 
     func image(of group: UInt64) throws(RaftHostError) -> GroupImage? {
         let path = path(of: group)
@@ -85,7 +103,17 @@ final class OpenedLog: @unchecked Sendable {
         platform: any HostPlatform,
         workers: HostWorkers
     ) throws(RaftHostError) {
-        lock = try files.take(cluster: configuration.cluster, node: configuration.node)
+        lock = try files.take()
+        let (node, cluster) = (configuration.node, configuration.cluster)
+        let isKnown = try files.belongs(toNode: node, of: cluster)
+        if isKnown, !files.hasLog {
+            throw .storage(
+                "\(files.directory)/log is gone, and with it what node \(node) has promised: restore "
+                    + "it, or remove the node's replicas from their groups and start one with an id "
+                    + "that was never used on an empty directory; if no host was ever open here, "
+                    + "remove the file \"node\""
+            )
+        }
         let recovered = RecoveredGroups(replica: configuration.node)
         do {
             wal = try GroupCommitWAL.open(
@@ -107,6 +135,7 @@ final class OpenedLog: @unchecked Sendable {
         }
         recovered.opened(isNew: wal.isNew)
         self.recovered = recovered
+        if !isKnown { try files.give(toNode: node, of: cluster) }
     }
 }
 

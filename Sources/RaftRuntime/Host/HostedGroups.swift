@@ -24,6 +24,7 @@ final class HostedGroups: @unchecked Sendable {
     private var wanted: UInt64?
     private var isRelieving = false
     private var isUrging = false
+    private var isMoving = false
     /// What could not be given back for the sake of groups that do not run.
     private var heldBack: UInt64?
 
@@ -60,7 +61,7 @@ final class HostedGroups: @unchecked Sendable {
         _ origin: Origin
     ) -> Result<LoopConfined<WALRaftStorage>, RaftHostError> {
         guard !isClosed else { return .failure(.closed) }
-        let isKnown = recovered.groups.contains(group)
+        let isKnown = recovered.has(group)
         guard !started.contains(group) else { return .failure(.groupExists(group)) }
         let storage: WALRaftStorage
         switch origin {
@@ -94,9 +95,9 @@ final class HostedGroups: @unchecked Sendable {
     }
 
     /// Nothing was done with the group's log: it can be opened another time.
-    func putBack(_ storage: LoopConfined<WALRaftStorage>) {
+    func putBack(_ storage: LoopConfined<WALRaftStorage>, _ origin: Origin) {
         let storage = storage.value
-        recovered.putBack(storage)
+        if case .known = origin { recovered.putBack(storage) }
         started.remove(storage.group)
         pins[storage.group] = nil
         startEnded()
@@ -177,9 +178,30 @@ final class HostedGroups: @unchecked Sendable {
             wanted = max(wanted ?? 0, below)
         } else if kept < below {
             heldBack = max(heldBack ?? 0, below)
+            moveRefused(below: below)
         }
         wal.release(before: min(below, kept))
         beginRound()
+    }
+
+    /// Groups that cannot go on are kept, and moved out of the way of the others.
+    private func moveRefused(below file: UInt64) {
+        let old = recovered.refused.filter { $0.oldestFile < file }
+        guard !old.isEmpty, !isMoving else { return }
+        isMoving = true
+        let (home, wal, reader) = (home, wal, managers[0].reader)
+        Task(executorPreference: home) { [self] in
+            var areMoved = true
+            for storage in old {
+                let isMoved = await storage.writeAgain(in: wal, on: home, reader: reader)
+                areMoved = areMoved && isMoved
+            }
+            let isDone = areMoved
+            home.execute { [self] in
+                isMoving = false
+                if isDone { relieve(below: file) }
+            }
+        }
     }
 
     // MARK: The end

@@ -36,6 +36,8 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
 
     func apply(_ entry: RaftEntry) -> ByteSlice { machine.apply(entry) }
 
+    func canApply(_ entry: RaftEntry) -> Bool { machine.canApply(entry) }
+
     func snapshot(lastIndex: LogIndex, lastTerm: Term) throws -> ByteSlice {
         try machine.snapshot(lastIndex: lastIndex, lastTerm: lastTerm)
     }
@@ -49,7 +51,8 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
     /// Makes what is applied durable, then drops the log up to there; `completion` gets where the
     /// log starts after.
     func compact(_ completion: Completion? = nil) {
-        guard let replica, !replica.isStopped else {
+        // After a snapshot that it could not take over, its state may be half of that.
+        guard let replica, !replica.isStopped, !replica.hasFailed else {
             completion?(.failure(.stopped))
             return
         }
@@ -77,20 +80,32 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
                 content: try machine.snapshot(lastIndex: index, lastTerm: term)
             )
         } catch {
-            finish(.failure(.snapshotFailed("\(error)")))
-            return
+            return failed(error, replica)
         }
         isWriting = true
         write(image) { [self] result in
             isWriting = false
             switch result {
             case .success:
+                replica.cannotRelease = false
                 replica.truncatePrefix(through: index)
                 replica.manager.reportRelief()
                 finish(.success(index))
-            case .failure(let error): finish(.failure(.snapshotFailed("\(error)")))
+            case .failure(let error): failed(error, replica)
             }
         }
+    }
+
+    /// The other groups must not wait for the log's files: what this one needs of them is moved.
+    private func failed(_ error: any Error, _ replica: PartitionReplica) {
+        if !replica.cannotRelease {
+            Logger("raft").error(
+                "the state of a group could not be written",
+                ["group": "\(group)", "error": "\(error)"]
+            )
+        }
+        replica.cannotRelease = true
+        finish(.failure(.snapshotFailed("\(error)")))
     }
 
     private func finish(_ result: Result<LogIndex, RaftError>) {

@@ -32,18 +32,25 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
 
     // MARK: Writing
 
+    /// Bytes that one command may have: 64 MiB.
+    public static var maxCommandBytes: Int { 64 << 20 }
+
     /// Has a command applied on every replica; returns what the state machine answered here.
     ///
     /// It is then durable on a majority. After ``RaftError/outcomeUnknown`` and after a timeout of
     /// the caller's own it may yet be applied: whoever repeats it needs a state machine that knows
     /// what it has seen.
     ///
-    /// - Parameter command: Bytes that only the state machine understands; empty ones change
-    ///   nothing.
+    /// - Parameter command: Bytes that only the state machine understands, at most
+    ///   ``maxCommandBytes``; empty ones change nothing.
     /// - Returns: The answer of ``StateMachine/apply(_:)``.
     /// - Throws: ``RaftError/notLeader(leader:)``, ``RaftError/overloaded`` (try again),
-    ///   ``RaftError/outcomeUnknown``, or why the replica takes no part any more.
+    ///   ``RaftError/tooLarge(limit:)``, ``RaftError/outcomeUnknown``, or why the replica takes no part any more.
     public func propose(_ command: ByteSlice) async throws(RaftError) -> ByteSlice {
+        // No frame carries more, and the group would stop at it for good.
+        guard command.count <= Self.maxCommandBytes else {
+            throw .tooLarge(limit: Self.maxCommandBytes)
+        }
         guard !host.isLogFull else { throw .overloaded }
         let result: Result<ByteSlice, RaftError> = await withUnsafeContinuation { continuation in
             loop.execute { [replica] in

@@ -110,7 +110,8 @@ public final class RaftHost: Sendable {
     ///   - voters: The replicas the group starts with, this node's among them.
     ///   - stateMachine: Makes it, empty; called on the group's event loop.
     /// - Returns: The group, once its replica takes part.
-    /// - Throws: ``RaftHostError/groupExists(_:)`` if the log knows it.
+    /// - Throws: ``RaftHostError/groupExists(_:)`` if the log knows it;
+    ///   ``RaftHostError/groupLost(_:_:)`` if it does not, and there is an image of the group.
     public func createGroup<Machine: StateMachine>(
         _ id: UInt64,
         voters: [ReplicaID],
@@ -161,10 +162,18 @@ public final class RaftHost: Sendable {
         let begun = await groups.home.run { groups.begin(id, origin) }
         let storage = try begun.get()
         var image: GroupImage?
-        do {
-            if case .known = origin { image = try await loadImage(of: id) }
+        do throws(RaftHostError) {
+            switch origin {
+            case .known: image = try await loadImage(of: id)
+            case .new:
+                // Whoever was here has promised something, which went with the log.
+                guard try await loadImage(of: id) == nil else {
+                    throw .groupLost(id, "its image is here, and its log is gone")
+                }
+            case .joining: break
+            }
         } catch {
-            await groups.home.run { groups.putBack(storage) }
+            await groups.home.run { groups.putBack(storage, origin) }
             throw error
         }
         let manager = groups.manager(of: id)
@@ -188,15 +197,15 @@ public final class RaftHost: Sendable {
         return try loaded.get()
     }
 
-    /// Whether proposals must wait until groups were compacted.
-    var isLogFull: Bool { log.wal.isOverLimit }
+    /// Whether proposals must wait until groups were compacted, or the disk has room.
+    var isLogFull: Bool { log.wal.isOverLimit || log.wal.isShort }
 
     // MARK: Closing
 
     /// Ends all replicas, closes the connections and the log.
     ///
     /// To the other nodes it looks as if this one had died: hand leadership over first where that
-    /// matters. What was proposed and not yet answered ends with ``RaftError/stopped``.
+    /// matters. What was proposed and not yet answered ends with ``RaftError/outcomeUnknown``.
     ///
     /// - Throws: ``RaftHostError/storage(_:)`` if the end of the log could not be written; whatever
     ///   was acknowledged is durable all the same.
@@ -221,6 +230,8 @@ public final class RaftHost: Sendable {
             failure = .storage(error.description)
         }
         await workers.images.run {}
+        // What it has finished comes back to the loops, and needs the managers there.
+        for manager in managers { await manager.loop.run {} }
         workers.stop()
         log.lock.release()
         if let failure { throw failure }

@@ -70,8 +70,6 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Then committed entries are moved out of the WAL's oldest files, too.
     package var cannotRelease = false
     /// It takes no entries from a leader for now.
-    ///
-    /// Nor does it answer heartbeats, or the leader would send the entries again with each answer.
     package var isHeldBack = false
 
     // MARK: What the manager keeps here
@@ -79,6 +77,8 @@ public final class PartitionReplica: @unchecked Sendable {
     var isDirty = false
     /// It has something to write that waits for room.
     var waitsForRoom = false
+    /// How often in a row the log could not be read for it.
+    var readFailures = 0
     /// The tick in which it last answered a heartbeat meanwhile.
     private var lastAnswer: UInt64 = 0
     /// Whether it is among those that are ticked.
@@ -312,7 +312,7 @@ public final class PartitionReplica: @unchecked Sendable {
         guard !isStopped else { return }
         let mustResign = handsOver && node.role == .leader && !isAlone && !hasFailed
         isStopped = true
-        fail(waitingWith: .stopped)
+        fail(waitingWith: .outcomeUnknown)
         failReads(with: .stopped)
         endInstallRetries()
         receiving.abandon(in: manager)
@@ -338,16 +338,23 @@ public final class PartitionReplica: @unchecked Sendable {
         guard !isStopped && !hasFailed else { return }
         switch message.body {
         case .propose(let proposals) where proposals.isEmpty:
-            // Somebody asks whether this group's leader still leads; see ReplicaTime.
+            // Somebody asks whether this group's leader still leads, or takes nothing any more; see
+            // ReplicaTime.
+            if node.role == .leader { node.reportUnreachable(message.from) }
             node.wake()
             manager.markDirty(self)
             return
+        case .propose:
+            // Whoever leads checks what it appends; nobody does for others.
+            refusedMessages += 1
+            return manager.metrics.refusedMessages.increment()
         case .snapshot(let snapshot)
         where message.to == id && message.term >= node.term
             && snapshot.metadata.index > node.commit:
             receiving.offered(message, snapshot, to: self)
             return
-        case .append(let append) where !append.entries.isEmpty && isFull: return
+        // One without entries too: its answer would bring all that there are.
+        case .append where isFull: return
         default: break
         }
         if isEcho(message) { return }
@@ -379,7 +386,7 @@ public final class PartitionReplica: @unchecked Sendable {
 
     /// The leader counts on entries that are gone, in a way recovery takes for a crash's.
     private func lostEnd(commit: LogIndex, last: LogIndex, toldBy leader: ReplicaID) {
-        CoverageMark.logEndLost.hit()
+        CoverageMark.logEndLost.hit(group)
         let abstention = storage.lostEnd(in: node.term, of: id, toldBy: leader)
         node.goOnWithoutLostEntries(in: abstention.until, votingFor: abstention.votesFor)
         onLogEndLost?(commit, last)
@@ -428,8 +435,11 @@ public final class PartitionReplica: @unchecked Sendable {
         if !reads.isEmpty { serveReads() }
         onTurn?()
         if !isAwake && needsTicks { manager.keepAwake(self) }
-        if !node.isAbstaining { storage.endAbstention() }
-        if !node.isCatchingUp { storage.forgetEarlierEnd() }
+        // What a snapshot brings counts once it is installed: until then a crash would lose it.
+        if installing == nil {
+            if !node.isAbstaining { storage.endAbstention() }
+            if !node.isCatchingUp { storage.forgetEarlierEnd() }
+        }
         if mustWaitForRoom {
             manager.waitForRoom(self)
             return nil
@@ -450,8 +460,12 @@ public final class PartitionReplica: @unchecked Sendable {
     }
 
     /// Whether it takes no further entries: what is lost of them is sent again.
+    ///
+    /// Held back it is only once the leader has committed something of its own term: before that it
+    /// could not serve, and nobody could be read from.
     private var isFull: Bool {
-        isHeldBack || waitsForRoom && storage.pendingBytes >= Self.waitingBytes
+        isHeldBack && (try? storage.term(at: node.commit)) == node.term
+            || waitsForRoom && storage.pendingBytes >= Self.waitingBytes
     }
 
     private static let waitingBytes = 1 << 20
@@ -459,10 +473,9 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Whether a heartbeat is not answered: with each answer a leader may send again what is not
     /// acknowledged.
     ///
-    /// Where only room is lacking some are, for the leader needs to hear of a majority.
+    /// Some are, for the leader needs to hear of a majority.
     private func staysSilent() -> Bool {
-        guard !isHeldBack else { return true }
-        guard waitsForRoom else { return false }
+        guard isHeldBack || waitsForRoom else { return false }
         let silence = UInt64(manager.config.electionTicks) / 2
         guard manager.ticks >= lastAnswer + silence else { return true }
         lastAnswer = manager.ticks
@@ -596,6 +609,7 @@ public final class PartitionReplica: @unchecked Sendable {
         guard !hasFailed && !isStopped else { return }
         hasFailed = true
         if node.role == .leader && !isAlone { manager.resign(self) }
+        if let leader = node.leader, leader != id { manager.post(wakeUp(leader), of: group) }
         if election != .outside { manager.electionEnded(self) }
         stopLeading()
         fail(waitingWith: error)

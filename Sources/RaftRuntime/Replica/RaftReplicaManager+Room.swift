@@ -85,10 +85,13 @@ extension RaftReplicaManager {
 
     /// Has entries written again that cannot leave the log, as far as that gains room.
     private func moveEntries(for pressure: inout LogPressure) {
-        // What is left of a full disk is for others.
-        guard !wal.isShort else { return }
-        // At the limit nothing else goes on until they are out of the way.
-        let limit = wal.isOverLimit ? wal.bytesLeftToMove : movableBytes - pressure.moved
+        // At the limit nothing else goes on until they are out of the way; what is left of a full disk
+        // is for others.
+        let limit = min(
+            wal.isOverLimit ? wal.bytesLeftToMove : movableBytes - pressure.moved,
+            wal.roomToMove / managerCount
+        )
+        guard limit > 0 else { return }
         var room = limit
         pressure.behind.last?.moveEntries(outOfFilesBelow: pressure.below, within: &room)
         pressure.moved += limit - room

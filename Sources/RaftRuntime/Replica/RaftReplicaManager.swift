@@ -20,8 +20,10 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// Those of all managers are less than what has the WAL want files, or it would want at once
     /// those they were moved to.
     let movableBytes: Int
+    /// Managers that share the log.
+    let managerCount: Int
     /// Reads what recovery left in the WAL.
-    private let reader: Worker
+    let reader: Worker
     package let replicaID: ReplicaID
     private var generator: SeededGenerator
     private(set) var replicas: [UInt64: PartitionReplica] = [:]
@@ -88,6 +90,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         self.loop = loop
         self.wal = wal
         movableBytes = wal.totalBytes / 6 / managers
+        managerCount = managers
         self.reader = reader
         self.replicaID = replicaID
         self.generator = generator
@@ -449,6 +452,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
     // MARK: After a restart
 
     private static let throttleNanoseconds = Int64.milliseconds(2)
+    private static let retryNanoseconds = Int64.milliseconds(500)
+    private static let mostRetries = 20
 
     func fetch(
         _ range: ClosedRange<LogIndex>,
@@ -475,8 +480,14 @@ package final class RaftReplicaManager: @unchecked Sendable {
             let read = payloads
             let failure = problem
             loop.execute {
-                replica.storage.fetched(range, read)
                 let failed = range.lowerBound + read.count
+                if let failure, case .file? = failure as? WALError,
+                    replica.storage.awaits(failed, from: positions[read.count])
+                {
+                    return self.tryAgain(range, read, for: replica, after: failure)
+                }
+                if failure == nil { replica.readFailures = 0 }
+                replica.storage.fetched(range, read)
                 if let failure, replica.storage.awaits(failed, from: positions[read.count]) {
                     // They stay where they are: another try would find no more.
                     replica.storage.fetch = nil
@@ -487,6 +498,25 @@ package final class RaftReplicaManager: @unchecked Sendable {
                 // Now it can be moved, if its file is wanted back.
                 self.reportRelief()
             }
+        }
+    }
+
+    /// An error of the disk may pass; one that does not ends the replica.
+    ///
+    /// Others go on without it then. Its entries are tried on for the sake of the log's files.
+    private func tryAgain(
+        _ range: ClosedRange<LogIndex>,
+        _ read: [ByteSlice],
+        for replica: PartitionReplica,
+        after failure: any Error
+    ) {
+        replica.readFailures += 1
+        if replica.readFailures == Self.mostRetries { replica.storageFailed(failure) }
+        _ = loop.schedule(after: Self.retryNanoseconds) { [self] in
+            // Until now nobody else could ask.
+            replica.storage.fetched(range, read)
+            replica.logIsReadable()
+            reportRelief()
         }
     }
 }

@@ -12,6 +12,7 @@ import Raft
 /// | the leader's node died or was cut off | its beats stop: followers forget it, and the first in line campaigns |
 /// | the leader's process was restarted | its beats tell another incarnation: as if it had died |
 /// | the leader's replica failed or was stopped, its node lives | it resigns: it has the best follower campaign, and repeats that until a later term is heard of |
+/// | a follower's replica failed, its node lives | it wakes the leader, which counts on it again once it answers |
 /// | a follower's node died | the leader ignores it, as long as those that are left are a majority |
 /// | so many died that no majority is left | the leader wakes, and check-quorum makes it step down |
 /// | the leader is heard, but hears nobody | beats say what they answer: unanswered, it wakes and steps down |

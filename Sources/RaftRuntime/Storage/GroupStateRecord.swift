@@ -70,7 +70,9 @@ struct GroupStateRecord: Equatable {
     init(decoding slice: ByteSlice, term: UInt64) throws(MalformedBytes) {
         var reader = ByteReader(slice)
         let version: UInt8 = try reader.read()
-        guard version == Self.version else { throw .unsupportedVersion(Int16(version)) }
+        guard (2...Self.version).contains(version) else {
+            throw .unsupportedVersion(Int16(version))
+        }
         let vote: UInt64 = try reader.read()
         let commit: UInt64 = try reader.read()
         let baseIndex: UInt64 = try reader.read()
@@ -79,7 +81,8 @@ struct GroupStateRecord: Equatable {
         lastTerm = Term(try reader.read())
         let reason: UInt8 = try reader.read()
         let until: UInt64 = try reader.read()
-        let choice: UInt64 = try reader.read()
+        // Version 2 did not know whom an abstention votes for.
+        let choice: UInt64 = version > 2 ? try reader.read() : 0
         abstention = Abstention.Reason(rawValue: reason).map {
             Abstention(
                 until: Term(until),

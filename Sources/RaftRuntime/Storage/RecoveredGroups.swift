@@ -72,6 +72,8 @@ package final class RecoveredGroups: @unchecked Sendable {
     /// Groups that were found and not taken over yet.
     package var groups: [UInt64] { storages.keys.sorted() }
 
+    package func has(_ group: UInt64) -> Bool { storages[group] != nil }
+
     /// The lowest WAL file that each of them needs.
     package var oldestFiles: [UInt64: UInt64] { storages.mapValues(\.oldestFile) }
 
@@ -98,11 +100,28 @@ package final class RecoveredGroups: @unchecked Sendable {
         if storage.isRemoved { storage.comeBack(as: membership) }
         if storage.base.membership.members.isEmpty { storage.base.membership = membership }
         if !storage.hasOtherVoters(than: replica) {
-            if storage.isInDoubt { throw .damaged(group: group, damage) }
+            if storage.isInDoubt || storage.isRefused { throw refuse(storage) }
             storage.cannotBeRepaired()
         }
         return storage
     }
+
+    /// Keeps what there is: without it, and the damage gone with its file, the next start would take
+    /// what the state machine has for all there ever was.
+    private func refuse(_ storage: WALRaftStorage) -> RecoveryProblem {
+        storage.refuse()
+        putBack(storage)
+        return .damaged(group: storage.group, damage)
+    }
+
+    /// Groups that cannot go on, by rising number; until they are deleted they are kept, see
+    /// ``WALRaftStorage/writeAgain(in:on:reader:)``.
+    package var refused: [WALRaftStorage] {
+        storages.values.filter(\.isRefused).sorted { $0.group < $1.group }
+    }
+
+    /// The group is deleted for good.
+    package func forget(_ group: UInt64) { storages[group] = nil }
 
     /// Takes back what was handed over and not touched.
     func putBack(_ storage: WALRaftStorage) { storages[storage.group] = storage }
@@ -117,7 +136,7 @@ package final class RecoveredGroups: @unchecked Sendable {
         guard !isNew && (isLogNew || !damage.isEmpty) else { return storage }
         // A joiner learns of the others from their leader.
         guard membership.members.isEmpty || storage.hasOtherVoters(than: replica) else {
-            throw damage.isEmpty ? .missing(group: group) : .damaged(group: group, damage)
+            throw damage.isEmpty ? .missing(group: group) : refuse(storage)
         }
         if let last = damage.last { storage.recoverDamage(highestTerm: Term(last.highestTerm)) }
         if isLogNew { storage.abstain(until: .unreachable, .missingLog) }
@@ -159,9 +178,9 @@ package enum RecoveryProblem: Error, Equatable, CustomStringConvertible {
         switch self {
         case .damaged(let group, let damage):
             """
-            group \(group) may have lost records, and no other replica has them: \
-            \(damage.map(\.description).joined(separator: ", ")). Restore the write-ahead log from \
-            a copy, or delete what the group belongs to
+            group \(group) may have lost records to damage of the write-ahead log, and no other \
+            replica has them\(damage.map { ", \($0)" }.joined()). Restore the log from a copy, or \
+            delete what the group belongs to
             """
         case .missing(let group):
             """

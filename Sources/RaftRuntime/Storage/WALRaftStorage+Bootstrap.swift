@@ -5,16 +5,35 @@ extension WALRaftStorage {
     ///
     /// It begins after an entry 1 that nobody ever wrote: whoever joins later, with nothing, is
     /// brought a snapshot and with it the membership.
-    package static func bootstrapped(group: UInt64, membership: Membership) -> WALRaftStorage {
+    ///
+    /// Where an earlier life of it may have voted up to some term, and it is not known for whom, the
+    /// replica has no vote left there.
+    package static func bootstrapped(
+        group: UInt64,
+        membership: Membership,
+        votedUpTo voted: Term = .zero,
+        as replica: ReplicaID? = nil
+    ) -> WALRaftStorage {
         let storage = WALRaftStorage(group: group, membership: membership)
         let (index, term) = foundersBase
-        storage.hardState = HardState(term: term, vote: nil, commit: index)
+        storage.hardState = HardState(
+            term: max(term, voted),
+            vote: voted > term ? replica : nil,
+            commit: index
+        )
         storage.reset(to: SnapshotMetadata(index: index, term: term, membership: membership))
         return storage
     }
 
     /// What a group's first members start after.
     package static var foundersBase: (index: LogIndex, term: Term) { (LogIndex(1), Term(1)) }
+
+    /// Whether this is a first member's log as it began: the replica may have voted, but has
+    /// acknowledged nothing.
+    package var isAsFounded: Bool {
+        base.index == Self.foundersBase.index && lastIndex == base.index
+            && hardState.commit <= base.index && abstention == nil && !isInDoubt
+    }
 
     /// The log of a replica that joins a group: empty, until the leader brings what is in it.
     ///

@@ -240,6 +240,15 @@ extension WALRaftStorage {
         return abstention
     }
 
+    /// What is lost nobody else has: it takes no part any more, and tells the next start.
+    func refuse() {
+        doubt = nil
+        abstain(until: .unreachable, .damagedLog)
+    }
+
+    /// It was refused, in this start or an earlier one.
+    var isRefused: Bool { abstention?.isForGood == true && abstention?.reason == .damagedLog }
+
     /// Goes on without what may be lost, in a way that breaks no promise.
     ///
     /// A vote it forgot was for a term below the fence, and it takes part in none of those any

@@ -99,6 +99,8 @@ actor OutgoingStream {
                 failed(error)
             }
             if isStopped { break }
+            // Before the report: what is sent after it is not covered by it.
+            context.metrics[stream].framesDropped.increment(by: queue.clear())
             reportUnreachable()
             await waitForRetry()
         }
@@ -150,7 +152,6 @@ actor OutgoingStream {
     }
 
     private func waitForRetry() async {
-        context.metrics[stream].framesDropped.increment(by: queue.clear())
         let timer = loop.schedule(after: backoff.next(&generator)) { [weak self] in
             self?.assumeIsolated { $0.endPause() }
         }

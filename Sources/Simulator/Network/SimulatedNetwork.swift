@@ -137,9 +137,16 @@ package final class SimulatedNetwork {
         breakConnections { $0.client === chosen.client }
     }
 
+    /// A process has ended: what it had sent is still delivered, as the kernel does, and then the end
+    /// of its connections.
     func hostEnded(_ life: MachineLife) {
         for (door, listener) in listeners where listener.life === life { listeners[door] = nil }
-        breakConnections { $0.client.life === life || $0.server.life === life }
+        for connection in connections {
+            let ends = [connection.client, connection.server]
+            guard ends.contains(where: { $0.life === life }) else { continue }
+            for end in ends where end.life !== life { end.sendEnd() }
+        }
+        connections.removeAll { $0.client.isOver && $0.server.isOver }
     }
 
     private func breakConnections(_ isMeant: (Connection) -> Bool) {

@@ -12,7 +12,11 @@ final class ConnectionEnd {
     let life: MachineLife
     let peer: SocketAddress
     private let network: SimulatedNetwork
-    weak var other: ConnectionEnd?
+    weak var other: ConnectionEnd? {
+        didSet { if let other { source = other.life.host } }
+    }
+    /// Where what arrives here comes from.
+    private var source = ""
     /// On its way here, by rising time.
     private var flight: [(time: Int64, piece: Piece)] = []
     private var lastArrival: Int64 = 0
@@ -56,7 +60,7 @@ final class ConnectionEnd {
 
     private func schedule(_ piece: Piece) {
         let simulation = network.simulation
-        let latency = network.drawLatency(from: other?.life.host ?? "", to: life.host)
+        let latency = network.drawLatency(from: source, to: life.host)
         lastArrival = max(lastArrival, simulation.clock.now + latency)
         flight.append((lastArrival, piece))
         simulation.after(lastArrival - simulation.clock.now) { [weak self] in self?.deliver() }
@@ -64,7 +68,7 @@ final class ConnectionEnd {
 
     /// Takes in what is due, unless the network is cut.
     func deliver() {
-        guard let other, !network.isCut(from: other.life.host, to: life.host) else { return }
+        guard !network.isCut(from: source, to: life.host) else { return }
         let now = network.simulation.clock.now
         var count = 0
         while count < flight.count, flight[count].time <= now {

@@ -92,6 +92,8 @@ struct BatchScanner: ~Copyable {
             let payload = window.slice(at: at + WALRecordHeader.size, record.payloadLength)
             do {
                 try body(record, payload, position)
+            } catch MalformedBytes.unsupportedVersion(let version) {
+                throw .unsupportedFormat(file: path, version: UInt32(clamping: version))
             } catch {
                 throw .rejected(file: path, offset: at, reason: "\(error)")
             }

@@ -29,6 +29,7 @@ final class NodeCluster: @unchecked Sendable {
         brokerConfigs: [String: String] = [:],
         retentionCheckMilliseconds: Int64 = 300_000,
         groupSnapshotRecords: Int64 = 10_000,
+        starts: Bool = true,
         change: (inout Node.Settings) -> Void = { _ in }
     ) throws {
         Logger.configure(level: .error, format: .text)
@@ -48,6 +49,7 @@ final class NodeCluster: @unchecked Sendable {
                 change: change
             )
         }
+        guard starts else { return }
         for machine in machines { machine.start() }
         for machine in machines { try machine.waitReady() }
     }
@@ -342,6 +344,7 @@ final class Machine: @unchecked Sendable {
         wal.firstFileBytes = 64 << 10
         var groups = GroupSettings()
         groups.snapshotRecords = groupSnapshotRecords
+        groups.keptRecords = 0
         var settings = Node.Settings(
             broker: broker,
             wal: wal,

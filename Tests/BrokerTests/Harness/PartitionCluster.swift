@@ -230,7 +230,7 @@ final class PartitionNode: @unchecked Sendable {
 
     /// What the log has of the partition's group, as a node takes it over.
     private func takeRecovered() throws -> RecoveredGroup? {
-        guard let recovered, recovered.groups.contains(PartitionCluster.group) else { return nil }
+        guard let recovered, recovered.has(PartitionCluster.group) else { return nil }
         var voters: [ReplicaID] = []
         if case .founder(let founders) = beginning {
             voters = founders.map { ReplicaID(UInt64($0)) }

@@ -156,7 +156,7 @@ final class TestClient: @unchecked Sendable {
         nextCorrelationID += 1
         let id = nextCorrelationID
         try await send(Self.frame(request, version: version, correlationID: id))
-        let frame = try #require(try await receive(), "closed instead of answering")
+        guard let frame = try await receive() else { throw NetworkError.closed }
         var reader = ByteReader(frame)
         let header = try ResponseHeader(
             from: &reader,

@@ -112,6 +112,7 @@ extension Coordinator {
         generation: Int32 = -1,
         instance: String? = nil,
         metadata: String = "",
+        topicIDs: [String: KafkaUUID] = [:],
         refused: [TopicPartition: ErrorCode] = [:]
     ) -> ReplyToken {
         var request = OffsetCommitRequest()
@@ -133,6 +134,7 @@ extension Coordinator {
         return perform {
             $0.commitOffsets(
                 request,
+                topicIDs: topicIDs,
                 refused: refused,
                 token: $1,
                 now: now

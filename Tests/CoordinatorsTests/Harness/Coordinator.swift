@@ -67,7 +67,7 @@ final class Coordinator {
         underWay = []
         for record in writes.flatMap(\.records) {
             log.append(record)
-            shard.replay(key: record.key, value: record.value, isLoading: !isLeading)
+            shard.replay(record, isLoading: !isLeading)
         }
         for write in writes { take(shard.appendFinished(write.id, .none, now: now)) }
     }
@@ -94,7 +94,7 @@ final class Coordinator {
     func replayed() -> GroupCoordinatorShard {
         let other = makeShard()
         for record in log {
-            other.replay(key: record.key, value: record.value, isLoading: true)
+            other.replay(record, isLoading: true)
         }
         return other
     }
@@ -120,7 +120,7 @@ final class Coordinator {
     func follow(_ records: [CoordinatorRecord]) {
         for record in records {
             log.append(record)
-            shard.replay(key: record.key, value: record.value, isLoading: true)
+            shard.replay(record, isLoading: true)
         }
     }
 

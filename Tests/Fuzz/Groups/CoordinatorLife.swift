@@ -102,7 +102,7 @@ final class CoordinatorLife {
         if !fails {
             log += write.records
             for record in write.records {
-                shard.replay(key: record.key, value: record.value, isLoading: false)
+                shard.replay(record, isLoading: false)
             }
         }
         carryOut(shard.appendFinished(write.id, fails ? .messageTooLarge : .none, now: now))
@@ -116,7 +116,7 @@ final class CoordinatorLife {
             memberSuffix: { "" }
         )
         for record in log {
-            next.replay(key: record.key, value: record.value, isLoading: true)
+            next.replay(record, isLoading: true)
         }
         require(next.unknownRecords == 0, "\(next.unknownRecords) records of the log are unknown")
         for group in shard.list() {

@@ -132,8 +132,16 @@ final class LogFixture {
         switch log.read(from: Offset(offset), maxBytes: maxBytes, minOneBatch: minOneBatch) {
         case .offsetOutOfRange: nil
         case .bytes(let rope): (try Self.contents(of: rope), .memory)
-        case .cold(let read): (try Self.contents(of: read.perform()), .segments)
+        case .cold(let read): (try Self.contents(of: read), .segments)
         }
+    }
+
+    private static let buffers = ReadBuffers(limit: 4)
+
+    /// As the broker reads it, and as it does when no buffer is free.
+    private static func contents(of read: ColdRead) throws -> ByteSlice {
+        _ = try? contents(of: read.perform())
+        return try contents(of: read.perform(with: buffers))
     }
 
     /// What a connection would send.

@@ -170,6 +170,8 @@ final class SimulatedNode: @unchecked Sendable {
     var callLimits = PeerCalls.Limits()
     /// Called on the replica's loop right after the last piece of a snapshot was written.
     var onSnapshotArrived: ((PartitionReplica) -> Void)?
+    /// Snapshots that arrive are not taken over.
+    var holdsSnapshots = false
     private(set) var machines: [UInt64: DurableMachine] = [:]
     private var kept: [UInt64: KeptState] = [:]
     private var recovered: [UInt64: WALRaftStorage] = [:]
@@ -361,6 +363,7 @@ final class SimulatedNode: @unchecked Sendable {
         let machine = try DurableMachine(group, id, state, cluster.ledger)
         machine.onKept = { [unowned self] in kept[group] = $0 }
         machine.onSnapshotArrived = { [unowned self] in onSnapshotArrived?($0) }
+        machine.mayInstall = { [unowned self] in !holdsSnapshots }
         machines[group] = machine
         let manager = manager(of: group)
         let _: Void = try on(group) { [unowned self] _ in
@@ -416,6 +419,7 @@ final class DurableMachine: StateMachine {
     private let ledger: AppliedLedger
     var onKept: ((KeptState) -> Void)?
     var onSnapshotArrived: ((PartitionReplica) -> Void)?
+    var mayInstall: (() -> Bool)?
     weak var replica: PartitionReplica?
 
     init(_ group: UInt64, _ id: ReplicaID, _ state: KeptState, _ ledger: AppliedLedger) throws {
@@ -505,7 +509,9 @@ private final class DurableSink: SnapshotSink, @unchecked Sendable {
 
     /// Takes a while, in which the replica goes on.
     func install(_ completion: @escaping @Sendable (Result<Void, any Error>) -> Void) {
-        guard let loop = machine.replica?.manager.loop else { return }
+        guard let loop = machine.replica?.manager.loop, machine.mayInstall?() != false else {
+            return
+        }
         loop.execute { [self] in
             completion(Result { try machine.install(ByteSlice(content), metadata) })
         }

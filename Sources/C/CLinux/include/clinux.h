@@ -18,8 +18,3 @@ int clinux_eventfd(void);
 /* Processors that the process may use: those of its affinity, and no more than the quota of its
    control group rounded up. */
 int clinux_usable_processors(void);
-/* Bytes of freed memory at the end of each heap that malloc keeps, and of the least block that it
-   maps by itself. 0 on failure. */
-int clinux_keep_freed_memory(size_t kept, size_t mapped);
-/* All threads allocate from the first heap, which grows by at least so many bytes. 0 on failure. */
-int clinux_share_one_heap(size_t step);

@@ -1,0 +1,56 @@
+package import Admin
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+import RaftRuntime
+
+/// Nodes whose disk an operator gives up, and nodes that are not to come back.
+extension NodeAdmin {
+    /// Less than what an admin request may take.
+    private static let patience = Int64.milliseconds(4_000)
+    private static let pause = Int64.milliseconds(20)
+
+    package func replaceNode(_ id: Int32) async -> NodeFarewell {
+        guard let known = image.broker(id) else { return .unknownNode }
+        let directoryID = known.registration.directoryID
+        return await order(.replaceBroker(id: id, directoryID: directoryID))
+    }
+
+    /// Its vote on the metadata goes first: while it has one, a node that is not there counts
+    /// wherever a majority is asked for.
+    package func removeNode(_ id: Int32) async -> NodeFarewell {
+        let image = image
+        guard image.broker(id) != nil else { return .unknownNode }
+        do {
+            try image.checkWithoutReplicas(id)
+        } catch {
+            return .refused(reason: error.message)
+        }
+        let given = await replaceNode(id)
+        guard given == .done else { return given }
+        let deadline = clock.monotonicNanoseconds + Self.patience
+        while await hasPart(id) {
+            guard clock.monotonicNanoseconds < deadline else {
+                return .unavailable(reason: "node \(id) has a part in the metadata yet; ask again")
+            }
+            await shards[0].loop.sleep(nanoseconds: Self.pause)
+        }
+        return await order(.unregisterBroker(id: id))
+    }
+
+    /// Whether it votes on the metadata, or is to, as far as this node has its log.
+    private func hasPart(_ id: Int32) async -> Bool {
+        guard let group = await metadata.view().group else { return true }
+        return GroupMembers(group.membership).contains(id)
+    }
+
+    private func order(_ change: MetadataCommand.Request) async -> NodeFarewell {
+        do {
+            try await metadata.write(MetadataCommand(change)).requireDone()
+            return .done
+        } catch {
+            return error.code == .invalidRequest
+                ? .refused(reason: error.message) : .unavailable(reason: error.message)
+        }
+    }
+}

@@ -1,0 +1,7 @@
+extension Sequence {
+    /// The first of each kind: who asks for a thing many times is told of it once.
+    func distinct<Kind: Hashable>(by kind: (Element) -> Kind) -> [Element] {
+        var seen: Set<Kind> = []
+        return filter { seen.insert(kind($0)).inserted }
+    }
+}

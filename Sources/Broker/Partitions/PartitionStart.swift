@@ -1,0 +1,43 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Raft
+
+/// What is needed to start a partition.
+struct PartitionStart: Sendable {
+    let id: TopicPartition
+    let topicID: KafkaUUID
+    let groupID: UInt64
+    let configuration: EffectiveTopicConfiguration
+    /// How the replica begins where nothing is remembered of it.
+    let beginning: PartitionBeginning
+    /// A founder may have voted up to this term, on a disk that is gone.
+    var votedUpTo = Term.zero
+    /// What the WAL remembered of the group.
+    var recovered: RecoveredGroup?
+    /// Called on the shard's loop when a leader is known, this node or another, or none any more.
+    var onLeaderChanged: (@Sendable (_ leader: Int32?, _ epoch: Int32) -> Void)?
+    /// Called on the shard's loop when a change of the group's members was applied here.
+    var onMembershipChanged: (@Sendable (Membership) -> Void)?
+    /// Called on the shard's loop before the replica campaigns, with what the segments hold; for
+    /// those that follow the log.
+    var prepare: (@Sendable (Partition, PartitionStateMachine, [RecordBatch]) -> Void)?
+}
+
+/// Why a partition could not be started.
+enum StartProblem: Error, CustomStringConvertible {
+    case missingEntries(TopicPartition, found: String, hasOthers: Bool)
+
+    var description: String {
+        switch self {
+        case .missingEntries(let id, let found, let hasOthers):
+            "\(id) lacks entries between its segments and the write-ahead log: its directory is"
+                + " gone or incomplete (\(found)); "
+                + (hasOthers
+                    ? "stop the node and delete the partition's directory, and it is fetched from"
+                        + " another replica"
+                    : "no other replica has them: restore the directory from a backup, or delete"
+                        + " the topic")
+        }
+    }
+}
