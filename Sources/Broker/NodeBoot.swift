@@ -293,7 +293,7 @@ struct NodeBoot {
         } catch {
             throw NodeProblem.notRegistered(nodeID, error)
         }
-        try await rememberRegistration()
+        if await metadata.waitForFirstRecord() { try await rememberRegistration() }
         await link?.follow(
             metadata,
             published,
@@ -309,6 +309,7 @@ struct NodeBoot {
         )
     }
 
+    /// From now on a start that finds nothing of the metadata knows that the log is lost.
     private func rememberRegistration() async throws(FileError) {
         let (directory, files) = (directory, platform.files)
         let done = await environment.segmentWriter.run { () -> Result<Void, FileError> in

@@ -98,6 +98,32 @@ import Testing
         try cluster.waitPlaced("t", on: [1, 2, 3])
     }
 
+    @Test func `a new disk that loses its power before its log has a record joins again`() throws {
+        let cluster = try NodeCluster(seed: 15)
+        let third = cluster.machine(3)
+        third.kill()
+        third.disk.replace()
+        let admin = try #require(cluster.machine(1).node).admin
+        try cluster.eventually("its disk is given up") {
+            (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
+        }
+        try cluster.eventually("it votes no more") { (try? Self.voters(cluster)) == [1, 2] }
+        third.start()
+        try cluster.eventually("it has a log") { (try? third.endsOfLog())?.isEmpty == false }
+        third.disk.failure = { operation, path in
+            operation == .write && path.hasPrefix("/data/wal/") ? .noSpace : nil
+        }
+        // Longer than it waits for its registration to arrive in its own image.
+        _ = cluster.simulation.run(for: MetadataService.patience + .seconds(10))
+        #expect(!third.hasFiles(of: MetadataService.partitionID.topic))
+        third.disk.cutPower()
+        third.kill()
+        third.disk.failure = nil
+        third.start()
+        try third.waitReady()
+        try cluster.eventually("it votes") { (try? Self.voters(cluster))?.contains(3) == true }
+    }
+
     @Test func `who is cut off from the metadata's leader alone leads nothing clients need`() throws
     {
         let cluster = try NodeCluster(seed: 11)

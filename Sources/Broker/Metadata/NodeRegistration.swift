@@ -1,5 +1,6 @@
 import ClusterMetadata
 import Platform
+import RaftRuntime
 
 /// This node as a broker of the cluster, and the others while it leads the metadata.
 extension MetadataService {
@@ -24,6 +25,14 @@ extension MetadataService {
                 await loop.sleep(nanoseconds: Self.registrationPause)
             }
         }
+    }
+
+    /// Waits until the write-ahead log has a record of the metadata; false if it cannot be written.
+    func waitForFirstRecord() async -> Bool {
+        guard let replica = partition?.replica else { return false }
+        if replica.storage.isRemembered { return true }
+        await withUnsafeContinuation { done in replica.whenRemembered { done.resume() } }
+        return replica.storage.isRemembered
     }
 
     /// Whether an earlier life of this node is registered: its word was longer on its way.

@@ -3,6 +3,15 @@ import Raft
 
 /// How a snapshot that arrived becomes the state.
 extension PartitionReplica {
+    /// Takes up a leader's offer, but not before the WAL knows of this replica.
+    func offered(_ message: Message, _ snapshot: Snapshot) {
+        if storage.isRemembered { return receiving.offered(message, snapshot, to: self) }
+        let isFirst = earlyOffer == nil
+        earlyOffer = message
+        guard isFirst else { return }
+        whenRemembered { [unowned self] in if let offer = earlyOffer.take() { step(offer) } }
+    }
+
     /// The content of a snapshot is complete: the core decides whether it is still wanted.
     func snapshotArrived(_ message: Message, _ metadata: SnapshotMetadata) {
         stepCore(message)

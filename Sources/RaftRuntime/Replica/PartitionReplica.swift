@@ -133,6 +133,9 @@ public final class PartitionReplica: @unchecked Sendable {
     var installing: (ready: Ready, held: [Ready])?
     /// When a snapshot that the disk did not take is tried again.
     var installRetry: LoopTimer?
+    /// The latest offer of a snapshot that came before the WAL knew of this replica.
+    var earlyOffer: Message?
+    private var awaitingFirstRecord: [() -> Void] = []
 
     private struct Write {
         let number: UInt64
@@ -283,6 +286,20 @@ public final class PartitionReplica: @unchecked Sendable {
         manager.markDirty(self)
     }
 
+    /// Calls `body` once the WAL knows of this replica, or the replica has ended.
+    ///
+    /// Whatever else tells of it on the disk must wait for that: found alone, it means a lost log.
+    package func whenRemembered(_ body: @escaping () -> Void) {
+        guard !storage.isRemembered && !isStopped && !hasFailed else { return body() }
+        awaitingFirstRecord.append(body)
+        storage.stageState()
+        manager.markDirty(self)
+    }
+
+    private func endWaitForFirstRecord() {
+        while let body = awaitingFirstRecord.popLast() { body() }
+    }
+
     /// Tells that the state machine holds everything through `index` durably by itself.
     package func truncatePrefix(through index: LogIndex) {
         // One that has left this node may learn late of what was written before; its log is gone.
@@ -315,6 +332,7 @@ public final class PartitionReplica: @unchecked Sendable {
         fail(waitingWith: .outcomeUnknown)
         failReads(with: .stopped)
         endInstallRetries()
+        endWaitForFirstRecord()
         receiving.abandon(in: manager)
         if mustResign { manager.resign(self) }
         manager.remove(self)
@@ -351,8 +369,7 @@ public final class PartitionReplica: @unchecked Sendable {
         case .snapshot(let snapshot)
         where message.to == id && message.term >= node.term
             && snapshot.metadata.index > node.commit:
-            receiving.offered(message, snapshot, to: self)
-            return
+            return offered(message, snapshot)
         // One without entries too: its answer would bring all that there are.
         case .append where isFull: return
         default: break
@@ -590,6 +607,7 @@ public final class PartitionReplica: @unchecked Sendable {
             if !first.messages.isEmpty { send(first.messages) }
             if let last = first.last, !isAlone { onDurable?(last) }
         }
+        if storage.isRemembered { endWaitForFirstRecord() }
         manager.markDirty(self)
     }
 
@@ -615,6 +633,7 @@ public final class PartitionReplica: @unchecked Sendable {
         fail(waitingWith: error)
         failReads(with: error)
         endInstallRetries()
+        endWaitForFirstRecord()
         receiving.abandon(in: manager)
         onStorageFailed?(reason ?? error)
     }

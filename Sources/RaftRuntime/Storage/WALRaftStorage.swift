@@ -375,6 +375,9 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         }
     }
 
+    /// Whether a record of its state is durable, so that the next start knows of the replica.
+    package var isRemembered: Bool { stateFile > 0 }
+
     /// The file of the group's latest state record is below `file`.
     func isStateOlder(than file: UInt64) -> Bool { stateFile < file }
 
