@@ -4,6 +4,10 @@ import Platform
 
 /// The newest batches of a partition, in memory, in order and without gaps.
 struct BatchWindow {
+    /// Memory that a batch takes beside its bytes, about: its slot here, the object that owns it, and
+    /// the head of the request it came in.
+    static let overhead = 192
+
     private struct Slot {
         let baseOffset: Int64
         let nextOffset: Int64
@@ -11,6 +15,8 @@ struct BatchWindow {
         /// Bytes of all batches through this one, since the window began.
         let end: Int
         let bytes: ByteSlice
+
+        var memory: Int { bytes.count + BatchWindow.overhead }
     }
 
     private var slots: [Slot] = []
@@ -18,24 +24,27 @@ struct BatchWindow {
     /// Place of the first batch that is in no segment.
     private var firstUnflushed = 0
     private var end = 0
-    private(set) var bytes = 0
+    private(set) var memory = 0
     private(set) var unflushedBytes = 0
+
+    var unflushedMemory: Int { unflushedBytes + (slots.count - firstUnflushed) * Self.overhead }
 
     var firstOffset: Offset? { first < slots.count ? Offset(slots[first].baseOffset) : nil }
 
-    mutating func append(_ batch: RecordBatch) {
+    /// Adds the next batch; returns the memory it takes.
+    mutating func append(_ batch: RecordBatch) -> Int {
         end += batch.bytes.count
-        slots.append(
-            Slot(
-                baseOffset: batch.baseOffset.rawValue,
-                nextOffset: batch.nextOffset.rawValue,
-                maxTimestamp: batch.maxTimestamp,
-                end: end,
-                bytes: batch.bytes
-            )
+        let slot = Slot(
+            baseOffset: batch.baseOffset.rawValue,
+            nextOffset: batch.nextOffset.rawValue,
+            maxTimestamp: batch.maxTimestamp,
+            end: end,
+            bytes: batch.bytes
         )
-        bytes += batch.bytes.count
+        slots.append(slot)
+        memory += slot.memory
         unflushedBytes += batch.bytes.count
+        return slot.memory
     }
 
     func read(from offset: Offset, maxBytes: Int, minOneBatch: Bool) -> ByteRope {
@@ -106,15 +115,15 @@ struct BatchWindow {
         return count
     }
 
-    /// Drops batches below `offset`, all of which are in segments; returns their bytes.
+    /// Drops batches below `offset`, all of which are in segments; returns their memory.
     mutating func evict(through offset: Offset) -> Int {
         let start = first
         var count = 0
         while first < firstUnflushed, slots[first].nextOffset <= offset.rawValue {
-            count += slots[first].bytes.count
+            count += slots[first].memory
             first += 1
         }
-        bytes -= count
+        memory -= count
         // The memory of the dropped slots is given back with the array's next compaction; their
         // batches are given back now.
         if first == slots.count || first - start > 0 && first > slots.count / 2 || first > 1024 {

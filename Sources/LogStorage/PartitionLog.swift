@@ -149,8 +149,7 @@ package final class PartitionLog: @unchecked Sendable {
     ) {
         precondition(batch.baseOffset == logEndOffset, "\(batch.baseOffset) after \(logEndOffset)")
         if term > epochs.latest { epochs.append(term, startingAt: batch.baseOffset) }
-        tail.append(batch)
-        cache.added(batch.bytes.count)
+        cache.added(tail.append(batch))
         logEndOffset = batch.nextOffset
         producers.commit(batch, now: now())
         advance(raftIndex: raftIndex, term: term)
@@ -183,6 +182,9 @@ package final class PartitionLog: @unchecked Sendable {
 
     package var unflushedBytes: Int { tail.unflushedBytes }
 
+    /// What those count for in the ``TailCache``.
+    package var unflushedMemory: Int { tail.unflushedMemory }
+
     /// Frees the memory of a log that is deleted; nothing of it is flushed any more.
     package func discard() {
         isDiscarded = true
@@ -192,8 +194,8 @@ package final class PartitionLog: @unchecked Sendable {
     private func forget() {
         cache.removed(
             ObjectIdentifier(self),
-            bytes: tail.bytes,
-            unflushed: tail.unflushedBytes
+            bytes: tail.memory,
+            unflushed: tail.unflushedMemory
         )
         tail = BatchWindow()
         unflushedSince = nil
@@ -368,12 +370,13 @@ package final class PartitionLog: @unchecked Sendable {
         checkpoint = written
         segments = written.segments
         flushedOffset = written.logEndOffset
+        let memory = tail.unflushedMemory
         let count = tail.markFlushed(through: flushedOffset)
         guard count > 0 else { return }
         unflushedSince = nil
         flushedBytes += count
         let end = flushedOffset
-        cache.flushed(count, of: ObjectIdentifier(self)) { [unowned self] in
+        cache.flushed(memory - tail.unflushedMemory, of: ObjectIdentifier(self)) { [unowned self] in
             tail.evict(through: end)
         }
     }

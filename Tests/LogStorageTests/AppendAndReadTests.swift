@@ -127,11 +127,18 @@ import Testing
         try fixture.checkAll(maxBytes: 3_000)
     }
 
+    @Test func `tiny batches count with the memory that keeps them`() throws {
+        let fixture = try LogFixture(cacheBytes: 20_000)
+        fixture.append(count: 60, valueBytes: 1)
+        try #require(fixture.bytes(from: 0).count < 10_000)
+        #expect(fixture.cache.isOverBudget)
+    }
+
     @Test func `what is in no segment stays in memory, whatever the budget`() throws {
         let fixture = try LogFixture(cacheBytes: 2_000)
         fixture.append(count: 20, valueBytes: 500)
         #expect(fixture.cache.isOverBudget)
-        #expect(fixture.cache.bytes > 2_000 && fixture.log.unflushedBytes == fixture.cache.bytes)
+        #expect(fixture.cache.bytes > 2_000 && fixture.log.unflushedMemory == fixture.cache.bytes)
         #expect(try fixture.read(from: 0)?.source == .memory)
         try fixture.flush()
         #expect(!fixture.cache.isOverBudget && fixture.log.unflushedBytes == 0)
@@ -154,7 +161,7 @@ import Testing
         let batch = LogFixture.batch()
         batch.assign(baseOffset: .zero, leaderEpoch: LeaderEpoch(1))
         second.append(batch: batch, raftIndex: 1, term: LeaderEpoch(1))
-        #expect(cache.bytes == own + batch.bytes.count)
+        #expect(cache.bytes == own + batch.bytes.count + BatchWindow.overhead)
         second.discard()
         #expect(cache.bytes == own && cache.unflushedBytes == own)
         try first.flush()

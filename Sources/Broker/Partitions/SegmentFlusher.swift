@@ -36,7 +36,7 @@ final class SegmentFlusher {
     private var reportedUnflushed = 0
     /// Unflushed bytes from which the largest are looked for again.
     private var looksFrom = 0
-    /// Of flushes under way or in the queue.
+    /// Memory of the batches of flushes under way or in the queue.
     private var flushingBytes = 0
     /// Flushes at the worker: no more, so that others who need it have their turn, and a flush that
     /// waits takes along what comes meanwhile.
@@ -206,7 +206,7 @@ final class SegmentFlusher {
     private func flushLargest() {
         guard !isDiskFull, flushingBytes == 0 || cache.unflushedBytes >= looksFrom else { return }
         let idle = followed.values.filter { !$0.isFlushing && !$0.isQueued && !$0.isBackingOff }
-            .map { (bytes: $0.partition.log.unflushedBytes, id: $0.partition.groupID, entry: $0) }
+            .map { (bytes: $0.partition.log.unflushedMemory, id: $0.partition.groupID, entry: $0) }
             .filter { $0.bytes > 0 }
             .sorted { ($1.bytes, $0.id) < ($0.bytes, $1.id) }
         for next in idle {
@@ -229,7 +229,7 @@ final class SegmentFlusher {
         guard underWay >= Self.mostAtOnce else { return begin(entry) }
         guard !entry.isQueued else { return }
         entry.isQueued = true
-        entry.flushingBytes = entry.partition.log.unflushedBytes
+        entry.flushingBytes = entry.partition.log.unflushedMemory
         flushingBytes += entry.flushingBytes
         queue.append(entry)
     }
@@ -287,7 +287,7 @@ final class SegmentFlusher {
         entry.isFlushing = true
         entry.began = loop.clock.monotonicNanoseconds
         underWay += 1
-        entry.flushingBytes = entry.partition.log.unflushedBytes
+        entry.flushingBytes = entry.partition.log.unflushedMemory
         flushingBytes += entry.flushingBytes
         let loop = loop
         let completion = LoopCompletion<FlushResult> { [unowned self] result in
