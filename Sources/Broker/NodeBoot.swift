@@ -46,7 +46,10 @@ struct NodeBoot {
             files: platform.files
         ) { KafkaUUID(from: &generator) }
         let replicaID = ReplicaID(UInt64(settings.broker.nodeID))
-        let groups = RecoveredGroups(replica: replicaID)
+        let groups = RecoveredGroups(
+            replica: replicaID,
+            memoryBytes: settings.broker.recoveryBytes ?? settings.broker.memoryBytes / 2
+        )
         wal = try GroupCommitWAL.open(
             settings.wal,
             files: platform.files,

@@ -12,9 +12,16 @@ extension GroupCommitWAL {
         try read([position])[0]
     }
 
-    /// The payloads of the records at `positions`; neighbours share one read and its memory.
+    /// The payloads of the records at `positions`; neighbours share one read.
     package func read(_ positions: [WALPosition]) throws(WALError) -> [ByteSlice] {
         var payloads: [ByteSlice] = []
+        try read(positions, into: &payloads)
+        return payloads
+    }
+
+    /// The same; after an error `payloads` has those that were read before it.
+    package func read(_ positions: [WALPosition], into payloads: inout [ByteSlice]) throws(WALError)
+    {
         payloads.reserveCapacity(positions.count)
         var next = 0
         while next < positions.count {
@@ -30,7 +37,6 @@ extension GroupCommitWAL {
             try readRun(positions[next..<end], into: &payloads)
             next = end
         }
-        return payloads
     }
 
     /// Reads records of one file, in the order they lie there, with one read.
@@ -52,11 +58,13 @@ extension GroupCommitWAL {
         } catch {
             throw .file(error)
         }
+        // A slice keeps the whole block alive, and its holder counts the slice alone.
+        let isDense = run.reduce(0) { $0 + $1.length } >= length - length / 8
         for position in run {
             guard position.end - start <= count,
                 let payload = position.payload(in: block, from: start)
             else { throw unreadable(position, file) }
-            payloads.append(payload)
+            payloads.append(isDense ? payload : payload.copied())
         }
     }
 

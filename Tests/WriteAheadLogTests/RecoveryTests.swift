@@ -28,6 +28,30 @@ import Testing
         #expect(harness.files.paths == [file(1)])
     }
 
+    @Test func `a start reads large batches once, and a file that is not begun too`() throws {
+        let harness = LogHarness()
+        harness.configuration = WALConfiguration(directory: "/wal", fileBytes: 8 << 20)
+        harness.configuration.firstFileBytes = 8 << 20
+        try harness.open()
+        repeat { harness.write(600) } while try lastPosition(harness).offset < 6 << 20
+        try #require(harness.logSizes == [8 << 20, 8 << 20])
+        let (all, before) = (harness.submitted, harness.files.bytesRead)
+        try harness.open()
+        #expect(harness.found == all)
+        // The last batch is read again to be made durable, and the header and the end of its file.
+        #expect(harness.files.bytesRead - before <= 19 << 20)
+    }
+
+    @Test func `a small record that is read back does not keep its block in memory`() throws {
+        let harness = try someLog()
+        let log = try #require(harness.log)
+        let small = (0..<120).compactMap { harness.positions[$0] }.filter { $0.length < 1_000 }
+        try #require(!small.isEmpty)
+        for payload in try log.read(small) {
+            #expect((payload.owner as? ByteStorage)?.capacity == payload.count)
+        }
+    }
+
     @Test func `a torn tail is cut, and the log goes on there`() throws {
         let harness = try someLog()
         let torn = try lastPosition(harness)

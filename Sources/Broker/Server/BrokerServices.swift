@@ -195,6 +195,8 @@ package struct BrokerSettings: Sendable {
     package var maxPartitions = 100_000
     package var offsetsPartitions: Int32 = 50
     package var memoryBytes = 1 << 30
+    /// Memory for the small entries that a start finds in the log; `nil` for half of all there is.
+    package var recoveryBytes: Int?
     package var maxConnections = 10_000
     package var maxIdleMilliseconds: Int64 = 600_000
     package var retentionCheckMilliseconds: Int64 = 300_000

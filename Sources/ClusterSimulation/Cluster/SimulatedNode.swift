@@ -180,6 +180,8 @@ struct ClusterShape {
         broker.dataDirectory = "/data"
         broker.offsetsPartitions = offsetsPartitions
         broker.memoryBytes = memoryBytes
+        // After a start one node reads all its entries back, one some of them, and one the large.
+        broker.recoveryBytes = [0, 16 << 10, nil][Int(id) % 3]
         broker.autoCreateTopics = false
         broker.retentionCheckMilliseconds = retentionCheckMilliseconds
         if keepsLittle[Int(id) % keepsLittle.count] {

@@ -471,12 +471,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         reader.execute {
             var payloads: [ByteSlice] = []
             var problem: (any Error)?
-            for position in positions {
-                do { payloads.append(try wal.read(position)) } catch {
-                    problem = error
-                    break
-                }
-            }
+            do { try wal.read(positions, into: &payloads) } catch { problem = error }
             let read = payloads
             let failure = problem
             loop.execute {

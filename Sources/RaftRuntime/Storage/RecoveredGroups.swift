@@ -19,8 +19,21 @@ package final class RecoveredGroups: @unchecked Sendable {
     /// In log order.
     package private(set) var damage: [WALDamage] = []
     private var isLogNew = false
+    private var memoryLeft: Int
 
-    package init(replica: ReplicaID) { self.replica = replica }
+    /// Up to this size an entry costs less to keep than to read again.
+    private static let smallBytes = 16 << 10
+    /// What a copy takes beside its bytes.
+    private static let copyOverhead = 64
+
+    /// - Parameters:
+    ///   - replica: This node.
+    ///   - memoryBytes: For small entries, which are kept as they are found; all others are read
+    ///     again when they are needed.
+    package init(replica: ReplicaID, memoryBytes: Int = 0) {
+        self.replica = replica
+        memoryLeft = memoryBytes
+    }
 
     // MARK: While the WAL is read
 
@@ -29,12 +42,16 @@ package final class RecoveredGroups: @unchecked Sendable {
         _ payload: ByteSlice,
         at position: WALPosition
     ) throws(MalformedBytes) {
+        let cost = payload.count + Self.copyOverhead
+        let keeps = record.kind == .entry && payload.count <= Self.smallBytes && cost <= memoryLeft
+        if keeps { memoryLeft -= cost }
         try storage(record.group).recover(
             kind: record.kind,
             term: record.term,
             index: record.index,
             payload: payload,
-            at: position
+            at: position,
+            keepsPayload: keeps
         )
     }
 

@@ -29,15 +29,16 @@ extension WALRaftStorage {
         term: UInt64,
         index: UInt64,
         payload: ByteSlice,
-        at position: WALPosition
+        at position: WALPosition,
+        keepsPayload: Bool = false
     ) throws(MalformedBytes) {
         if let fence = doubt?.fence { doubt?.fence = max(fence, Term(term).fence) }
         switch kind {
         case .entry:
-            recover(index, term, .normal, .empty, at: position)
+            recover(index, term, .normal, keepsPayload ? payload : nil, at: position)
         case .configurationEntry:
             // Few and small; needed to know the membership where the log begins.
-            recover(index, term, .configuration, RaftPayload(copying: payload.array), at: position)
+            recover(index, term, .configuration, payload, at: position)
         case .hardState:
             let record = try GroupStateRecord(decoding: payload, term: term)
             take(record, at: position)
@@ -100,7 +101,7 @@ extension WALRaftStorage {
         _ rawIndex: UInt64,
         _ rawTerm: UInt64,
         _ kind: RaftEntry.Kind,
-        _ payload: RaftPayload,
+        _ kept: ByteSlice?,
         at position: WALPosition
     ) {
         let index = LogIndex(rawIndex)
@@ -133,8 +134,8 @@ extension WALRaftStorage {
             Slot(
                 term: term,
                 kind: kind,
-                isLoaded: kind == .configuration,
-                payload: payload,
+                isLoaded: kept != nil,
+                payload: kept.map { RaftPayload($0.copied()) } ?? .empty,
                 position: position
             )
         )

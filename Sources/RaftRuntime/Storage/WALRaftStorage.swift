@@ -7,7 +7,7 @@ package import WriteAheadLog
 ///
 /// What is appended is visible at once and goes into the turn's WAL batch; it is durable when that
 /// batch is. Entries are kept in memory until the state machine holds them durably and the prefix
-/// is dropped; after a restart only their places in the WAL are known and they are fetched, page by
+/// is dropped; those that a restart did not keep are fetched from their places in the WAL, page by
 /// page, on a worker.
 package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     // Unchecked: filled while the node starts, then handed to the loop of its group for good.

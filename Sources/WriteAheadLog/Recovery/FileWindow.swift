@@ -36,17 +36,27 @@ struct FileWindow: ~Copyable {
         if offset >= start && offset + length <= start + count { return true }
         let from = WALBlock.roundedDown(offset)
         let wanted = WALBlock.roundedUp(offset + length - from)
-        if wanted > block.capacity || !isKnownUniquelyReferenced(&block) {
-            block = AlignedBlock.make(max(wanted, min(Self.readBytes, max(size, WALBlock.size))))
-        }
-        start = from
+        let held = from >= start ? WALBlock.roundedDown(max(0, start + count - from)) : 0
+        move(to: from, keeping: held, capacity: wanted)
         // Never past the end of the file by more than a block: direct reads come in blocks.
-        let upTo = min(block.capacity, WALBlock.roundedUp(size - from))
-        count = 0
-        count = try file.read(
-            into: UnsafeMutableRawBufferPointer(start: block.start, count: upTo),
-            at: from
+        let upTo = min(
+            max(wanted, held + Self.readBytes),
+            block.capacity,
+            WALBlock.roundedUp(size - from)
+        )
+        count += try file.read(
+            into: UnsafeMutableRawBufferPointer(start: block.start + held, count: upTo - held),
+            at: from + held
         )
         return offset + length <= start + count
+    }
+
+    /// Begins at `offset`, with the bytes from there on that were read already.
+    private mutating func move(to offset: Int, keeping held: Int, capacity: Int) {
+        let isUsable = capacity <= block.capacity && isKnownUniquelyReferenced(&block)
+        let least = min(Self.readBytes, max(size, WALBlock.size))
+        let next = isUsable ? block : AlignedBlock.make(max(capacity, least))
+        if held > 0 { next.start.copyMemory(from: block.start + (offset - start), byteCount: held) }
+        (block, start, count) = (next, offset, held)
     }
 }

@@ -83,6 +83,8 @@ package struct WALRecovery: ~Copyable {
         var hasBatches = false
         /// It has no intact header, so nothing in it can be made out.
         var isUnreadable = false
+        /// All of it was searched, and has not even the header of a batch that is still to come.
+        var isBlank = false
     }
 
     private let files: FileSystem
@@ -213,6 +215,7 @@ package struct WALRecovery: ~Copyable {
         else {
             if let marker, places[index].file.sequence > marker.sequence { return }
             let header = try scanner.nextHeader(from: expected ?? 0, atOrBehind: WALBlock.size)
+            places[index].isBlank = header == nil
             // Empty, or with a torn batch: the next file or the end of the search will tell.
             guard let header, try scanner.intactBatch(at: header.offset) != nil else { return }
             for place in min(lastPlace, index)..<index { try search(place) }
@@ -261,7 +264,7 @@ package struct WALRecovery: ~Copyable {
     // MARK: Damage
 
     private mutating func search(_ index: Int) throws {
-        guard !places[index].isUnreadable else { return }
+        guard !places[index].isUnreadable, !places[index].isBlank else { return }
         guard case .scanner(var scanner) = try BatchScanner.open(places[index].file.file) else {
             throw Self.damaged(places[index].path, 0)
         }

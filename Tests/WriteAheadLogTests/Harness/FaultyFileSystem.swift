@@ -32,6 +32,7 @@ final class FaultyFileSystem: FileSystem, @unchecked Sendable {
     private(set) var operations = 0
     private(set) var syncs = 0
     private(set) var reads = 0
+    fileprivate(set) var bytesRead = 0
     /// The power fails in the middle of this operation, counted from 1.
     var cutAt = Int.max
     private(set) var isDown = false
@@ -252,6 +253,7 @@ private final class FaultyFile: File, @unchecked Sendable {
     ) throws(FileError) -> Int {
         guard !system.isDown else { throw FileError(.powerCut, operation: "read", path: path) }
         system.counted(sync: false)
+        system.bytesRead += buffer.count
         let count = max(0, min(buffer.count, node.bytes.count - offset))
         guard count > 0 else { return 0 }
         node.bytes.withUnsafeBytes {
