@@ -48,7 +48,6 @@ final class SegmentWriter: @unchecked Sendable {
     // Unchecked: only one flush of a partition is under way at a time, and the loop does not touch
     // the writer meanwhile.
     private static let block = FileSystem.directAlignment
-    private static let bufferBytes = 1 << 20
     /// Left of the disk for checkpoints, so that retention can make room when nothing else can.
     private static let reserveBytes = 1 << 20
 
@@ -235,8 +234,7 @@ final class SegmentWriter: @unchecked Sendable {
         var buffer = DirectBuffer(
             file: current.log,
             size: current.segment.size,
-            partial: current.partial,
-            capacity: Self.bufferBytes
+            partial: current.partial
         )
         var index = ByteWriter(capacity: 256)
         var timeIndex = ByteWriter(capacity: 256)
@@ -300,32 +298,31 @@ final class SegmentWriter: @unchecked Sendable {
 
 /// Collects bytes into aligned pieces for direct writes.
 private struct DirectBuffer: ~Copyable {
+    /// As much as the write-ahead log writes at once: on a busy disk the two take turns.
+    private static let capacity = 2 << 20
+
     private let file: File
-    private let storage: ByteStorage
+    private let storage = TransferBuffer()
     private var filled: Int
     /// Where the buffer's first byte belongs in the file; a multiple of the block.
     private var offset: Int
 
-    init(file: File, size: Int, partial: [UInt8], capacity: Int) {
+    init(file: File, size: Int, partial: [UInt8]) {
         self.file = file
-        storage = ByteStorage(capacity: capacity, alignment: FileSystem.directAlignment)
         filled = partial.count
         offset = size - partial.count
         precondition(offset % FileSystem.directAlignment == 0, "\(size) with \(filled) pending")
-        partial.withUnsafeBytes { source in
-            guard let start = source.baseAddress else { return }
-            storage.start.copyMemory(from: start, byteCount: source.count)
-        }
+        storage.start.copyMemory(from: partial, byteCount: partial.count)
     }
 
     mutating func append(_ slice: ByteSlice) throws(FileError) {
         var done = 0
         while done < slice.count, let source = slice.start {
-            let n = min(slice.count - done, storage.capacity - filled)
+            let n = min(slice.count - done, Self.capacity - filled)
             (storage.start + filled).copyMemory(from: source + done, byteCount: n)
             done += n
             filled += n
-            guard filled == storage.capacity else { continue }
+            guard filled == Self.capacity else { continue }
             try file.write(UnsafeRawBufferPointer(start: storage.start, count: filled), at: offset)
             offset += filled
             filled = 0

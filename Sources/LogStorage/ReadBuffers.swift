@@ -9,15 +9,10 @@ import Synchronization
 /// few buffers: while slow clients hold them all, reads go through the page cache.
 package final class ReadBuffers: Sendable {
     /// Length of each buffer, in bytes.
-    package static let bytes = 4 << 20
-
-    private struct State {
-        var free: [ByteStorage] = []
-        var inUse = 0
-    }
+    package static let bytes = TransferBuffer.capacity
 
     private let limit: Int
-    private let state = Mutex(State())
+    private let inUse = Mutex(0)
 
     /// At most `limit` buffers, made as they are needed.
     package init(limit: Int) {
@@ -27,34 +22,24 @@ package final class ReadBuffers: Sendable {
 
     /// A buffer that comes back when the last slice of it is gone; `nil` while all are in use.
     func take() -> ReadBuffer? {
-        let storage: ByteStorage? = state.withLock { state in
-            guard state.inUse < limit else { return nil }
-            state.inUse += 1
-            return state.free.popLast()
-                ?? ByteStorage(capacity: Self.bytes, alignment: FileSystem.directAlignment)
+        inUse.withLock { count in
+            guard count < limit else { return nil }
+            count += 1
+            return ReadBuffer(of: self)
         }
-        return storage.map { ReadBuffer($0, of: self) }
     }
 
-    fileprivate func giveBack(_ storage: ByteStorage) {
-        state.withLock { state in
-            state.inUse -= 1
-            state.free.append(storage)
-        }
-    }
+    fileprivate func giveBack() { inUse.withLock { $0 -= 1 } }
 }
 
 /// One of the ``ReadBuffers``; its slices own it.
 final class ReadBuffer: Sendable {
-    let storage: ByteStorage
+    let storage = TransferBuffer()
     private let buffers: ReadBuffers
 
-    fileprivate init(_ storage: ByteStorage, of buffers: ReadBuffers) {
-        self.storage = storage
-        self.buffers = buffers
-    }
+    fileprivate init(of buffers: ReadBuffers) { self.buffers = buffers }
 
-    deinit { buffers.giveBack(storage) }
+    deinit { buffers.giveBack() }
 
     func slice(_ range: Range<Int>) -> ByteSlice {
         ByteSlice(

@@ -3,15 +3,16 @@ internal import Platform
 
 /// Turns records into the bytes of one batch and writes them, in one write where they fit.
 ///
-/// Each payload is read once by the CRC and once by the copy into the aligned buffer, which the
-/// encoder keeps and uses again.
+/// Each payload is read once by the CRC and once by the copy into the aligned buffer.
 struct BatchEncoder: ~Copyable {
-    private let buffer: ByteStorage
+    private let buffer = TransferBuffer()
+    private let capacity: Int
     private var filled = 0
     private var fileOffset = 0
 
     init(maxWriteBytes: Int) {
-        buffer = AlignedBlock.make(max(maxWriteBytes, 2 * WALBlock.size))
+        precondition(maxWriteBytes <= TransferBuffer.capacity, "writes of \(maxWriteBytes) bytes")
+        capacity = WALBlock.roundedUp(max(maxWriteBytes, 2 * WALBlock.size))
     }
 
     /// Writes the batch at `offset` of `file`; returns where each record of each part came to lie.
@@ -59,7 +60,7 @@ struct BatchEncoder: ~Copyable {
         seed: UInt32,
         to file: File
     ) throws(FileError) {
-        if record.encodedBytes <= buffer.capacity - filled {
+        if record.encodedBytes <= capacity - filled {
             WALRecordHeader.encode(record, seed: seed, into: buffer.start + filled)
             filled += WALRecordHeader.size
             if let source = record.payload.start {
@@ -87,8 +88,8 @@ struct BatchEncoder: ~Copyable {
         guard let source = bytes.baseAddress else { return }
         var done = 0
         while done < bytes.count {
-            if filled == buffer.capacity { try flush(to: file) }
-            let count = min(bytes.count - done, buffer.capacity - filled)
+            if filled == capacity { try flush(to: file) }
+            let count = min(bytes.count - done, capacity - filled)
             (buffer.start + filled).copyMemory(from: source + done, byteCount: count)
             filled += count
             done += count

@@ -16,7 +16,6 @@ final class GroupWriter: @unchecked Sendable {
     private let configuration: WALConfiguration
     private let clock: any Clock
     private let metrics: WALMetrics
-    private var encoder: BatchEncoder
     private var file: WALFile
     private(set) var end: Int
     private(set) var nextNumber: UInt64
@@ -39,7 +38,6 @@ final class GroupWriter: @unchecked Sendable {
         self.inventory = inventory
         self.clock = clock
         self.metrics = metrics
-        encoder = BatchEncoder(maxWriteBytes: configuration.maxWriteBytes)
         file = end.file
         self.end = end.offset
         nextNumber = end.nextNumber
@@ -86,6 +84,7 @@ final class GroupWriter: @unchecked Sendable {
         let began = clock.monotonicNanoseconds
         let positions: [[WALPosition]]
         do {
+            var encoder = BatchEncoder(maxWriteBytes: configuration.maxWriteBytes)
             positions = try encoder.write(group, as: &header, to: file, at: end)
         } catch {
             // Where blocks are copied when they are written, a disk can be full for filled ones, too.
