@@ -12,7 +12,10 @@ final class FileInventory: Sendable {
         var live: [WALFile]
         /// In the log's directory under their final names, without a batch yet.
         var next: [WALFile]
+        /// What the next files are made of: those given back, and a new one that is being filled.
         var free: [String]
+        /// Bytes of the first of them that are not to be filled ahead any more.
+        var filled = 0
         var releasing: [WALFile] = []
         var nextSequence: UInt64
         var generator: SeededGenerator
@@ -21,6 +24,10 @@ final class FileInventory: Sendable {
         var isClosed = false
         /// No attempt to make a file before this time.
         var retryAt = Int64.min
+
+        func mayPrepare(at now: Int64) -> Bool {
+            next.isEmpty && !isPreparing && !isClosed && now >= retryAt
+        }
 
         /// Without any, whoever releases the next begins anew.
         mutating func nextToGiveBack() -> WALFile? {
@@ -116,12 +123,42 @@ final class FileInventory: Sendable {
         }
     }
 
+    /// So many bytes of the file in use are written; the next is to be ready at half of it.
+    ///
+    /// Until then it is filled in step with the log, so that a commit waits for one piece of zeros at
+    /// most, and not for a disk that is busy with all of them.
+    func written(_ bytes: Int, of capacity: Int) {
+        guard bytes <= capacity / 2 else { return wantNext() }
+        let now = clock.monotonicNanoseconds
+        let due: Int? = state.withLock { state in
+            let due = WALBlock.roundedDown(nextSize(&state) * bytes / (capacity / 2))
+            guard due - state.filled >= ZeroFill.pieceBytes, state.mayPrepare(at: now) else {
+                return nil
+            }
+            state.isPreparing = true
+            return due
+        }
+        if let due { preparer.execute { [self] in fill(to: due) } }
+    }
+
+    /// After an error the rest is left to ``prepare()``, which knows what to do about one.
+    private func fill(to size: Int) {
+        let (first, sequence) = state.withLock { ($0.free.first, $0.nextSequence) }
+        let name = first ?? FileName.new(sequence)
+        var filled: Int?
+        if (try? checkRoom()) != nil { filled = try? maker.fill(name, to: size) }
+        if first == nil && filled == nil { try? maker.files.remove(maker.path(name)) }
+        state.withLock { state in
+            if first == nil && filled != nil { state.free.append(name) }
+            (state.filled, state.isPreparing) = (filled ?? .max, false)
+        }
+    }
+
     /// Has the next file made unless there is one.
     func wantNext() {
         let now = clock.monotonicNanoseconds
         let shallPrepare = state.withLock { state in
-            guard state.next.isEmpty, !state.isPreparing, !state.isClosed, now >= state.retryAt
-            else { return false }
+            guard state.mayPrepare(at: now) else { return false }
             state.isPreparing = true
             return true
         }
@@ -130,13 +167,15 @@ final class FileInventory: Sendable {
 
     private func prepare() {
         let (sequence, salt, recycled, size) = state.withLock { state in
-            (
+            state.filled = 0
+            return (
                 state.nextSequence, state.generator.next(),
                 state.free.isEmpty ? nil : state.free.removeFirst(), nextSize(&state)
             )
         }
         do {
-            if recycled == nil { try checkRoom() } else { CoverageMark.walFileRecycled.hit() }
+            let isNew = recycled == nil || recycled == FileName.new(sequence)
+            if isNew { try checkRoom() } else { CoverageMark.walFileRecycled.hit() }
             let file = try maker.make(
                 sequence: sequence,
                 salt: salt,

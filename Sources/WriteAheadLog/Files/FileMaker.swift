@@ -46,6 +46,14 @@ struct FileMaker: Sendable {
         }
     }
 
+    /// Does a part of step 2 ahead of time; returns the size of the file, which is made if need be.
+    func fill(_ name: String, to size: Int) throws(FileError) -> Int {
+        let file = try files.open(path(name), .create, direct: true)
+        let existing = WALBlock.roundedDown(try file.size())
+        try ZeroFill.run(file, from: existing, to: size)
+        return max(existing, size)
+    }
+
     private func begin(
         _ file: File,
         sequence: UInt64,

@@ -104,7 +104,7 @@ final class GroupWriter: @unchecked Sendable {
                 metrics.syncLatency.record(durable - written)
             }
             metrics.commitLatency.record(durable - began)
-            if end > file.capacity / 2 { inventory.wantNext() }
+            inventory.written(end, of: file.capacity)
             return .durable(positions)
         } catch {
             return .failed(error)

@@ -1,4 +1,3 @@
-internal import Bytes
 internal import Platform
 internal import Synchronization
 
@@ -38,14 +37,20 @@ final class WALFile: Sendable {
 /// Writes zeros in large pieces, so that later writes overwrite blocks that exist.
 enum ZeroFill {
     /// Small, because a commit waits for the piece that is under way.
-    private static let pieceBytes = 256 << 10
+    static let pieceBytes = 256 << 10
 
     static func run(_ file: File, from start: Int, to end: Int) throws(FileError) {
         guard start < end else { return }
-        let piece = AlignedBlock.zeroed(min(pieceBytes, end - start))
+        let piece = TransferBuffer()
+        defer { extendLifetime(piece) }
+        piece.start.initializeMemory(
+            as: UInt8.self,
+            repeating: 0,
+            count: min(pieceBytes, end - start)
+        )
         var at = start
         while at < end {
-            let count = min(piece.capacity, end - at)
+            let count = min(pieceBytes, end - at)
             try file.write(UnsafeRawBufferPointer(start: piece.start, count: count), at: at)
             at += count
         }

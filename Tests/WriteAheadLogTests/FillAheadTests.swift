@@ -1,0 +1,45 @@
+import Platform
+import Testing
+
+@testable import WriteAheadLog
+
+/// The zeros of the next file, which are written while the one before is in use.
+@Suite struct FillAheadTests {
+    /// A log that has filled a part of its second file.
+    private func begun() throws -> LogHarness {
+        let harness = LogHarness.roomy()
+        try harness.open()
+        for _ in 0..<100 where harness.sizes(".new").isEmpty { harness.write() }
+        try #require(harness.sizes(".new").count == 1 && harness.logSizes.count == 1)
+        return harness
+    }
+
+    @Test func `no commit is followed by much more than one piece of them`() throws {
+        let harness = LogHarness.roomy()
+        try harness.open()
+        for _ in 0..<200 {
+            let before = harness.files.usedBytes
+            harness.write()
+            #expect(harness.files.usedBytes - before <= ZeroFill.pieceBytes * 5 / 4)
+        }
+        #expect(harness.logSizes == [1 << 20, 1 << 20] && harness.sizes(".new").isEmpty)
+    }
+
+    @Test func `a start removes a file that is half filled, and the log goes on`() throws {
+        let harness = try begun()
+        try harness.open()
+        #expect(harness.sizes(".new").isEmpty)
+        for _ in 0..<300 { harness.write() }
+        let all = harness.submitted
+        try harness.open()
+        #expect(harness.found == all && harness.logSizes.count > 1)
+    }
+
+    @Test func `a disk that gets short meanwhile has them back`() throws {
+        let harness = try begun()
+        harness.files.capacity = harness.files.usedBytes + (1 << 20)
+        for _ in 0..<120 { harness.write() }
+        #expect(harness.files.usedBytes == 1 << 20)
+        #expect(harness.acknowledged == harness.submitted.count)
+    }
+}
