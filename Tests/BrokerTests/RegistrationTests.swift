@@ -59,8 +59,9 @@ import Testing
         }
     }
 
-    @Test func `a newcomer votes on the metadata though another died on its way in`() throws {
-        let cluster = try NodeCluster(5, seed: 9)
+    /// Five nodes, of which the last two have just been started with empty disks.
+    private static func growing(seed: UInt64) throws -> NodeCluster {
+        let cluster = try NodeCluster(5, seed: seed)
         let (fourth, fifth) = (cluster.machine(4), cluster.machine(5))
         for machine in [fourth, fifth] {
             machine.kill()
@@ -74,6 +75,27 @@ import Testing
         }
         try cluster.eventually("they vote no more") { (try? Self.voters(cluster)) == [1, 2, 3] }
         for machine in [fourth, fifth] { machine.start() }
+        return cluster
+    }
+
+    @Test(arguments: 21...24 as ClosedRange<UInt64>)
+    func `once five are told to vote, two of the first three may go`(seed: UInt64) throws {
+        let cluster = try Self.growing(seed: seed)
+        let third = cluster.machine(3)
+        let admin = try #require(third.node).admin
+        try cluster.eventually("all five vote") {
+            let told = try? cluster.perform { _ in await admin.members() }
+            return told?.members.allSatisfy(\.isVoter) == true
+        }
+        for id: Int32 in [1, 2] { cluster.machine(id).kill() }
+        try cluster.eventually("the others fence them", seconds: 10) {
+            third.image.brokers.filter(\.isFenced).map(\.id) == [1, 2]
+        }
+    }
+
+    @Test func `a newcomer votes on the metadata though another died on its way in`() throws {
+        let cluster = try Self.growing(seed: 9)
+        let fifth = cluster.machine(5)
         try fifth.waitReady()
         fifth.kill()
         try cluster.eventually("the other votes", seconds: 30) {

@@ -119,6 +119,8 @@ package final class NodeAdmin: AdminView {
         let isReady = await readiness() == .ready
         let image = published.current
         let group = await metadata.view().group.map { GroupMembers($0.membership) }
+        // Until a joint change is over, nothing is decided without a majority of the old voters.
+        let voters = group.map { $0.outgoing.isEmpty ? $0.voters : $0.outgoing } ?? []
         return ClusterMembers(
             clusterID: clusterID,
             nodeID: nodeID,
@@ -133,7 +135,7 @@ package final class NodeAdmin: AdminView {
                     isRegistered: broker != nil,
                     isFenced: broker?.isFenced ?? false,
                     isStopping: broker?.isStopping ?? false,
-                    isVoter: group?.voters.contains(id) ?? false,
+                    isVoter: voters.contains(id),
                     isAlive: link == nil ? isReady : hears(id)
                 )
             }
