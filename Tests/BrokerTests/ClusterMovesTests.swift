@@ -73,6 +73,19 @@ import Testing
         }
     }
 
+    @Test(arguments: [1, 2, 3] as [Int32])
+    func `on a slow network nobody names a node as leader once it has stopped`(id: Int32) throws {
+        let cluster = try NodeCluster(seed: 30)
+        try cluster.createTopic("orders", on: Self.spread)
+        try Self.waitEven(cluster, "orders")
+        cluster.simulation.network.latency = .milliseconds(70)
+        try cluster.machine(id).stop()
+        for survivor in cluster.up {
+            let leaders = try #require(survivor.topic("orders")).partitions.map(\.leadership.leader)
+            #expect(!leaders.contains(id))
+        }
+    }
+
     @Test func `nodes that are to come do not take the others from the clients`() throws {
         let cluster = try NodeCluster(seed: 29)
         try cluster.createTopic("orders", on: Self.spread)

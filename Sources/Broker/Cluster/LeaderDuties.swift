@@ -295,7 +295,7 @@ actor LeaderDuties {
     }
 
     /// Hands over what this node leads, if there is anybody to take it; tells how many groups it
-    /// leads yet, or have a new leader that is not known here.
+    /// leads yet, or have a new leader that is not known here or to the metadata.
     ///
     /// To be called again until nothing is left. `counts` are the groups that the others lead.
     func handOver(
@@ -310,7 +310,7 @@ actor LeaderDuties {
         where (replica.group == MetadataService.groupID) == metadata && !replica.isAlone {
             let status = replica.status
             guard status.role == .leader else {
-                if status.leader == nil && isMajorityLinked(of: status.membership) { left += 1 }
+                if awaitsSuccessor(replica.group, status) { left += 1 }
                 continue
             }
             let candidates = status.peers.filter {
@@ -331,6 +331,13 @@ actor LeaderDuties {
             try? replica.transferLeadership(to: ReplicaID(UInt64(target)))
         }
         return (left, counts)
+    }
+
+    /// Whether the next leader is still to be elected, or clients are still sent to this node.
+    private func awaitsSuccessor(_ groupID: UInt64, _ status: RaftStatus) -> Bool {
+        guard isMajorityLinked(of: status.membership) else { return false }
+        return status.leader == nil
+            || published.current.partition(ofGroup: groupID)?.leadership.leader == nodeID
     }
 
     /// Not to one that stops as well: it would hand over in turn.
