@@ -111,7 +111,10 @@ import Testing
     }
 
     @Test func `a stop ends those who wait, and what answers them later is dropped`() async throws {
-        let server = try start()
+        // Only the stop may end the wait, however late this task gets its turn to see it.
+        var limits = AdminServer.Limits()
+        limits.deadlineNanoseconds = .seconds(3600)
+        let server = try start(limits)
         view.stall()
         async let answer = get("/admin/cluster/members", with: server)
         while !server.isAnyoneWaiting { await Task.yield() }

@@ -297,7 +297,7 @@ import Testing
         let vote = request
         let failure = Task { () -> RaftCallError? in
             do throws(RaftCallError) {
-                _ = try await client.requestVote(vote, within: .seconds(30))
+                _ = try await client.requestVote(vote, within: .seconds(3600))
                 return nil
             } catch {
                 return error
