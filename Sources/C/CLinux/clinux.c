@@ -15,16 +15,12 @@ int clinux_accept_nonblocking(int listener) {
 int clinux_fallocate_keep_nothing(int fd, off_t offset, off_t length) {
     return fallocate(fd, 0, offset, length);
 }
-int clinux_fallocate_zero_range(int fd, off_t offset, off_t length) {
-    return fallocate(fd, FALLOC_FL_ZERO_RANGE, offset, length);
-}
 int clinux_sync_file_system(int fd) { return syncfs(fd); }
 int clinux_open(const char *path, int flags, unsigned mode) {
     return open(path, flags | O_CLOEXEC, mode);
 }
 int clinux_o_direct(void) { return O_DIRECT; }
 int clinux_set_thread_name(const char *name) { return pthread_setname_np(pthread_self(), name); }
-int clinux_prefetch(int fd, off_t offset, size_t length) { return (int)readahead(fd, offset, length); }
 int clinux_eventfd(void) { return eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); }
 int clinux_usable_processors(void) {
     cpu_set_t allowed;

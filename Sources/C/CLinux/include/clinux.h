@@ -7,13 +7,11 @@
 
 int clinux_accept_nonblocking(int listener);
 int clinux_fallocate_keep_nothing(int fd, off_t offset, off_t length);
-int clinux_fallocate_zero_range(int fd, off_t offset, off_t length);
 int clinux_sync_file_system(int fd);
 /* open(2) is variadic; the flags the project uses are named here. */
 int clinux_open(const char *path, int flags, unsigned mode);
 int clinux_o_direct(void);
 int clinux_set_thread_name(const char *name);
-int clinux_prefetch(int fd, off_t offset, size_t length);
 int clinux_eventfd(void);
 /* Processors that the process may use: those of its affinity, and no more than the quota of its
    control group rounded up. */
