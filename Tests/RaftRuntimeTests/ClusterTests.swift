@@ -279,6 +279,15 @@ import Testing
         #expect(away.values().count == 10)
     }
 
+    @Test func `a follower that restarts during a snapshot is soon offered it again`() throws {
+        let (cluster, _, away) = try Self.sending()
+        away.cutPower()
+        try away.start()
+        // The content takes a second; a leader that hears nothing tries for ten.
+        #expect(cluster.run(3_000) { away.values().count == 10 })
+        #expect(away.failures.isEmpty && cluster.ledger.disagreements.isEmpty)
+    }
+
     @Test func `a snapshot is not put together from those of two leaders`() throws {
         let (cluster, leader, away) = try Self.sending()
         leader.cutPower()

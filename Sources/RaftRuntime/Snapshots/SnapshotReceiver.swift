@@ -120,7 +120,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         guard let current = transfer, current.message.from == peer,
             current.metadata.index == chunk.index, current.metadata.term == chunk.term,
             current.content == chunk.content
-        else { return }
+        else { return refuse(chunk, of: peer, to: replica) }
         transfer?.lastActivity = replica.manager.ticks
         // With a slow disk the sender is not to give up.
         guard !current.isWriting, chunk.offset == current.sink.received else {
@@ -135,6 +135,21 @@ final class SnapshotReceiver: @unchecked Sendable {
             transfer?.isWriting = false
             written(result, end: end, isLast: isLast, for: replica)
         }
+    }
+
+    /// A restart forgets what was offered: the sender is to offer again, not to repeat its piece.
+    private func refuse(_ chunk: SnapshotChunk, of peer: ReplicaID, to replica: PartitionReplica) {
+        // The last piece may come again while the whole is taken over.
+        guard arrived == nil else { return }
+        let answer = SnapshotAnswer(
+            group: chunk.group,
+            index: chunk.index,
+            term: chunk.term,
+            content: chunk.content,
+            received: 0,
+            isRefused: true
+        )
+        replica.manager.send(.snapshotAnswer(answer), to: peer)
     }
 
     private func written(

@@ -11,8 +11,9 @@ import Raft
 /// | end | reports the snapshot to the core | takes the offered message |
 ///
 /// The follower's answers alone say what comes next, so a break in between costs one piece, and what
-/// it has in another way is passed over. What it has of a content goes with no other content. What is not answered is sent again; an answer that asks for
-/// the same again says that it is at work. A follower that has no room or cannot take it refuses.
+/// it has in another way is passed over. What it has of a content goes with no other content. What is
+/// not answered is sent again; an answer that asks for the same again says that it is at work. A
+/// follower that has no room, cannot take it or knows of no offer refuses.
 final class SnapshotSenders: @unchecked Sendable {
     // Unchecked: confined to the manager's loop.
     private final class Transfer: @unchecked Sendable {
