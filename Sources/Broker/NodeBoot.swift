@@ -169,8 +169,6 @@ struct NodeBoot {
             isCurrent: { [weak metadata] in await metadata?.isCurrent() ?? true }
         )
         try await join(metadata, follower, shards, advertised: advertised)
-        await follower.pinUnstarted()
-        relief.begin { [weak follower] file in await follower?.moveWaiting(outOfFilesBelow: file) }
         let broker = BrokerServices(
             nodeID: settings.broker.nodeID,
             clusterID: directory.clusterID,
@@ -282,6 +280,10 @@ struct NodeBoot {
             }
         }
         await follower.startAll(in: image, mayBeOld: mayBeOld)
+        // Leaders fill the log from now on, however long registering takes. But a damaged file is all
+        // that tells of what groups may have lost which the metadata does not name yet.
+        let relievesEarly = link != nil && recovered.damage.isEmpty
+        if relievesEarly { await follower.beginRelief() }
         let raft = link?.advertised ?? SocketAddress(host: "localhost", port: 0)
         let registration = BrokerRegistration(
             id: nodeID,
@@ -305,11 +307,10 @@ struct NodeBoot {
         )
         // What is there beside a metadata log that began just now is not for this node to judge.
         if mayBeOld { sweepOnceCurrent(metadata, follower) }
-        guard link == nil else { return }
-        await environment.leaders.waitForLeaders(
-            of: published.current.allGroups,
-            in: published
-        )
+        if link == nil {
+            await environment.leaders.waitForLeaders(of: published.current.allGroups, in: published)
+        }
+        if !relievesEarly { await follower.beginRelief() }
     }
 
     /// From now on a start that finds nothing of the metadata knows that the log is lost.

@@ -1,4 +1,5 @@
 import Admin
+import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
@@ -160,6 +161,37 @@ import Testing
         try cluster.eventually("another leads", seconds: 30) { led() != lost }
         let told = try cluster.told(of: ["t"], by: cluster.machine(leader))
         #expect(told.topics.first?.partitions.first?.leaderId != -1)
+    }
+
+    @Test(arguments: [false, true])
+    func `a node that waits to register gives files of its log back, unless one is damaged`(
+        isDamaged: Bool
+    ) throws {
+        let cluster = try NodeCluster(seed: 11)
+        let admin = try #require(cluster.machine(1).node).admin
+        let leader = try #require(try cluster.perform { _ in await admin.metadataLeader() })
+        let others = cluster.machines.filter { $0.id != leader }
+        let (waiting, leading) = (others[0], others[1])
+        try cluster.createTopic("t", on: [[leading.id, waiting.id, leader]])
+        try cluster.waitPlaced("t", on: [leading.id, waiting.id, leader])
+        try waiting.stop()
+        let oldest = try #require(try waiting.endsOfLog().keys.min())
+        if isDamaged { waiting.disk.damage(oldest) { $0[8_192] ^= 0x5A } }
+        cluster.simulation.network.partition("node\(waiting.id)", "node\(leader)")
+        waiting.start()
+        _ = cluster.simulation.run(for: .seconds(2))
+        // Twice what the log may hold.
+        let value = ByteSlice(String(repeating: "v", count: 64 << 10))
+        for _ in 0..<64 {
+            _ = try cluster.ask(ProduceRequest(value, to: "t", 0), version: 9, of: leading)
+            _ = cluster.simulation.run(for: .milliseconds(20))
+        }
+        #expect(waiting.node == nil)
+        #expect(waiting.disk.exists(oldest) == isDamaged)
+        cluster.simulation.network.heal("node\(waiting.id)", "node\(leader)")
+        try waiting.waitReady()
+        try cluster.eventually("the file is given back") { !waiting.disk.exists(oldest) }
+        #expect(try cluster.content(of: "t", on: waiting).count == 64)
     }
 
     /// As after a mistake in a configuration, which an operator corrects.

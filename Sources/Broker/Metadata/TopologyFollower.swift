@@ -127,7 +127,7 @@ actor TopologyFollower {
     }
 
     /// The log wants its oldest files back, which partitions may need that cannot be started.
-    func moveWaiting(outOfFilesBelow file: UInt64) {
+    private func moveWaiting(outOfFilesBelow file: UInt64) {
         guard unstarted.contains(where: { $0.oldestFile < file }) else { return }
         queue.append(.moveWaiting(below: file))
         runInBackground()
@@ -144,16 +144,16 @@ actor TopologyFollower {
         Task.immediate(executorPreference: loop) { await self.run() }
     }
 
-    /// Keeps what the log has of groups that are not started yet; call before any of its files may
-    /// go.
+    /// Lets files of the log go from now on, but for those of groups that are not started yet.
     ///
     /// Of topics that the metadata's segments do not name, the node learns later.
-    func pinUnstarted() async {
+    func beginRelief() async {
         var files = recovered.oldestFiles
         if let starting { files[starting.groupID] = starting.file }
         for (group, file) in files.sorted(by: { $0.key < $1.key }) {
             await relief.pin(group, from: file)
         }
+        relief.begin { [weak self] file in await self?.moveWaiting(outOfFilesBelow: file) }
     }
 
     /// What the log has of the metadata's own group, or may have lost of it to damage; without any,
