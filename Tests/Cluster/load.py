@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import json
 import os
 import threading
 
@@ -13,6 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 import history as histories
 import record_batches
+from cluster import eventually
 
 SECONDS = 60
 # How long a client waits for a node that does not answer before it asks another. The library's own
@@ -49,7 +51,8 @@ class ProducerLoad:
                  sizes=(100,), config=None):
         self.name = f"producer-{next(names)}"
         self.history, self.topic, self.partitions = history, topic, partitions
-        self.rate, self.sizes = rate, sizes
+        self.idempotent, self.rate, self.sizes = idempotent, rate, sizes
+        self.statistics = None
         self.acknowledged = 0
         self.errors = []
         self.number = 0
@@ -70,6 +73,8 @@ class ProducerLoad:
             "retry.backoff.max.ms": 200,
             "topic.metadata.refresh.interval.ms": 5_000,
             "message.max.bytes": 2_000_000,
+            "statistics.interval.ms": 0 if idempotent else 500,
+            "stats_cb": self.counted,
             "error_cb": self.failed,
             "log_level": 0,
             **(config or {}),
@@ -84,6 +89,9 @@ class ProducerLoad:
     def failed(self, error):
         if error.fatal() or error.code() not in TRANSIENT:
             self.errors.append(str(error))
+
+    def counted(self, statistics):
+        self.statistics = json.loads(statistics)
 
     def send(self, size):
         number = self.number
@@ -141,6 +149,23 @@ class ProducerLoad:
             assert left == 0, f"{self.name}: {left} records without an answer"
             assert self.errors == [], self.errors[:5]
         return self.acknowledged
+
+    def repeats(self):
+        """Once it has finished: how many records may be stored a further time.
+
+        A node that stands still leaves open what became of a batch, and the client sends it again.
+        Only of an idempotent producer can the leader tell.
+        """
+        if self.idempotent:
+            return 0
+
+        def final():
+            self.statistics = None
+            self.producer.poll(0.1)
+            return self.statistics and self.statistics["msg_cnt"] == 0
+
+        eventually(final, f"{self.name} has counted what it sent")
+        return self.statistics["txmsgs"] - self.number
 
 
 class Prober:

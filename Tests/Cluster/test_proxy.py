@@ -11,6 +11,7 @@ REQUEST_TIMED_OUT = 7
 PARTITIONS = 6
 SECONDS = 60
 PASSED = "chronik_produce_proxied_requests_total"
+UNANSWERED = "chronik_produce_proxied_failures_total"
 
 
 @pytest.fixture
@@ -32,6 +33,11 @@ def create_spread_topic(cluster, history, topic):
     eventually(lambda: set(led()) == {1, 2, 3}, "every node leads some of the topic", SECONDS)
 
 
+def epochs(cluster, topic):
+    known = cluster.node(1).metadata().partitions
+    return [known[topic, partition].epoch for partition in range(PARTITIONS)]
+
+
 def start_load(cluster, history, topic, **settings):
     config = {"bootstrap.servers": cluster.node(1).address}
     return ProducerLoad(cluster, history, topic, PARTITIONS, config=config, **settings).start()
@@ -40,13 +46,22 @@ def start_load(cluster, history, topic, **settings):
 @pytest.mark.parametrize("acks", ["all", "1"])
 def test_a_producer_needs_one_node_of_three(door, history, topic, verify, acks):
     create_spread_topic(door, history, topic)
+    first_epochs = epochs(door, topic)
     load = start_load(door, history, topic, acks=acks, idempotent=acks == "all",
                       sizes=(0, 100, 10_000, 900_000), rate=200)
     load.wait_acknowledged(200)
     total = load.finish()
     assert door.node(1).metric(PASSED) > 0
     assert door.node(2).metric(PASSED) == door.node(3).metric(PASSED) == 0
-    assert sum(door.wait_equal(topic, PARTITIONS)) == total
+    held = lambda: sum(door.wait_equal(topic, PARTITIONS))
+    repeats = load.repeats()
+    if acks == "1" and epochs(door, topic) != first_epochs:
+        # A new leader need not have what the old one alone had.
+        history.add("fault", fault="election")
+    else:
+        assert repeats == 0 or door.node(1).metric(UNANSWERED) > 0
+        eventually(lambda: held() >= total, "what was acknowledged is committed")
+    assert held() <= total + repeats
     verify(door, topic, PARTITIONS)
 
 

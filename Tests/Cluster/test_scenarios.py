@@ -122,7 +122,7 @@ def test_the_followers_hold_the_same_bytes(cluster, history, topic, verify):
     for replicas in checker.replicas.values():
         assert [replica.node for replica in replicas] == [1, 2, 3]
     held = sum(replicas[0].high for replicas in checker.replicas.values())
-    assert held == total
+    assert total <= held <= total + sum(load.repeats() for load in loads)
     # And so they do in their files, once all is written.
     for node in cluster.nodes:
         assert node.terminate() == 0
