@@ -93,8 +93,8 @@ actor LogRelief {
         guard pinned < relieved, wal.isOverLimit else { return }
         limiter.limited { suppressed in
             log.error(
-                "the write-ahead log is full of what partitions need that could not be started; "
-                    + "repair or delete them",
+                "the write-ahead log is full of what partitions need that are not started; they "
+                    + "wait for current metadata, unless an earlier error names them",
                 ["partitions": "\(pins.count)", "suppressed": "\(suppressed)"]
             )
         }
