@@ -1,3 +1,4 @@
+import Admin
 import Bytes
 import ClusterMetadata
 import KafkaMessages
@@ -471,6 +472,32 @@ import Testing
         let content = try cluster.content(of: "orders", on: third)
         Self.check(load, content)
         Self.check(later, content)
+    }
+
+    @Test func `a node that lost every batch of its log is refused until it is replaced`() throws {
+        let cluster = try NodeCluster(seed: 19)
+        try cluster.createTopic("orders", on: [[3, 1, 2]])
+        let load = NodeLoad(cluster, "orders")
+        try load.waitAcknowledged(5)
+        try load.finish()
+        _ = cluster.simulation.run(for: .seconds(5))
+        let third = cluster.machine(3)
+        let end = try third.endsOfLog()
+        third.kill()
+        third.damage = { Self.damage($0, to: end) }
+        third.start()
+        let problem = #expect(throws: NodeProblem.self) { try third.waitReady() }
+        #expect(problem?.description.hasSuffix("/replace-node/3") == true)
+        third.kill()
+        third.disk.replace()
+        let admin = try #require(cluster.machine(1).node).admin
+        try cluster.eventually("its disk is given up") {
+            (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
+        }
+        third.start()
+        try third.waitReady()
+        try cluster.waitPlaced("orders", on: [3, 1, 2])
+        Self.check(load, try cluster.content(of: "orders", on: third))
     }
 
     @Test func `a deleted topic is gone from every node, from one that was away too`() throws {

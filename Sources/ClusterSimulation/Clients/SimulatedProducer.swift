@@ -44,7 +44,10 @@ final class SimulatedProducer: @unchecked Sendable {
 
     private var lanePlaces: [TopicPartition] = []
 
-    var hasEnded: Bool { lanes.allSatisfy(\.hasEnded) }
+    /// But for what no majority is left to acknowledge.
+    var hasEnded: Bool {
+        lanes.allSatisfy { $0.hasEnded || client.world.hasLostMajority($0.place) }
+    }
 
     func nextID() -> Int {
         lastID += 1

@@ -1,4 +1,5 @@
 import Broker
+import Bytes
 import ClusterMetadata
 import Coordinators
 import Platform
@@ -32,6 +33,8 @@ final class SimulatedNode: @unchecked Sendable {
     /// The cluster was asked to give up its disk and has not refused: without an answer that may have
     /// been done all the same.
     var mayBeReplaced = false
+    /// Called if it refuses to start because its log is gone; forgotten once it has started.
+    var onLogGone: (() -> Void)?
     /// Told what happens to it.
     var tell: (String) -> Void = { _ in }
 
@@ -68,13 +71,14 @@ final class SimulatedNode: @unchecked Sendable {
             do {
                 let started = try await Node.start(settings, on: platform)
                 guard incarnation == life else { return }
-                (node, state) = (started, .up)
+                (node, state, onLogGone) = (started, .up, nil)
                 if isWiped && mayBeReplaced { (isWiped, isReplaced) = (false, true) }
                 tell("node \(id) is up")
             } catch {
                 guard incarnation == life, platform.isOn else { return }
                 end("did not start: \(error)")
                 problem = "\(error)"
+                if case NodeProblem.logGoneOf = error { onLogGone.take()?() }
             }
         }
     }
@@ -119,6 +123,21 @@ final class SimulatedNode: @unchecked Sendable {
         state = isWiped ? .lost : .down
         incarnation += 1
         tell("node \(id) \(how)")
+    }
+
+    var logFiles: [String] {
+        disk.paths.filter { $0.hasPrefix("/data/wal/") && $0.hasSuffix(".wal") }
+    }
+
+    /// Whether a file of its log has a record of the metadata's group, 0, before any damage.
+    var logHasMetadata: Bool {
+        logFiles.contains { path in
+            var isFound = false
+            WALRecovery.scan(ByteSlice(disk.contents(path))) { record, _, _ in
+                if record.group == 0 { isFound = true }
+            }
+            return isFound
+        }
     }
 
     /// What this node knows of the cluster.

@@ -325,17 +325,26 @@ final class Troubles {
     /// Damages a log file of a node that is then down, in one place.
     private func damage(_ node: SimulatedNode) {
         guard !hasDamaged, node.isUp, world.nodes.allSatisfy({ $0.state == .up }) else { return }
-        let files = node.disk.paths.filter { $0.hasPrefix("/data/wal/") && $0.hasSuffix(".wal") }
+        let files = node.logFiles
         guard !files.isEmpty else { return }
         hasDamaged = true
         let path = files[generator.below(files.count)]
         tell("node \(node.id) is killed, and \(path) damaged")
         node.kill()
+        let hadMetadata = node.logHasMetadata
         let seed = generator.fork()
         node.disk.damage(path) { bytes in
             var generator = seed
             guard bytes.count > 16_384 else { return }
             Self.damage(&bytes, &generator)
+        }
+        // Just after files were given back, one lost write can be all of the log. The node is
+        // right to refuse then, and only then; the operator does what it says.
+        guard hadMetadata, !node.logHasMetadata, world.nodes.count > 2 else { return }
+        node.onLogGone = { [unowned self, unowned node] in
+            tell("node \(node.id)'s log is gone, and its disk is wiped")
+            node.wipe()
+            after(.seconds(1)) { [self] in replace(node) }
         }
     }
 

@@ -148,6 +148,15 @@ final class ClusterWorld: @unchecked Sendable {
         return generator.chance(1, in: 2)
     }
 
+    /// Whether it has two replicas, and one of them went with a log that damage took as a whole.
+    func hasLostMajority(_ place: TopicPartition) -> Bool {
+        guard let lost = nodes.first(where: { $0.isWiped || $0.isReplaced }),
+            topics.contains(where: { $0.name == place.topic && $0.replicas == 2 }),
+            let topic = nodes.first(where: { $0 !== lost })?.image.topic(place.topic)
+        else { return false }
+        return topic.partitions[Int(place.partition)].assignment.replicas.contains(lost.id)
+    }
+
     // MARK: What was seen
 
     func record(_ what: HistoryEvent.What) {

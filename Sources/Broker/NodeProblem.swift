@@ -1,0 +1,43 @@
+package import ClusterMetadata
+package import KafkaMessages
+
+/// Why a node cannot serve.
+package enum NodeProblem: Error, CustomStringConvertible {
+    case notRegistered(Int32, MetadataProblem)
+    case logLost(Int32, directory: KafkaUUID)
+    case logGone(String)
+    case logGoneOf(Int32, String)
+    case belongsToCluster(String)
+
+    package var description: String {
+        switch self {
+        case .notRegistered(let id, let problem):
+            "node \(id) was not taken into the cluster: \(problem.message) (\(problem.code))"
+        case .logLost(let id, let directory):
+            """
+            node \(id) has no log of the metadata, but the cluster knows it with the data directory \
+            \(directory): what it promised there is gone. Start it with that directory; if that is \
+            lost for good, have another node replace it, and start this one again: \
+            POST /admin/cluster/replace-node/\(id)
+            """
+        case .belongsToCluster(let path):
+            """
+            \(path) belongs to a node of a cluster, which the others have to let in: start it with \
+            `chronik-server cluster` and its nodes
+            """
+        case .logGoneOf(let id, let path):
+            """
+            \(path) belongs to node \(id), which has served already, but its write-ahead log has nothing \
+            of the metadata: the log is gone, and with it what the node promised. An older copy would \
+            know less than it promised. Have another node give the directory up, then start this one \
+            with an empty one: POST /admin/cluster/replace-node/\(id)
+            """
+        case .logGone(let path):
+            """
+            \(path) belongs to a node that has served already, but its write-ahead log has nothing of \
+            the metadata: the log is gone, and with it all that was not in segments. Restore it from \
+            a copy, or start with an empty data directory
+            """
+        }
+    }
+}
