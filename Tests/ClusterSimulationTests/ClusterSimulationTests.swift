@@ -27,6 +27,11 @@ import Testing
         #expect(outcome.produced > 0)
     }
 
+    @Test func `a node whose whole log is damaged away is replaced, and nothing else is lost`() {
+        let outcome = Self.play(ClusterPlan(seed: 841_078, seconds: 3_600))
+        #expect(outcome.produced > 0)
+    }
+
     @Test(arguments: [11] as [UInt64])
     func `two runs of one seed are the same to the last event`(seed: UInt64) {
         let plan = ClusterPlan(seed: seed, seconds: 3)
