@@ -50,20 +50,6 @@ import Testing
         }
     }
 
-    @Test func `a gathered write puts all pieces behind one another, however many`() throws {
-        try Machine.withDirectory { directory in
-            let file = try files.open(directory + "/f", .create)
-            let pieces = (0..<1_500).map { bytes($0 % 7, seed: UInt64($0)) }
-            let blocks = pieces.map { ByteSlice($0) }
-            let buffers = blocks.map { UnsafeRawBufferPointer(start: $0.start, count: $0.count) }
-            try withExtendedLifetime(blocks) { try file.write(gathering: buffers, at: 3) }
-            let whole = pieces.flatMap { $0 }
-            #expect(try file.size() == whole.count + 3)
-            #expect(try read(whole.count, of: file, at: 3) == whole)
-            try file.write(gathering: [], at: 0)
-        }
-    }
-
     @Test func `a file is cut and made longer`() throws {
         try Machine.withDirectory { directory in
             let file = try files.open(directory + "/f", .create)
@@ -222,11 +208,6 @@ import Testing
     @Test func `a full device is told from a broken one`() throws {
         let full = try files.open("/dev/full", .readWrite)
         #expect(reason { try write([1], to: full, at: 0) } == .noSpace)
-        #expect(reason { try full.write(gathering: [], at: 0) } == nil)
-        let buffer = ByteSlice("x")
-        let gathered = [UnsafeRawBufferPointer(start: buffer.start, count: 1)]
-        #expect(reason { try full.write(gathering: gathered, at: 0) } == .noSpace)
-        withExtendedLifetime(buffer) {}
     }
 
     @Test(arguments: [

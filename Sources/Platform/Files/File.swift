@@ -24,15 +24,6 @@ open class File: @unchecked Sendable {
         preconditionFailure("a file without an implementation")
     }
 
-    /// Writes all of the buffers one after the other, gathered in one system call where possible.
-    open func write(gathering buffers: [UnsafeRawBufferPointer], at offset: Int) throws(FileError) {
-        var end = offset
-        for buffer in buffers {
-            try write(buffer, at: end)
-            end += buffer.count
-        }
-    }
-
     /// Makes everything written so far survive a power cut (`fdatasync`).
     ///
     /// After an error nothing may be assumed about any earlier write: never call it again.

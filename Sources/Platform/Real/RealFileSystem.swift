@@ -168,46 +168,6 @@ final class RealFile: File, @unchecked Sendable {
         }
     }
 
-    override func write(
-        gathering buffers: [UnsafeRawBufferPointer],
-        at offset: Int
-    ) throws(FileError) {
-        var at = offset
-        var next = 0
-        while next < buffers.count {
-            let group = buffers[next..<min(next + 512, buffers.count)]
-            var vectors = group.map {
-                iovec(
-                    iov_base: UnsafeMutableRawPointer(mutating: $0.baseAddress),
-                    iov_len: $0.count
-                )
-            }
-            let wanted = group.reduce(0) { $0 + $1.count }
-            let n = pwritev(handle, &vectors, Int32(vectors.count), at)
-            if n < 0 {
-                guard errno == EINTR else { throw failure("write") }
-                continue
-            }
-            if n == wanted {
-                at += n
-                next += group.count
-                continue
-            }
-            // A short write: finish the group piece by piece.
-            var skip = n
-            for buffer in group {
-                let rest = UnsafeRawBufferPointer(
-                    rebasing: buffer.dropFirst(min(skip, buffer.count))
-                )
-                let done = buffer.count - rest.count
-                try write(rest, at: at + done)
-                skip -= done
-                at += buffer.count
-            }
-            next += group.count
-        }
-    }
-
     override func sync() throws(FileError) {
         // Never retried: after an error the kernel may have dropped the dirty pages.
         guard fdatasync(handle) == 0 else { throw failure("fdatasync") }
