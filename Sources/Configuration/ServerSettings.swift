@@ -71,7 +71,7 @@ package enum ServerSettings {
                 "wal.profile",
                 \.walProfile,
                 .choice(["low", "medium", "high", "ultra"]),
-                "How large a batch may grow under load, and how long it may gather, before it is synced: 256 KiB and 100 µs, 4 MiB and 500 µs, 8 MiB and 1 ms, 16 MiB and 2 ms. None waits when idle."
+                "How large a batch may grow under load, and how long it may gather, before it is synced: 256 KiB and 100 µs, 8 MiB and 500 µs, 12 MiB and 1 ms, 16 MiB and 2 ms. None waits when idle."
             ),
             Setting(
                 "wal.total.bytes",

@@ -2,9 +2,9 @@
 package enum WALProfile: String, Sendable, CaseIterable {
     /// Latency first: groups of 256 KiB, gathered for at most 100 µs.
     case low
-    /// Groups of 4 MiB, gathered for at most 500 µs.
+    /// Groups of 8 MiB, gathered for at most 500 µs.
     case medium
-    /// Groups of 8 MiB, gathered for at most 1 ms.
+    /// Groups of 12 MiB, gathered for at most 1 ms.
     case high
     /// Throughput first, for disks with slow syncs: groups of 16 MiB, gathered for at most 2 ms.
     case ultra
@@ -13,8 +13,8 @@ package enum WALProfile: String, Sendable, CaseIterable {
     package var maxGroupBytes: Int {
         switch self {
         case .low: 256 << 10
-        case .medium: 4 << 20
-        case .high: 8 << 20
+        case .medium: 8 << 20
+        case .high: 12 << 20
         case .ultra: 16 << 20
         }
     }
