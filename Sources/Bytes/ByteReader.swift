@@ -69,10 +69,12 @@ public struct ByteReader {
     public mutating func skip(_ n: Int) throws(MalformedBytes) { _ = try advance(by: n) }
 
     public mutating func readUTF8(_ n: Int) throws(MalformedBytes) -> String {
-        let bytes = try readSlice(n)
-        guard let text = bytes.withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
-            throw .invalidUTF8
+        let text = try readSlice(n).withUnsafeBytes { bytes in
+            // Validating takes ten times as long, and nearly all names are ASCII.
+            bytes.allSatisfy { $0 < 0x80 }
+                ? String(decoding: bytes, as: UTF8.self) : String(validating: bytes, as: UTF8.self)
         }
+        guard let text else { throw .invalidUTF8 }
         return text
     }
 
@@ -97,8 +99,10 @@ public struct ByteReader {
     }
 
     private mutating func readUnsignedVarlong(limit: Int) throws(MalformedBytes) -> UInt64 {
-        var value: UInt64 = 0
-        for group in 0..<limit {
+        let first: UInt8 = try read()
+        if first < 0x80 { return UInt64(first) }
+        var value = UInt64(first & 0x7f)
+        for group in 1..<limit {
             let byte: UInt8 = try read()
             if group == 9 && byte > 1 { throw .overlongVarint }
             value |= UInt64(byte & 0x7f) << UInt64(7 * group)

@@ -26,22 +26,18 @@ public struct ByteRope: Sendable {
         case file(FileRegion)
     }
 
-    /// The pieces in order; a single one takes no memory of its own.
+    /// The pieces in order; a single one in memory takes no memory of its own.
     public struct Pieces: RandomAccessCollection, Sendable {
-        private var head: Piece?
-        private var tail: [Piece] = []
+        /// Empty where there is no piece, or the first lies in a file.
+        fileprivate var head = ByteSlice()
+        fileprivate var tail: [Piece] = []
 
         public var startIndex: Int { 0 }
-        public var endIndex: Int { head == nil ? 0 : tail.count + 1 }
+        public var endIndex: Int { head.isEmpty ? tail.count : tail.count + 1 }
 
         public subscript(index: Int) -> Piece {
-            guard index == 0 else { return tail[index - 1] }
-            guard let head else { preconditionFailure("piece 0 of none") }
-            return head
-        }
-
-        mutating func append(_ piece: Piece) {
-            if head == nil { head = piece } else { tail.append(piece) }
+            guard !head.isEmpty else { return tail[index] }
+            return index == 0 ? .bytes(head) : tail[index - 1]
         }
     }
 
@@ -55,15 +51,18 @@ public struct ByteRope: Sendable {
 
     public var isEmpty: Bool { count == 0 }
 
+    /// The bytes, where they lie in memory in one piece or are none.
+    public var contiguous: ByteSlice? { pieces.tail.isEmpty ? pieces.head : nil }
+
     public mutating func append(_ slice: ByteSlice) {
         guard !slice.isEmpty else { return }
-        pieces.append(.bytes(slice))
+        if isEmpty { pieces.head = slice } else { pieces.tail.append(.bytes(slice)) }
         count += slice.count
     }
 
     public mutating func append(_ region: FileRegion) {
         guard region.count > 0 else { return }
-        pieces.append(.file(region))
+        pieces.tail.append(.file(region))
         count += region.count
     }
 
@@ -72,7 +71,7 @@ public struct ByteRope: Sendable {
             self = rope
             return
         }
-        for piece in rope.pieces { pieces.append(piece) }
+        for piece in rope.pieces { pieces.tail.append(piece) }
         count += rope.count
     }
 
@@ -80,7 +79,7 @@ public struct ByteRope: Sendable {
     ///
     /// `nil` when a piece lies in a file.
     public func joined() -> ByteSlice? {
-        if pieces.count == 1, case .bytes(let only) = pieces[0] { return only }
+        if let contiguous { return contiguous }
         let storage = ByteStorage(capacity: count)
         var end = 0
         for piece in pieces {

@@ -211,7 +211,7 @@ package final class FramedTransport: RaftTransport {
         _ body: @escaping @Sendable (isolated OutgoingStream) -> Void
     ) {
         for stream in peer.streams {
-            stream.loop.execute { stream.assumeIsolated { body($0) } }
+            stream.loop.execute { stream.onLoop { body($0) } }
         }
     }
 
@@ -221,9 +221,8 @@ package final class FramedTransport: RaftTransport {
 }
 
 /// Takes connections in and gives each a loop.
-private actor Acceptor {
+private actor Acceptor: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let loops: [EventLoop]
     private let context: TransportContext

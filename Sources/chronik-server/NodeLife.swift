@@ -6,9 +6,8 @@ import Glibc
 import Platform
 
 /// The life of the process's node: started once, stopped once, on the first event loop.
-actor NodeLife {
+actor NodeLife: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private static let log = Logger("server")
 

@@ -7,9 +7,8 @@ import Platform
 /// As on a connection, what came first is appended first, also while the write-ahead log has no room
 /// and everybody waits. For memory nobody waits here: what would free it may be a request of the node
 /// that asks, which waits for this one.
-actor ForwardedProduces {
+actor ForwardedProduces: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let handler: ProduceHandler
     private let gate: ProduceGate

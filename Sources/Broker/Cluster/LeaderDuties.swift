@@ -9,7 +9,7 @@ import RaftRuntime
 /// It looks at all of them twice a second and when nodes come or go, and soon at those that it has
 /// just begun to lead or whose members change. A group whose replicas all have everything, but for
 /// those of dead nodes, is passed over, and while all of those are silent nothing is looked at.
-actor LeaderDuties {
+actor LeaderDuties: LoopActor {
     /// What is to be told of one look at the groups.
     struct Findings: Sendable {
         var leaderships: [GroupLeadership] = []
@@ -34,7 +34,6 @@ actor LeaderDuties {
     private static let concurrentHandovers = 64
 
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let nodeID: Int32
     private let manager: RaftReplicaManager
@@ -109,11 +108,11 @@ actor LeaderDuties {
     /// Has this be told when nodes come and go and groups wake; until then they are only looked at.
     func follow() {
         manager.onAwake = { [weak self] in
-            self?.assumeIsolated { if !$0.led.isEmpty { $0.schedule(after: Self.interval) } }
+            self?.onLoop { if !$0.led.isEmpty { $0.schedule(after: Self.interval) } }
         }
         manager.onPeersChanged = { [weak self] in
             // Once for all that changed together.
-            self?.assumeIsolated { if !$0.led.isEmpty { $0.schedule(after: 0) } }
+            self?.onLoop { if !$0.led.isEmpty { $0.schedule(after: 0) } }
         }
     }
 
@@ -133,7 +132,7 @@ actor LeaderDuties {
         if let timer, timer.body != nil, timer.deadline <= deadline { return }
         timer?.cancel()
         timer = loop.schedule(after: delay) { [weak self] in
-            self?.assumeIsolated { $0.look() }
+            self?.onLoop { $0.look() }
         }
     }
 

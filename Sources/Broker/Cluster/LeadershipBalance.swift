@@ -7,7 +7,7 @@ import Platform
 /// seconds of calm after a broker came or went, moves a few at a time, and leaves a group alone
 /// for a while after it was tried. Nothing is looked at while nothing has changed and every disk has
 /// room.
-actor LeadershipBalance {
+actor LeadershipBalance: LoopActor {
     private static let calm = Int64.seconds(3)
     private static let pause = Int64.milliseconds(500)
     /// While there is nothing to do but to wait for room on a disk.
@@ -20,7 +20,6 @@ actor LeadershipBalance {
     private static let shortRest = Int64.seconds(1)
 
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     /// What a look at the committed metadata has found.
     struct Finding: Sendable {

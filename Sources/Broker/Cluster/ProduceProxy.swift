@@ -16,7 +16,7 @@ import RaftRuntime
 /// To each node only so many calls and bytes are under way; what comes on top waits in its order,
 /// and its client sends no more than it does without answers. A node that was asked appends or
 /// refuses, and never passes on.
-actor ProduceProxy {
+actor ProduceProxy: LoopActor {
     struct Limits: Sendable {
         /// Of all calls that a node serves another at once, half.
         var calls = 128
@@ -36,7 +36,6 @@ actor ProduceProxy {
 
     nonisolated let limits: Limits
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let calls: any NodeCalls
     private let hears: @Sendable (Int32) -> Bool

@@ -9,9 +9,8 @@ import RaftRuntime
 
 /// The group coordinators of one event loop: gives the pure shards their clock, their log and the
 /// requests that wait for them.
-actor CoordinatorLoop {
+actor CoordinatorLoop: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     /// Deadlines are kept that much late at most, so that many cost one look.
     private static let leastDelay = Int64.milliseconds(50)
@@ -101,14 +100,14 @@ actor CoordinatorLoop {
         hosted[partition.id.partition] = entry
         for batch in batches { replay(batch, into: entry) }
         stateMachine.onBatch = { [unowned self] batch in
-            self.assumeIsolated { $0.replay(batch, into: entry) }
+            self.onLoop { $0.replay(batch, into: entry) }
         }
         stateMachine.onRestored = { [unowned self] batches in
-            self.assumeIsolated { $0.startOver(entry, batches) }
+            self.onLoop { $0.startOver(entry, batches) }
         }
         let tellOthers = partition.onLeadership
         partition.onLeadership = { [unowned self, unowned partition] epoch in
-            self.assumeIsolated {
+            self.onLoop {
                 $0.leadershipChanged(entry, leads: epoch != nil)
                 if partition.isRemoved { $0.forget(entry) }
             }
@@ -202,7 +201,7 @@ actor CoordinatorLoop {
         nextToken += 1
         let watch = member.map { client, group in
             client.onEnd { [self] in
-                loop.execute { self.assumeIsolated { $0.clientIsGone(token, group, of: entry) } }
+                loop.execute { self.onLoop { $0.clientIsGone(token, group, of: entry) } }
             }
         }
         defer { if let watch { member?.client.forget(watch) } }
@@ -395,7 +394,7 @@ actor CoordinatorLoop {
         if let timer = deadlineTimer, timer.body != nil, timer.deadline <= due { return }
         deadlineTimer?.cancel()
         deadlineTimer = loop.schedule(after: due - now) { [weak self] in
-            self?.assumeIsolated { $0.deadlineHasCome() }
+            self?.onLoop { $0.deadlineHasCome() }
         }
     }
 
@@ -410,7 +409,7 @@ actor CoordinatorLoop {
         guard !isExpiring else { return }
         isExpiring = true
         _ = loop.schedule(after: Self.expiryNanoseconds) { [weak self] in
-            self?.assumeIsolated { $0.expireOffsets() }
+            self?.onLoop { $0.expireOffsets() }
         }
     }
 
@@ -426,7 +425,7 @@ actor CoordinatorLoop {
         guard mayExpire else { return startExpiring() }
         for (_, entry) in hosted.sorted(by: { $0.key < $1.key }) where entry.isActive {
             // One a turn: each may have very many groups.
-            loop.execute { [weak self] in self?.assumeIsolated { $0.expireOffsets(of: entry) } }
+            loop.execute { [weak self] in self?.onLoop { $0.expireOffsets(of: entry) } }
             startExpiring()
         }
     }

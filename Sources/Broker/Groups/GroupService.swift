@@ -36,7 +36,7 @@ final class GroupService: Sendable {
     ) -> @Sendable (Partition, PartitionStateMachine, [RecordBatch]) -> Void {
         let coordinator = loops[loop.index]
         return { partition, stateMachine, batches in
-            coordinator.assumeIsolated { $0.follow(partition, stateMachine, batches) }
+            coordinator.onLoop { $0.follow(partition, stateMachine, batches) }
         }
     }
 

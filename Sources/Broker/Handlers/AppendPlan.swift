@@ -151,14 +151,14 @@ final class AppendPlan: @unchecked Sendable {
         let point: AppendPoint = acks == -1 ? .committed : .written
         let timeout = timeout
         if shard.loop === loop {
-            shard.assumeIsolated { shard in
+            shard.onLoop { shard in
                 shard.append(items, until: point, timeoutMilliseconds: timeout) {
                     self.settle(way, $0)
                 }
             }
         } else {
             shard.loop.execute { [self] in
-                shard.assumeIsolated { shard in
+                shard.onLoop { shard in
                     shard.append(items, until: point, timeoutMilliseconds: timeout) { results in
                         self.loop.execute { self.settle(way, results) }
                     }
@@ -243,10 +243,10 @@ final class AppendPlan: @unchecked Sendable {
             }
             response.responses.append(answer)
         }
-        response.nodeEndpoints = LeaderHints.endpoints(
-            of: targets.lazy.compactMap(\.result.leader),
-            in: image()
-        )
+        if targets.indices.contains(where: { targets[$0].result.error != .none }) {
+            let leaders = targets.compactMap(\.result.leader)
+            response.nodeEndpoints = LeaderHints.endpoints(of: leaders, in: image())
+        }
         return response
     }
 

@@ -6,11 +6,10 @@ import RaftRuntime
 
 /// Which brokers are alive, as the leader of the metadata hears their beats; fences those that are
 /// silent and takes them back.
-actor BrokerWatch {
+actor BrokerWatch: LoopActor {
     private static let leastInterval = Int64.milliseconds(100)
 
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let nodeID: Int32
     private let incarnation: KafkaUUID

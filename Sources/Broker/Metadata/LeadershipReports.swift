@@ -8,12 +8,11 @@ import Platform
 /// One report is under way at a time, and the next begins a little later: what changes meanwhile
 /// goes into it. Each is a write of the metadata, and when many topics are made there would be one
 /// for every partition. What changes alone is told at once.
-actor LeadershipReports {
+actor LeadershipReports: LoopActor {
     private static let pause = Int64.milliseconds(100)
     private static let rest = Int64.milliseconds(50)
 
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let nodeID: Int32
     private let metadata: MetadataService

@@ -12,7 +12,7 @@ import WriteAheadLog
 /// it does not, and lets the node follow what is committed.
 ///
 /// Group 0 is the partition `__chronik_metadata`-0. Only committed records change the image.
-actor MetadataService: MetadataStore {
+actor MetadataService: LoopActor, MetadataStore {
     static let partitionID = TopicPartition(
         topic: InternalTopic.clusterMetadata.rawValue,
         partition: 0
@@ -22,7 +22,6 @@ actor MetadataService: MetadataStore {
     static let pause = Int64.milliseconds(20)
 
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let shard: PartitionShard
     private let wal: GroupCommitWAL
@@ -115,7 +114,7 @@ actor MetadataService: MetadataStore {
             votedUpTo: votedUpTo,
             recovered: recovered,
             prepare: { [weak self] partition, stateMachine, replayed in
-                self?.assumeIsolated { $0.load(replayed, partition, stateMachine) }
+                self?.onLoop { $0.load(replayed, partition, stateMachine) }
             }
         )
         partition = try await shard.start(start)
@@ -153,22 +152,22 @@ actor MetadataService: MetadataStore {
         partition.replica.tellsCommitsAtOnce = true
         startOver(batches)
         stateMachine.onBatch = { [unowned self] batch in
-            self.assumeIsolated { $0.replay(batch) }
+            self.onLoop { $0.replay(batch) }
         }
         stateMachine.onRestored = { [unowned self] batches in
-            self.assumeIsolated { $0.startOver(batches) }
+            self.onLoop { $0.startOver(batches) }
         }
         let told = partition.onLeadership
         partition.onLeadership = { [unowned self] epoch in
             told?(epoch)
-            self.assumeIsolated { $0.leadershipChanged(epoch) }
+            self.onLoop { $0.leadershipChanged(epoch) }
         }
     }
 
     private func replay(_ batch: RecordBatch) {
         if untold == nil {
             untold = pipeline.committed
-            loop.execute { [weak self] in self?.assumeIsolated { $0.tellApplied() } }
+            loop.execute { [weak self] in self?.onLoop { $0.tellApplied() } }
         }
         pipeline.replay(Self.records(of: batch))
         reportLost(early.committed(batch))
@@ -459,7 +458,7 @@ actor MetadataService: MetadataStore {
         guard untold != nil || appliedEnd < position else { return }
         let timer = loop.schedule(after: max(1, deadline - clock.monotonicNanoseconds)) {
             [weak self] in
-            self?.assumeIsolated {
+            self?.onLoop {
                 $0.tellApplied()
                 $0.resumeWaiting(end: $0.appliedEnd)
             }

@@ -7,11 +7,10 @@ import RaftRuntime
 import WriteAheadLog
 
 /// Starts and removes this node's replicas as the committed metadata says, in its order.
-actor TopologyFollower {
+actor TopologyFollower: LoopActor {
     private static let retryNanoseconds = Int64.seconds(2)
 
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let nodeID: Int32
     private let shards: [PartitionShard]
@@ -409,7 +408,7 @@ actor TopologyFollower {
             )
         }
         _ = loop.schedule(after: Self.retryNanoseconds) { [weak self] in
-            self?.assumeIsolated {
+            self?.onLoop {
                 $0.queue.append(.start(id, topicID: topicID, groupID: groupID))
                 $0.runInBackground()
             }

@@ -6,9 +6,8 @@ import WriteAheadLog
 /// its oldest files, and gives those back.
 ///
 /// One round at a time; what is asked for meanwhile is done in the next.
-actor LogRelief {
+actor LogRelief: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let shards: [PartitionShard]
     private let wal: GroupCommitWAL

@@ -11,9 +11,8 @@ import WriteAheadLog
 /// The partitions of one event loop.
 ///
 /// Handlers on the same loop call it without a hop; those on another loop hop once a request.
-actor PartitionShard {
+actor PartitionShard: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     nonisolated let environment: ShardEnvironment
     /// The Raft groups of this loop; for what belongs to the node, such as its dispatcher.
@@ -76,7 +75,7 @@ actor PartitionShard {
     private func planSweep(after delay: Int64) {
         sweepTimer?.cancel()
         sweepTimer = loop.schedule(after: delay) { [weak self] in
-            self?.assumeIsolated { $0.sweep() }
+            self?.onLoop { $0.sweep() }
         }
     }
 

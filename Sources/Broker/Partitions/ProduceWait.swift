@@ -11,7 +11,7 @@ final class ProduceWait {
     let deadline: Int64
 
     init(count: Int, deadline: Int64) {
-        results = Array(repeating: .init(error: .unknownServerError), count: count)
+        results = (0..<count).map { _ in AppendResult(error: .unknownServerError) }
         self.deadline = deadline
     }
 

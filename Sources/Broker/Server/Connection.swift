@@ -7,9 +7,8 @@ import Platform
 /// Requests are started in the order they arrive and each runs to its ordering point (for a
 /// produce: the append) before the next is started. They may finish in any order; responses leave
 /// in the order of the requests.
-actor Connection: ResponseOwner {
+actor Connection: LoopActor, ResponseOwner {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let socket: Socket
     private let router: RequestRouter
@@ -108,7 +107,7 @@ actor Connection: ResponseOwner {
     }
 
     nonisolated func ended(_ response: PendingResponse) {
-        assumeIsolated { $0.finish(response) }
+        onLoop { $0.finish(response) }
     }
 
     private func finish(_ response: PendingResponse) {
@@ -180,9 +179,7 @@ actor Connection: ResponseOwner {
     /// Nothing more is in progress that could share a write: a short response need not wait for
     /// the writer's turn.
     private func writeNow() {
-        guard waitingWriter != nil, output.pieces.count == 1,
-            case .bytes(let bytes) = output.pieces[0]
-        else { return }
+        guard waitingWriter != nil, let bytes = output.contiguous, !bytes.isEmpty else { return }
         let written = socket.writeNow(bytes)
         router.traffic.sent.increment(by: written)
         output = written == bytes.count ? ByteRope() : ByteRope(bytes.dropFirst(written))

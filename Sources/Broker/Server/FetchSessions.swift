@@ -35,9 +35,8 @@ struct FetchResult: Sendable {
 ///
 /// A session belongs to the loop its connection was on; a client that comes back over another is
 /// told that the session is gone and opens a new one, as the protocol provides.
-actor FetchSessions {
+actor FetchSessions: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private struct Key: Hashable {
         let topic: String
@@ -130,11 +129,11 @@ actor FetchSessions {
     nonisolated func keep(_ id: Int32, for client: ClientConnection) {
         let earlier = client.fetchSession.exchange(id, ordering: .relaxed)
         guard earlier == 0 else {
-            return loop.execute { self.assumeIsolated { _ = $0.take(earlier) } }
+            return loop.execute { self.onLoop { _ = $0.take(earlier) } }
         }
         _ = client.onEnd { [unowned client, self] in
             let id = client.fetchSession.load(ordering: .relaxed)
-            loop.execute { self.assumeIsolated { _ = $0.take(id) } }
+            loop.execute { self.onLoop { _ = $0.take(id) } }
         }
     }
 

@@ -2,9 +2,8 @@ import KafkaProtocol
 import Platform
 
 /// Accepts client connections and spreads them over the event loops.
-actor KafkaServer {
+actor KafkaServer: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private static let sweepNanoseconds = Int64.seconds(10)
 
@@ -99,7 +98,7 @@ actor KafkaServer {
     private func sweepIdle() {
         guard settings.maxIdleMilliseconds >= 0 else { return }
         _ = loop.schedule(after: Self.sweepNanoseconds) { [weak self] in
-            self?.assumeIsolated { $0.closeIdle() }
+            self?.onLoop { $0.closeIdle() }
         }
     }
 
@@ -115,9 +114,8 @@ actor KafkaServer {
 }
 
 /// Takes an accepted connection over to the loop it will live on.
-private actor ConnectionDoor {
+private actor ConnectionDoor: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     init(loop: EventLoop) { self.loop = loop }
 

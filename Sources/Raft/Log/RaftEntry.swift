@@ -66,11 +66,22 @@ public struct SnapshotMetadata: Sendable, Equatable {
 /// The payload is whatever the state machine calls a snapshot; it may be a mere handle to data
 /// that travels apart.
 public struct Snapshot: Sendable, Equatable {
-    public var metadata: SnapshotMetadata
-    public var payload: RaftPayload
+    /// Behind a reference, for every Ready has room for a snapshot and hardly any has one.
+    private indirect enum Box: Equatable {
+        case of(SnapshotMetadata, RaftPayload)
+    }
 
-    public init(metadata: SnapshotMetadata, payload: RaftPayload) {
-        self.metadata = metadata
-        self.payload = payload
+    private var box: Box
+
+    public init(metadata: SnapshotMetadata, payload: RaftPayload) { box = .of(metadata, payload) }
+
+    public var metadata: SnapshotMetadata {
+        get { switch box { case .of(let metadata, _): metadata } }
+        set { box = .of(newValue, payload) }
+    }
+
+    public var payload: RaftPayload {
+        get { switch box { case .of(_, let payload): payload } }
+        set { box = .of(metadata, newValue) }
     }
 }

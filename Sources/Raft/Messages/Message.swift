@@ -32,7 +32,7 @@ public struct Message: Sendable, Equatable {
         /// The follower's log has lost entries it once acknowledged; it ends here now.
         case lostEntries(last: LogIndex)
         /// The state machine's state instead of entries the leader has no more (thesis, 5).
-        indirect case snapshot(Snapshot)
+        case snapshot(Snapshot)
         /// Campaign now, from a leader that hands over (thesis, 3.10).
         case timeoutNow
         /// Hand over leadership to a replica, from a follower that was asked to see to it.

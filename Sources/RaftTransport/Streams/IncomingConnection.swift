@@ -11,9 +11,8 @@ internal import Synchronization
 /// | unknown | the first byte is there: frames, or another protocol that takes the connection over |
 /// | greeting | the hello is read: accepted or refused, and answered |
 /// | receiving | the peer closes, sends what makes no sense, or nothing at all for too long |
-actor IncomingConnection {
+actor IncomingConnection: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
     /// When something arrived, to within the time between two looks; for the door.
     nonisolated let lastHeard = Atomic<Int64>(0)
 
@@ -200,7 +199,7 @@ actor IncomingConnection {
     /// Says now and then how far the stream has come, and ends it when it does not move.
     private func look(after greetingBytes: UInt64) {
         _ = loop.schedule(after: context.configuration.keepAliveNanoseconds) { [weak self] in
-            self?.assumeIsolated { $0.lookNow(after: greetingBytes) }
+            self?.onLoop { $0.lookNow(after: greetingBytes) }
         }
     }
 

@@ -14,9 +14,8 @@ internal import RaftRuntime
 ///
 /// Whenever a connection or an attempt fails, what is queued is dropped and the peer reported
 /// unreachable: what was under way is lost anyway, and Raft sends what is still true again.
-actor OutgoingStream {
+actor OutgoingStream: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     nonisolated let peer: ReplicaID
     nonisolated let stream: PeerFrame.Stream
@@ -77,12 +76,12 @@ actor OutgoingStream {
                 // At once on its own loop: what the caller does next, as to write its log, may
                 // take longer than the peer needs to do the same.
                 if loop.isCurrent {
-                    assumeIsolated { $0.writeAtOnce() }
+                    onLoop { $0.writeAtOnce() }
                 } else {
-                    loop.execute { self.assumeIsolated { $0.writeAtOnce() } }
+                    loop.execute { self.onLoop { $0.writeAtOnce() } }
                 }
             }
-            if given.reports { loop.execute { self.assumeIsolated { $0.reportUnreachable() } } }
+            if given.reports { loop.execute { self.onLoop { $0.reportUnreachable() } } }
         }
     }
 
@@ -153,7 +152,7 @@ actor OutgoingStream {
 
     private func waitForRetry() async {
         let timer = loop.schedule(after: backoff.next(&generator)) { [weak self] in
-            self?.assumeIsolated { $0.endPause() }
+            self?.onLoop { $0.endPause() }
         }
         await withUnsafeContinuation { if isStopped { $0.resume() } else { pause = $0 } }
         timer.cancel()
@@ -284,9 +283,7 @@ actor OutgoingStream {
             return
         }
         while take(for: link) {
-            guard let (batch, rope) = unsent, rope.pieces.count == 1,
-                case .bytes(let bytes) = rope.pieces[0]
-            else { break }
+            guard let (batch, rope) = unsent, let bytes = rope.contiguous else { break }
             let written = link.socket.writeNow(bytes)
             guard written == bytes.count else {
                 unsent = (batch, ByteRope(bytes.dropFirst(written)))
@@ -346,7 +343,7 @@ actor OutgoingStream {
     /// Looks now and then whether the connection still moves, and keeps it moving.
     private func look(atLink number: Int) {
         _ = loop.schedule(after: context.configuration.keepAliveNanoseconds) { [weak self] in
-            self?.assumeIsolated { $0.lookNow(atLink: number) }
+            self?.onLoop { $0.lookNow(atLink: number) }
         }
     }
 

@@ -67,12 +67,12 @@ enum FrameCodec {
         var next = 0
         repeat {
             let first = next
-            var writer = MessageWriter(capacity: 32 + 16 * (messages.count - first))
+            var writer = MessageWriter(capacity: 1024)
             while next < messages.count && writer.count < softBytes {
                 writer.write(messages[next])
                 next += 1
             }
-            var head = ByteWriter(capacity: 64)
+            var head = ByteWriter(capacity: 10 + min(writer.count, ByteWriter.spliceThreshold))
             head.write(number: UInt64(next - first))
             head.write(writer.finish())
             body(.messages, head.finish())

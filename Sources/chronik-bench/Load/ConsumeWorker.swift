@@ -4,9 +4,8 @@ import KafkaProtocol
 import Platform
 
 /// The consumers of one event loop: each fetches its partitions over a connection of its own.
-actor ConsumeWorker {
+actor ConsumeWorker: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let plan: ConsumePlan
     private var consumers: [Consumer] = []
@@ -84,7 +83,7 @@ actor ConsumeWorker {
         let end = plan.durationNanoseconds.map { start + $0 }
         let timer = end.map { end in
             loop.schedule(after: max(0, end - loop.clock.monotonicNanoseconds)) { [self] in
-                assumeIsolated { $0.stop() }
+                onLoop { $0.stop() }
             }
         }
         await withDiscardingTaskGroup { group in

@@ -3,11 +3,10 @@ import KafkaMessages
 import Platform
 
 /// The producers of one event loop.
-actor ProduceWorker {
+actor ProduceWorker: LoopActor {
     private static let answerTimeout = Int64.seconds(30)
 
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let plan: ProducePlan
     private let pacer: Pacer

@@ -1,9 +1,8 @@
 import Platform
 
 /// Clients on one event loop, each with one request under way.
-actor MetadataWorker {
+actor MetadataWorker: LoopActor {
     nonisolated let loop: EventLoop
-    nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
     private let settings: BenchSettings
     private let clock: any Clock
