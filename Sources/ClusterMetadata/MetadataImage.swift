@@ -13,7 +13,9 @@ package struct MetadataImage: Sendable {
         package internal(set) var partitions = PartitionList()
         package internal(set) var configs: [String: String] = [:]
 
-        package var isInternal: Bool { name.utf8.first == UInt8(ascii: "_") && InternalTopic(rawValue: name) != nil }
+        package var isInternal: Bool {
+            name.utf8.first == UInt8(ascii: "_") && InternalTopic(rawValue: name) != nil
+        }
     }
 
     private(set) var topics = PersistentMap<String, Topic>()

@@ -31,7 +31,7 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
     }
 
     package func makeWorker(name: String) -> Worker {
-        SimulatedWorker(simulation, life, machineClock)
+        SimulatedWorker(name: name, simulation, life, machineClock)
     }
 
     package func makeGenerator() -> SeededGenerator { simulation.makeGenerator() }
@@ -42,6 +42,11 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
     package func pause(for nanoseconds: Int64) {
         life.pausedUntil = max(life.pausedUntil, simulation.clock.now + nanoseconds)
         life.busyUntil = max(life.busyUntil, life.pausedUntil)
+    }
+
+    /// The workers of that name begin nothing for so long, as if their disk were slow.
+    package func holdUp(workers name: String, for nanoseconds: Int64) {
+        life.heldUpUntil[name] = simulation.clock.now + nanoseconds
     }
 
     /// What the wall clock shows beyond the time of the simulation.
@@ -74,6 +79,8 @@ final class MachineLife {
     var isOn = true
     /// Nothing of it runs before this time.
     var pausedUntil: Int64 = 0
+    /// By name, the time before which workers begin nothing.
+    var heldUpUntil: [String: Int64] = [:]
     /// Its loops, which take turns, have none before this time.
     var busyUntil: Int64 = 0
     private var strands: UInt64 = 0

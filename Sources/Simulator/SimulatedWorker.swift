@@ -3,6 +3,7 @@ package import Platform
 /// A worker of a simulated machine: each piece of its work is an event of the simulation.
 package final class SimulatedWorker: Worker, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
+    private let name: String
     private let simulation: Simulation
     private let life: MachineLife
     private let clock: MachineClock
@@ -13,7 +14,8 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
     private var isStopped = false
     private var busyUntil: Int64 = 0
 
-    init(_ simulation: Simulation, _ life: MachineLife, _ clock: MachineClock) {
+    init(name: String, _ simulation: Simulation, _ life: MachineLife, _ clock: MachineClock) {
+        self.name = name
         self.simulation = simulation
         self.life = life
         self.clock = clock
@@ -60,8 +62,9 @@ package final class SimulatedWorker: Worker, @unchecked Sendable {
 
     private func runNext() {
         guard life.isOn, !queue.isEmpty else { return }
-        if life.pausedUntil > simulation.clock.now {
-            busyUntil = life.pausedUntil
+        let earliest = max(life.pausedUntil, life.heldUpUntil[name] ?? 0)
+        if earliest > simulation.clock.now {
+            busyUntil = earliest
             return plan()
         }
         simulation.note(strand, queue.count)

@@ -58,6 +58,7 @@ actor PartitionShard: LoopActor {
         )
         let cache = cache
         manager.isThrottled = { cache.isOverBudget }
+        manager.isMemoryFull = { [budget = environment.budget] in budget.isFullOfBatches }
     }
 
     // MARK: The coarse clock

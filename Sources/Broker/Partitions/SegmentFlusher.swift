@@ -198,7 +198,7 @@ final class SegmentFlusher {
     private func reportMemory() {
         let now = cache.unflushedBytes
         looksFrom = min(looksFrom, now + cache.budget / 16)
-        budget.add(now - reportedUnflushed)
+        budget.addBatches(now - reportedUnflushed)
         reportedUnflushed = now
     }
 

@@ -8,16 +8,19 @@ import Synchronization
 /// | account | counted | when it is full |
 /// |---|---|---|
 /// | held | whole requests until they are answered, batches until they are in segments | no connection reads a further request |
+/// | batches | of what is held, the batches | followers take no entries |
 /// | arriving | what has arrived of requests too large for a connection's buffer | one goes on at a time: ``ArrivalPool`` |
 ///
 /// A quarter of the memory is for what arrives, half of that for requests beyond a 32nd of all, so
 /// that slow senders of large requests leave the rest to others.
 final class MemoryBudget: Sendable {
     private let heldLimit: Int
+    private let batchesLimit: Int
     private let ordinaryLength: Int
     private let ordinary: ArrivalPool
     private let large: ArrivalPool
     private let held = Atomic<Int>(0)
+    private let batches = Atomic<Int>(0)
     private let closed = Atomic(false)
     /// Loops whose batches cannot be written to segments: what they hold is there to stay.
     private let stuck = Atomic<Int>(0)
@@ -26,6 +29,7 @@ final class MemoryBudget: Sendable {
     init(limit: Int) {
         precondition(limit > 0, "a budget of \(limit) bytes")
         heldLimit = max(1, limit * 3 / 4)
+        batchesLimit = max(1, limit * 7 / 8)
         ordinary = ArrivalPool(limit: max(1, limit / 8))
         large = ArrivalPool(limit: max(1, limit / 8))
         ordinaryLength = limit / 32
@@ -41,6 +45,15 @@ final class MemoryBudget: Sendable {
         let now = held.add(bytes, ordering: .sequentiallyConsistent).newValue
         if bytes < 0 && closed.load(ordering: .sequentiallyConsistent) && now < heldLimit { open() }
     }
+
+    /// Like ``add(_:)``, of committed batches that are not in segments.
+    func addBatches(_ bytes: Int) {
+        batches.add(bytes, ordering: .relaxed)
+        add(bytes)
+    }
+
+    /// Requests do not count: they may wait for other nodes, whose requests wait for this one.
+    var isFullOfBatches: Bool { batches.load(ordering: .relaxed) >= batchesLimit }
 
     /// While segments cannot be written nobody waits for room: no batch is taken in anyway, and
     /// what consumers ask for needs none.

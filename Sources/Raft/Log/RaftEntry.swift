@@ -76,12 +76,20 @@ public struct Snapshot: Sendable, Equatable {
     public init(metadata: SnapshotMetadata, payload: RaftPayload) { box = .of(metadata, payload) }
 
     public var metadata: SnapshotMetadata {
-        get { switch box { case .of(let metadata, _): metadata } }
+        get {
+            switch box {
+            case .of(let metadata, _): metadata
+            }
+        }
         set { box = .of(newValue, payload) }
     }
 
     public var payload: RaftPayload {
-        get { switch box { case .of(_, let payload): payload } }
+        get {
+            switch box {
+            case .of(_, let payload): payload
+            }
+        }
         set { box = .of(metadata, newValue) }
     }
 }

@@ -97,6 +97,13 @@ extension RaftReplicaManager {
         pressure.moved += limit - room
     }
 
+    /// Whether followers take no entries: what they have applied is made durable elsewhere more slowly
+    /// than leaders on other nodes send.
+    ///
+    /// This node's own clients are held back sooner. Neither condition needs an entry more to end, so
+    /// nodes cannot wait for each other.
+    var isOverloaded: Bool { wal.isFarOverLimit || isMemoryFull() }
+
     // MARK: A full disk
 
     private static let roomNanoseconds = Int64.milliseconds(100)

@@ -37,6 +37,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
     var removed: [UInt64: WALRaftStorage] = [:]
     /// While true, what recovery left in the WAL stays there: memory is short.
     package var isThrottled: () -> Bool = { false }
+    /// Whether memory is full of what is applied and not yet durable elsewhere.
+    package var isMemoryFull: () -> Bool = { false }
 
     /// Messages of a group this node has no replica of; without it they are only counted.
     package var onUnknownGroup: ((_ group: UInt64, _ message: Message) -> Void)?
