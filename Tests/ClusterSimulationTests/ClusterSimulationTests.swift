@@ -27,9 +27,15 @@ import Testing
         #expect(outcome.produced > 0)
     }
 
+    @Test func `a node that comes back while leaders change soon has the metadata`() {
+        let outcome = Self.play(ClusterPlan(seed: 939, seconds: 12))
+        #expect(outcome.produced > 0)
+    }
+
     @Test func `a node whose whole log is damaged away is replaced, and nothing else is lost`() {
         let outcome = Self.play(ClusterPlan(seed: 841_078, seconds: 3_600))
         #expect(outcome.produced > 0)
+        #expect(outcome.replaced == 1)
     }
 
     @Test(arguments: [11] as [UInt64])

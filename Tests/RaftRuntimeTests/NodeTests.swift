@@ -294,6 +294,33 @@ import WriteAheadLog
         #expect(away.managers[0].snapshotLimits.takeReceiving())
     }
 
+    @Test func `a snapshot that the log has overtaken gives its place up at once`() throws {
+        var config = RaftConfig()
+        config.maxSnapshotsReceived = 1
+        let cluster = try Cluster(config: config)
+        try cluster.createGroup()
+        let leader = try cluster.leader()
+        #expect(cluster.run(2_000) { cluster.isWhole() })
+        let follower = try #require(cluster.followers().first)
+        let info = try #require(follower.replica()?.info)
+        let metadata = SnapshotMetadata(
+            index: info.commit + 1,
+            term: info.term,
+            membership: info.membership
+        )
+        // Nobody goes on with it, as when whoever offered it has ceased to lead.
+        let offer = Message.Body.snapshot(Snapshot(metadata: metadata, contentID: 1))
+        try follower.on {
+            $0?.step(Message(from: leader.id, to: follower.id, term: info.term, body: offer))
+        }
+        cluster.run(500)
+        let limits = follower.managers[0].snapshotLimits
+        #expect(!limits.takeReceiving())
+        try cluster.write(1, "a", "1")
+        cluster.run(500)
+        #expect(limits.takeReceiving())
+    }
+
     @Test func `what is sent is held to its rate`() {
         var config = RaftConfig()
         config.snapshotBytesPerSecond = 1_000_000

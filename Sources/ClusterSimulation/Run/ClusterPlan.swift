@@ -65,6 +65,8 @@ package struct ClusterOutcome: Sendable {
     package var episodes = 0
     package var troubles: [(name: String, count: Int)] = []
     package var troubleCount: Int { troubles.reduce(0) { $0 + $1.count } }
+    /// Nodes whose disk was replaced.
+    package var replaced = 0
     package var secondsToHeal: Int64 = 0
     /// Rare paths, and how often they were taken.
     package var marks: [(mark: CoverageMark, count: Int)] = []

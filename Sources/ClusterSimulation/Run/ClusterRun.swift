@@ -255,6 +255,7 @@ package final class ClusterRun {
         outcome.leaders = world.counts.reigns
         outcome.answered = world.counts.answered
         outcome.episodes = world.course.episodeCount
+        outcome.replaced = world.nodes.count(where: \.isReplaced)
         outcome.troubles = troubles.counts.filter { $0.count > 0 }
         outcome.lastEvents = world.lastEvents
         outcome.marks = CoverageMark.tally

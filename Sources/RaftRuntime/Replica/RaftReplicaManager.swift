@@ -365,7 +365,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         }
         elections.expire(ticks)
         sending.tick(self)
-        receivingSnapshots.removeAll { !$0.receiving.tick(self) }
+        receivingSnapshots.removeAll { !$0.receiving.tick($0) }
         for (group, message) in resignations.due(ticks, every: UInt64(config.electionTicks)) {
             post(message, of: group)
         }

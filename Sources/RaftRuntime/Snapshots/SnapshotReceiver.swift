@@ -210,14 +210,14 @@ final class SnapshotReceiver: @unchecked Sendable {
         manager.snapshotLimits.giveReceiving()
     }
 
-    /// Gives up a transfer nobody goes on with; false when there is none any more.
-    func tick(_ manager: RaftReplicaManager) -> Bool {
+    /// Gives up a transfer that nobody goes on with, or that the log has overtaken: others wait for
+    /// its place. False when there is none any more.
+    func tick(_ replica: PartitionReplica) -> Bool {
         guard let current = transfer else { return false }
-        if !current.isWriting
-            && manager.ticks > current.lastActivity + Self.patienceTicks(manager)
-        {
-            abandon(in: manager)
-        }
+        let manager = replica.manager
+        let isForsaken = manager.ticks > current.lastActivity + Self.patienceTicks(manager)
+        let isOvertaken = replica.node.commit >= current.metadata.index
+        if !current.isWriting && (isForsaken || isOvertaken) { abandon(in: manager) }
         return transfer != nil
     }
 }
