@@ -211,7 +211,9 @@ final class SnapshotReceiver: @unchecked Sendable {
     }
 
     /// Gives up a transfer that nobody goes on with, or that the log has overtaken: others wait for
-    /// its place. False when there is none any more.
+    /// its place.
+    ///
+    /// False when there is none any more.
     func tick(_ replica: PartitionReplica) -> Bool {
         guard let current = transfer else { return false }
         let manager = replica.manager
