@@ -93,3 +93,8 @@ public struct Snapshot: Sendable, Equatable {
         set { box = .of(metadata, newValue) }
     }
 }
+
+extension Snapshot: CustomStringConvertible {
+    /// Without its box, whose reflected name has an address in it.
+    public var description: String { "Snapshot(metadata: \(metadata), payload: \(payload))" }
+}
