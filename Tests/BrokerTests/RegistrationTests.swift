@@ -121,6 +121,27 @@ import Testing
         try cluster.waitPlaced("t", on: [1, 2, 3])
     }
 
+    @Test func `late beats of a process that is gone do not take back its replacement`() throws {
+        let cluster = try NodeCluster(seed: 10)
+        let admin = try #require(cluster.machine(1).node).admin
+        let leader = try #require(try cluster.perform { _ in await admin.metadataLeader() })
+        let leading = try #require(cluster.machine(leader).node).admin
+        let lost = cluster.machine(leader == 3 ? 2 : 3)
+        let id = lost.id
+        cluster.simulation.network.partition("node\(id)", "node\(leader)")
+        _ = cluster.simulation.run(for: .milliseconds(300))
+        lost.kill()
+        lost.disk.replace()
+        try cluster.eventually("its disk is given up") {
+            (try? cluster.perform { _ in await leading.replaceNode(id) }) == .done
+        }
+        cluster.simulation.network.heal("node\(id)", "node\(leader)")
+        _ = cluster.simulation.run(for: .seconds(3))
+        #expect(leading.image.broker(id)?.mayBeReplaced == true)
+        lost.start()
+        try lost.waitReady()
+    }
+
     @Test func `a new disk that loses its power before its log has a record joins again`() throws {
         let cluster = try NodeCluster(seed: 15)
         let third = cluster.machine(3)

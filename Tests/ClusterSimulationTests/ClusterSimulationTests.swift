@@ -32,6 +32,11 @@ import Testing
         #expect(outcome.produced > 0)
     }
 
+    @Test func `a wiped node that is replaced behind a partition comes back`() {
+        let outcome = Self.play(ClusterPlan(seed: 2_577, seconds: 12))
+        #expect(outcome.replaced == 1)
+    }
+
     @Test func `a node whose whole log is damaged away is replaced, and nothing else is lost`() {
         let outcome = Self.play(ClusterPlan(seed: 841_078, seconds: 3_600))
         #expect(outcome.produced > 0)

@@ -197,8 +197,12 @@ final class ClusterLink: NodeCalls {
             incarnation: NodeIncarnation.id(of: incarnation),
             beat: .milliseconds(Int64(settings.raft.tickMilliseconds)),
             metadata: metadata,
-            nodes: settings.nodes.map(\.id)
-        ) { [weak self] in self?.heard ?? [:] }
+            nodes: settings.nodes.map(\.id),
+            peers: { [weak self] in self?.heard ?? [:] },
+            isLinked: { [weak self] node in
+                self?.dispatcher.withLock { $0 }?.isLinked(ReplicaID(UInt64(node))) ?? false
+            }
+        )
         await metadata.onLeading { [loop] leads in
             Task.immediate(executorPreference: loop) { await watch.leads(leads) }
         }

@@ -6,6 +6,10 @@ import RaftRuntime
 
 /// Which brokers are alive, as the leader of the metadata hears their beats; fences those that are
 /// silent and takes them back.
+///
+/// A broker is back once it answers a recent beat. To hear it is not enough: beats that a partition
+/// held up arrive when their process is long gone, and would take back an operator's word that its
+/// disk is lost.
 actor BrokerWatch: LoopActor {
     private static let leastInterval = Int64.milliseconds(100)
 
@@ -20,6 +24,7 @@ actor BrokerWatch: LoopActor {
     private let nodes: [Int32]
     /// The nodes that are heard, and the incarnation of each.
     private let peers: @Sendable () -> [Int32: UInt64]
+    private let isLinked: @Sendable (Int32) -> Bool
     /// Looks since this node began to lead; a broker has so many to be heard.
     private var looks = 0
     private var isWatching = false
@@ -37,6 +42,7 @@ actor BrokerWatch: LoopActor {
     ///   - metadata: What is to know of the brokers.
     ///   - nodes: All nodes of the cluster, as this one is configured.
     ///   - peers: The nodes that are heard, and the incarnation of each.
+    ///   - isLinked: Whether a node answers recent beats of this one.
     init(
         loop: EventLoop,
         nodeID: Int32,
@@ -44,7 +50,8 @@ actor BrokerWatch: LoopActor {
         beat: Int64,
         metadata: MetadataService,
         nodes: [Int32],
-        peers: @escaping @Sendable () -> [Int32: UInt64]
+        peers: @escaping @Sendable () -> [Int32: UInt64],
+        isLinked: @escaping @Sendable (Int32) -> Bool
     ) {
         self.loop = loop
         self.nodeID = nodeID
@@ -53,6 +60,7 @@ actor BrokerWatch: LoopActor {
         self.metadata = metadata
         self.nodes = nodes
         self.peers = peers
+        self.isLinked = isLinked
     }
 
     /// This node begins or ceases to lead the metadata.
@@ -75,31 +83,21 @@ actor BrokerWatch: LoopActor {
     private func look(in planned: Int) async {
         guard planned == reign else { return }
         looks += 1
-        let heard = peers()
-        let own = nodeID
-        let ownIncarnation = incarnation
-        let isPatient = looks < Self.patientLooks
-        let hasNews = metadata.image.brokers.contains { broker in
-            let isHeard = broker.id == own || Self.isHeard(broker, heard)
-            return isHeard == broker.isFenced && !(isPatient && !isHeard)
+        let (heard, isPatient) = (peers(), looks < Self.patientLooks)
+        let hasNews: @Sendable (MetadataImage.Broker) -> Bool = { [self] broker in
+            if broker.id == nodeID { return broker.isFenced }
+            guard Self.isHeard(broker, heard) else { return !broker.isFenced && !isPatient }
+            return broker.isFenced && isLinked(broker.id)
         }
-        if hasNews {
-            await metadata.liveness { controller in
-                var records: [MetadataRecord] = []
-                for broker in controller.decided.brokers {
-                    if broker.id == own {
-                        records += controller.brokerIsBack(own, incarnation: ownIncarnation).records
-                    } else if Self.isHeard(broker, heard) {
-                        records +=
-                            controller.brokerIsBack(
-                                broker.id,
-                                incarnation: broker.registration.incarnation
-                            ).records
-                    } else if !isPatient {
-                        records += controller.brokerIsSilent(broker.id).records
+        if metadata.image.brokers.contains(where: hasNews) {
+            await metadata.liveness { [self] controller in
+                controller.decided.brokers.filter(hasNews).flatMap { broker in
+                    guard broker.isFenced else {
+                        return controller.brokerIsSilent(broker.id).records
                     }
+                    let life = broker.id == nodeID ? incarnation : broker.registration.incarnation
+                    return controller.brokerIsBack(broker.id, incarnation: life).records
                 }
-                return records
             }
         }
         await metadata.keepVoters(nodes)
