@@ -84,6 +84,7 @@ public struct ByteReader {
         return narrow
     }
 
+    @inlinable
     public mutating func readUnsignedVarlong() throws(MalformedBytes) -> UInt64 {
         try readUnsignedVarlong(limit: 10)
     }
@@ -98,9 +99,15 @@ public struct ByteReader {
         return Int64(bitPattern: (raw >> 1) ^ (0 &- (raw & 1)))
     }
 
-    private mutating func readUnsignedVarlong(limit: Int) throws(MalformedBytes) -> UInt64 {
+    /// Most numbers have one byte; only that case is worth a copy in every caller.
+    @inlinable
+    mutating func readUnsignedVarlong(limit: Int) throws(MalformedBytes) -> UInt64 {
         let first: UInt8 = try read()
-        if first < 0x80 { return UInt64(first) }
+        return first < 0x80 ? UInt64(first) : try readGroups(after: first, limit: limit)
+    }
+
+    @usableFromInline
+    mutating func readGroups(after first: UInt8, limit: Int) throws(MalformedBytes) -> UInt64 {
         var value = UInt64(first & 0x7f)
         for group in 1..<limit {
             let byte: UInt8 = try read()

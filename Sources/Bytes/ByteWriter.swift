@@ -1,7 +1,7 @@
 /// Builds a message: integers most significant byte first, small bytes copied, large ones spliced in.
 public struct ByteWriter: ~Copyable {
     /// Below this length copying a slice is cheaper than a piece of its own.
-    public static let spliceThreshold = 2048
+    package static let spliceThreshold = 2048
 
     @usableFromInline var storage: ByteStorage
     /// First byte of `storage` not yet part of a finished piece.
@@ -49,7 +49,6 @@ public struct ByteWriter: ~Copyable {
     }
 
     public mutating func write(_ rope: ByteRope) {
-        if let slice = rope.contiguous { return write(slice) }
         for piece in rope.pieces {
             switch piece {
             case .bytes(let slice): write(slice)

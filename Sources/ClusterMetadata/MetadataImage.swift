@@ -12,9 +12,12 @@ package struct MetadataImage: Sendable {
         /// In the order of their index, without gaps.
         package internal(set) var partitions = PartitionList()
         package internal(set) var configs: [String: String] = [:]
+        package let isInternal: Bool
 
-        package var isInternal: Bool {
-            name.utf8.first == UInt8(ascii: "_") && InternalTopic(rawValue: name) != nil
+        init(id: KafkaUUID, name: String) {
+            self.id = id
+            self.name = name
+            isInternal = InternalTopic(rawValue: name) != nil
         }
     }
 

@@ -243,9 +243,8 @@ final class AppendPlan: @unchecked Sendable {
             }
             response.responses.append(answer)
         }
-        if targets.indices.contains(where: { targets[$0].result.error != .none }) {
-            let leaders = targets.compactMap(\.result.leader)
-            response.nodeEndpoints = LeaderHints.endpoints(of: leaders, in: image())
+        response.nodeEndpoints = LeaderHints.endpoints(in: image(), among: targets) {
+            $0.result.leader
         }
         return response
     }

@@ -40,10 +40,10 @@ struct FetchHandler: RequestHandler {
         var response = await sessions.close(plan, reader.results)
         if context.apiVersion < 6 { response.translateErrors() }
         if context.apiVersion >= 16 {
-            response.nodeEndpoints = LeaderHints.endpoints(
-                of: reader.results.lazy.compactMap(\.outcome.leader),
-                in: broker.image
-            )
+            response.nodeEndpoints = LeaderHints.endpoints(in: broker.image, among: reader.results)
+            {
+                $0.outcome.leader
+            }
         }
         return response
     }

@@ -4,13 +4,14 @@ import KafkaMessages
 /// What a client that came to the wrong node is told, so that it need not ask again (KIP-951).
 enum LeaderHints {
     /// Where the brokers that lead are, each once; `image` is looked at only if there are any.
-    static func endpoints<Endpoint: LeaderEndpoint>(
-        of leaders: some Sequence<KnownLeader>,
-        in image: @autoclosure () -> MetadataImage
+    static func endpoints<Outcome, Endpoint: LeaderEndpoint>(
+        in image: @autoclosure () -> MetadataImage,
+        among outcomes: [Outcome],
+        leader: (Outcome) -> KnownLeader?
     ) -> [Endpoint] {
         var ids: [Int32] = []
-        for leader in leaders {
-            if let id = leader.id, !ids.contains(id) { ids.append(id) }
+        for outcome in outcomes {
+            if let id = leader(outcome)?.id, !ids.contains(id) { ids.append(id) }
         }
         guard !ids.isEmpty else { return [] }
         let image = image()

@@ -11,6 +11,7 @@ final class ProduceWait {
     let deadline: Int64
 
     init(count: Int, deadline: Int64) {
+        // `Array(repeating:count:)` is not specialized here, and copies through the runtime.
         results = (0..<count).map { _ in AppendResult(error: .unknownServerError) }
         self.deadline = deadline
     }

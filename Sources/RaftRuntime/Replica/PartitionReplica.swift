@@ -481,21 +481,21 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Held back it is only once the leader has committed something of its own term: before that it
     /// could not serve, and nobody could be read from.
     private var isFull: Bool {
-        holdsBack && (try? storage.term(at: node.commit)) == node.term
+        mustWait && (try? storage.term(at: node.commit)) == node.term
             || waitsForRoom && storage.pendingBytes >= Self.waitingBytes
     }
 
     private static let waitingBytes = 1 << 20
 
-    /// For its own sake, or for the node's.
-    private var holdsBack: Bool { isHeldBack || !usesReserve && manager.isOverloaded }
+    /// It is held back for its own sake, or its node is overloaded.
+    private var mustWait: Bool { isHeldBack || !usesReserve && manager.isOverloaded }
 
     /// Whether a heartbeat is not answered: with each answer a leader may send again what is not
     /// acknowledged.
     ///
     /// Some are, for the leader needs to hear of a majority.
     private func staysSilent() -> Bool {
-        guard holdsBack || waitsForRoom else { return false }
+        guard mustWait || waitsForRoom else { return false }
         let silence = UInt64(manager.config.electionTicks) / 2
         guard manager.ticks >= lastAnswer + silence else { return true }
         lastAnswer = manager.ticks

@@ -44,11 +44,10 @@ final class SnapshotReceiver: @unchecked Sendable {
                 transfer?.lastActivity = now
                 return answer(replica)
             }
-            let isOver = now > current.lastActivity + Self.patienceTicks(manager)
             // Who offers another has given up the one before.
             guard
                 metadata.index > current.metadata.index || message.term > current.message.term
-                    || message.from == current.message.from || isOver
+                    || message.from == current.message.from || isForsaken(current, in: manager)
             else { return }
             current.sink.discard()
             transfer = nil
@@ -70,8 +69,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         answer(replica)
     }
 
-    private static func patienceTicks(_ manager: RaftReplicaManager) -> UInt64 {
-        patience * UInt64(manager.config.snapshotRetryTicks)
+    private func isForsaken(_ transfer: Transfer, in manager: RaftReplicaManager) -> Bool {
+        let patience = Self.patience * UInt64(manager.config.snapshotRetryTicks)
+        return manager.ticks > transfer.lastActivity + patience
     }
 
     private func refuse(
@@ -216,10 +216,10 @@ final class SnapshotReceiver: @unchecked Sendable {
     /// False when there is none any more.
     func tick(_ replica: PartitionReplica) -> Bool {
         guard let current = transfer else { return false }
-        let manager = replica.manager
-        let isForsaken = manager.ticks > current.lastActivity + Self.patienceTicks(manager)
         let isOvertaken = replica.node.commit >= current.metadata.index
-        if !current.isWriting && (isForsaken || isOvertaken) { abandon(in: manager) }
+        if !current.isWriting && (isOvertaken || isForsaken(current, in: replica.manager)) {
+            abandon(in: replica.manager)
+        }
         return transfer != nil
     }
 }

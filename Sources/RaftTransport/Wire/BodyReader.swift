@@ -3,34 +3,19 @@ internal import Raft
 
 /// Reads the fields of a body; nothing a peer sends can trap.
 struct BodyReader {
-    private let slice: ByteSlice
-    private var offset = 0
+    private var reader: ByteReader
 
-    init(_ slice: ByteSlice) { self.slice = slice }
+    init(_ slice: ByteSlice) { reader = ByteReader(slice) }
 
-    var remaining: Int { slice.count - offset }
+    var remaining: Int { reader.remaining }
 
     mutating func byte() throws(FrameError) -> UInt8 {
-        guard offset < slice.count, let start = slice.start else {
-            throw .malformed(.truncated(needed: 1, available: 0))
-        }
-        defer { offset += 1 }
-        return start.load(fromByteOffset: offset, as: UInt8.self)
+        do { return try reader.read() } catch { throw .malformed(error) }
     }
 
     /// A base-128 number, low groups first.
     mutating func number() throws(FrameError) -> UInt64 {
-        let first = try byte()
-        if first < 0x80 { return UInt64(first) }
-        var value = UInt64(first & 0x7f)
-        var shift: UInt64 = 7
-        while true {
-            let next = try byte()
-            if shift == 63 && next > 1 { throw .malformed(.overlongVarint) }
-            value |= UInt64(next & 0x7f) << shift
-            if next < 0x80 { return value }
-            shift += 7
-        }
+        do { return try reader.readUnsignedVarlong() } catch { throw .malformed(error) }
     }
 
     /// The difference to a base, as ``BodyWriter`` writes it.
@@ -49,17 +34,10 @@ struct BodyReader {
     }
 
     mutating func bytes(_ count: Int) throws(FrameError) -> ByteSlice {
-        guard count >= 0 && count <= remaining else {
-            throw .malformed(.truncated(needed: count, available: remaining))
-        }
-        defer { offset += count }
-        return slice[offset..<offset + count]
+        do { return try reader.readSlice(count) } catch { throw .malformed(error) }
     }
 
-    mutating func rest() -> ByteSlice {
-        defer { offset = slice.count }
-        return slice[offset..<slice.count]
-    }
+    mutating func rest() throws(FrameError) -> ByteSlice { try bytes(remaining) }
 
     /// A length, then as many bytes, which stay where they are.
     mutating func payload() throws(FrameError) -> RaftPayload {

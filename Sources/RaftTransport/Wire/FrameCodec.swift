@@ -60,6 +60,11 @@ enum FrameCodec {
         }
     }
 
+    /// Room for the messages of a turn under a light load, so that the buffer seldom grows.
+    private static let usualBytes = 1 << 10
+    /// Bytes of 64 bits in base 128.
+    private static let longestNumber = 10
+
     private static func encode(
         _ messages: [GroupMessage],
         _ body: (FrameHeader.Kind, ByteRope) -> Void
@@ -67,12 +72,13 @@ enum FrameCodec {
         var next = 0
         repeat {
             let first = next
-            var writer = MessageWriter(capacity: 1024)
+            var writer = MessageWriter(capacity: usualBytes)
             while next < messages.count && writer.count < softBytes {
                 writer.write(messages[next])
                 next += 1
             }
-            var head = ByteWriter(capacity: 10 + min(writer.count, ByteWriter.spliceThreshold))
+            let copied = min(writer.count, ByteWriter.spliceThreshold)
+            var head = ByteWriter(capacity: longestNumber + copied)
             head.write(number: UInt64(next - first))
             head.write(writer.finish())
             body(.messages, head.finish())
@@ -109,12 +115,12 @@ enum FrameCodec {
             var reader = BodyReader(body)
             let operation = try reader.byte()
             let id = try reader.number()
-            return .call(PeerCall(id: id, operation: operation, payload: reader.rest()))
+            return .call(PeerCall(id: id, operation: operation, payload: try reader.rest()))
         case .answer:
             var reader = BodyReader(body)
             let isRefused = try flag(&reader)
             let id = try reader.number()
-            return .answer(PeerAnswer(id: id, isRefused: isRefused, payload: reader.rest()))
+            return .answer(PeerAnswer(id: id, isRefused: isRefused, payload: try reader.rest()))
         case .receipt, .keepAlive: return nil
         }
     }
@@ -128,7 +134,7 @@ enum FrameCodec {
             term: Term(try reader.number()),
             content: try reader.number(),
             offset: try reader.number(),
-            bytes: reader.rest(),
+            bytes: try reader.rest(),
             isLast: isLast
         )
     }
