@@ -60,6 +60,20 @@ import Testing
         }
     }
 
+    @Test func `the first topic of a new cluster waits for the node that registers last`() throws {
+        let cluster = try NodeCluster(seed: 5, starts: false)
+        for other in ["node1", "node2"] {
+            cluster.simulation.network.clog(from: "node3", to: other, by: .milliseconds(50))
+        }
+        for machine in cluster.machines { machine.start() }
+        try cluster.eventually("one serves") { !cluster.up.isEmpty }
+        let first = cluster.up[0]
+        try #require(first.image.brokers.count < 3)
+        let topic = try #require(try cluster.told(of: ["t"], by: first).topics.first)
+        #expect(topic.errorCode == ErrorCode.none.rawValue)
+        #expect(topic.partitions.first?.replicaNodes.sorted() == [1, 2, 3])
+    }
+
     /// Five nodes, of which the last two have just been started with empty disks.
     private static func growing(seed: UInt64) throws -> NodeCluster {
         let cluster = try NodeCluster(5, seed: seed)

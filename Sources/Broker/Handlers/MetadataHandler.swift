@@ -133,6 +133,7 @@ struct TopicCreation {
         _ topic: MetadataController.NewTopic,
         validateOnly: Bool = false
     ) async throws(MetadataProblem) -> MetadataAnswer.TopicOutcome {
+        await broker.metadata.waitForFellowNodes()
         let asked = MetadataCommand.TopicCreation(
             id: await broker.metadata.newTopicID(),
             name: topic.name,

@@ -38,6 +38,8 @@ actor MetadataService: LoopActor, MetadataStore {
     private(set) var calls: (any NodeCalls)?
     /// The other nodes, the next first that is asked while this one has no part in the group.
     private var others: [Int32] = []
+    /// When this node was last taken in as a broker, in nanoseconds of the monotonic clock.
+    var registeredAt: Int64 = 0
     /// Decisions without records of their own, and reads: until so much is settled or applied.
     private var waiting: [Waiting] = []
     private var producerIDs: Range<Int64> = 0..<0
@@ -455,7 +457,26 @@ actor MetadataService: LoopActor, MetadataStore {
 
     /// Returns once so much of the log is applied here, or at the deadline.
     func waitForPosition(_ position: Int64, until deadline: Int64) async {
-        guard untold != nil || appliedEnd < position else { return }
+        await wait(before: deadline) { _, end in end >= position }
+    }
+
+    /// Returns once all configured nodes are registered, or this one has been for two seconds.
+    ///
+    /// A node of a new cluster may serve a moment before the last has registered; a topic that is
+    /// made then would lack that broker.
+    func waitForFellowNodes() async {
+        let (deadline, others) = (registeredAt + .seconds(2), others)
+        guard clock.monotonicNanoseconds < deadline else { return }
+        await wait(before: deadline) { pipeline, _ in
+            others.allSatisfy { pipeline.committed.broker($0) != nil }
+        }
+    }
+
+    private func wait(
+        before deadline: Int64,
+        until isOver: @escaping (DecisionPipeline, _ end: Int64) -> Bool
+    ) async {
+        guard untold != nil || !isOver(pipeline, appliedEnd) else { return }
         let timer = loop.schedule(after: max(1, deadline - clock.monotonicNanoseconds)) {
             [weak self] in
             self?.onLoop {
@@ -463,7 +484,7 @@ actor MetadataService: LoopActor, MetadataStore {
                 $0.resumeWaiting(end: $0.appliedEnd)
             }
         }
-        await wait { [clock] _, end in end >= position || clock.monotonicNanoseconds >= deadline }
+        await wait { [clock] in isOver($0, $1) || clock.monotonicNanoseconds >= deadline }
         timer.cancel()
     }
 

@@ -16,7 +16,7 @@ extension MetadataService {
             do throws(MetadataProblem) {
                 let answer = try await write(command)
                 guard case .brokerEpoch(let epoch) = answer else { throw answer.problem }
-                brokerEpoch = epoch
+                (brokerEpoch, registeredAt) = (epoch, clock.monotonicNanoseconds)
                 self.registration = (registration, clusterID)
                 if !isOutrun(in: pipeline.committed.brokers) { return }
             } catch {
