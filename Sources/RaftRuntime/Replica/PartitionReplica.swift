@@ -80,7 +80,7 @@ public final class PartitionReplica: @unchecked Sendable {
     /// How often in a row the log could not be read for it.
     var readFailures = 0
     /// The tick in which it last answered a heartbeat meanwhile.
-    private var lastAnswer: UInt64 = 0
+    var lastAnswer: UInt64 = 0
     /// Whether it is among those that are ticked.
     package internal(set) var isAwake = false
     var election = ElectionPlace.outside
@@ -349,80 +349,6 @@ public final class PartitionReplica: @unchecked Sendable {
         manager.keepRemoved(storage, written: written)
     }
 
-    // MARK: Messages
-
-    /// Takes a message of another replica; one that makes no sense is counted and forgotten.
-    package func step(_ message: Message) {
-        guard !isStopped && !hasFailed else { return }
-        switch message.body {
-        case .propose(let proposals) where proposals.isEmpty:
-            // Somebody asks whether this group's leader still leads, or takes nothing any more; see
-            // ReplicaTime.
-            if node.role == .leader { node.reportUnreachable(message.from) }
-            node.wake()
-            manager.markDirty(self)
-            return
-        case .propose:
-            // Whoever leads checks what it appends; nobody does for others.
-            refusedMessages += 1
-            return manager.metrics.refusedMessages.increment()
-        case .snapshot(let snapshot)
-        where message.to == id && message.term >= node.term
-            && snapshot.metadata.index > node.commit:
-            return offered(message, snapshot)
-        // One without entries too: its answer would bring all that there are.
-        case .append where isFull: return
-        default: break
-        }
-        if isEcho(message) { return }
-        stepCore(message)
-        if message.from == node.leader { silentTicks = 0 }
-        if !message.body.isRoutine { idleTicks = 0 }
-        manager.markDirty(self)
-    }
-
-    func stepCore(_ message: Message) {
-        do throws(RaftStepError) {
-            try node.step(message)
-        } catch {
-            refusedMessages += 1
-            manager.metrics.refusedMessages.increment()
-            switch error {
-            // Said of a replica that knows it lost all: the core has told the leader.
-            case .commitBeyondLog where storage.abstention?.isForGood == true: break
-            // It has acknowledged nothing yet: this was on its way to who was here before.
-            case .commitBeyondLog where storage.lastIndex == .zero: break
-            case .commitBeyondLog(let commit, let last):
-                lostEnd(commit: commit, last: last, toldBy: message.from)
-            case .conflictsWithCommitted(let index, let commit):
-                fail(.logConflict(index: index, commit: commit))
-            default: break
-            }
-        }
-    }
-
-    /// The leader counts on entries that are gone, in a way recovery takes for a crash's.
-    private func lostEnd(commit: LogIndex, last: LogIndex, toldBy leader: ReplicaID) {
-        CoverageMark.logEndLost.hit(group)
-        let abstention = storage.lostEnd(in: node.term, of: id, toldBy: leader)
-        node.goOnWithoutLostEntries(in: abstention.until, votingFor: abstention.votesFor)
-        onLogEndLost?(commit, last)
-    }
-
-    func send(_ messages: [Message]) {
-        for message in messages {
-            switch message.body {
-            case .snapshot: manager.sending.offer(message, from: self)
-            case .append(let append): sendAppend(message, isEmpty: append.entries.isEmpty)
-            case .heartbeatResponse where staysSilent(): break
-            case .voteResponse(granted: true, _):
-                CoverageMark.voteGranted.hit()
-                manager.post(message, of: group)
-            default: manager.post(message, of: group)
-            }
-        }
-    }
-
     // MARK: The turn
 
     /// Takes everything the core wants done; tells how many records were added for the WAL.
@@ -474,32 +400,6 @@ public final class PartitionReplica: @unchecked Sendable {
     /// To a leader it is a slow follower then, which is sent only so much before it answers.
     private var mustWaitForRoom: Bool {
         manager.isShortOfRoom && !usesReserve && storage.hasPendingPayload
-    }
-
-    /// Whether it takes no further entries: what is lost of them is sent again.
-    ///
-    /// Held back it is only once the leader has committed something of its own term: before that it
-    /// could not serve, and nobody could be read from.
-    private var isFull: Bool {
-        mustWait && (try? storage.term(at: node.commit)) == node.term
-            || waitsForRoom && storage.pendingBytes >= Self.waitingBytes
-    }
-
-    private static let waitingBytes = 1 << 20
-
-    /// It is held back for its own sake, or its node is overloaded.
-    private var mustWait: Bool { isHeldBack || !usesReserve && manager.isOverloaded }
-
-    /// Whether a heartbeat is not answered: with each answer a leader may send again what is not
-    /// acknowledged.
-    ///
-    /// Some are, for the leader needs to hear of a majority.
-    private func staysSilent() -> Bool {
-        guard mustWait || waitsForRoom else { return false }
-        let silence = UInt64(manager.config.electionTicks) / 2
-        guard manager.ticks >= lastAnswer + silence else { return true }
-        lastAnswer = manager.ticks
-        return false
     }
 
     /// Puts what must be written into the turn's batch.
@@ -661,15 +561,5 @@ extension [Message] {
     /// Adds what is to be sent later; while it cannot be, each heartbeat may bring the same again.
     mutating func add(_ later: [Message]) {
         for message in later where message != last { append(message) }
-    }
-}
-
-extension Message.Body {
-    /// What goes to and fro in a group where nothing happens.
-    var isRoutine: Bool {
-        switch self {
-        case .heartbeat, .heartbeatResponse: true
-        default: false
-        }
     }
 }

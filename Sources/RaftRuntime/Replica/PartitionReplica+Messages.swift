@@ -1,0 +1,115 @@
+import Platform
+package import Raft
+
+/// What a replica takes from the others and says to them, and what it leaves out while it has no room.
+extension PartitionReplica {
+    /// Takes a message of another replica; one that makes no sense is counted and forgotten.
+    package func step(_ message: Message) {
+        guard !isStopped && !hasFailed else { return }
+        switch message.body {
+        case .propose(let proposals) where proposals.isEmpty:
+            // Somebody asks whether this group's leader still leads, or takes nothing any more; see
+            // ReplicaTime.
+            if node.role == .leader { node.reportUnreachable(message.from) }
+            node.wake()
+            manager.markDirty(self)
+            return
+        case .propose:
+            // Whoever leads checks what it appends; nobody does for others.
+            refusedMessages += 1
+            return manager.metrics.refusedMessages.increment()
+        case .snapshot(let snapshot)
+        where message.to == id && message.term >= node.term
+            && snapshot.metadata.index > node.commit:
+            return offered(message, snapshot)
+        // One without entries too: its answer would bring all that there are.
+        case .append where isFull: return
+        default: break
+        }
+        if isEcho(message) { return }
+        stepCore(message)
+        if message.from == node.leader { silentTicks = 0 }
+        if !message.body.isRoutine { idleTicks = 0 }
+        manager.markDirty(self)
+    }
+
+    func stepCore(_ message: Message) {
+        do throws(RaftStepError) {
+            try node.step(message)
+        } catch {
+            refusedMessages += 1
+            manager.metrics.refusedMessages.increment()
+            switch error {
+            // Said of a replica that knows it lost all: the core has told the leader.
+            case .commitBeyondLog where storage.abstention?.isForGood == true: break
+            // It has acknowledged nothing yet: this was on its way to who was here before.
+            case .commitBeyondLog where storage.lastIndex == .zero: break
+            case .commitBeyondLog(let commit, let last):
+                lostEnd(commit: commit, last: last, toldBy: message.from)
+            case .conflictsWithCommitted(let index, let commit):
+                fail(.logConflict(index: index, commit: commit))
+            default: break
+            }
+        }
+    }
+
+    /// The leader counts on entries that are gone, in a way recovery takes for a crash's.
+    private func lostEnd(commit: LogIndex, last: LogIndex, toldBy leader: ReplicaID) {
+        CoverageMark.logEndLost.hit(group)
+        let abstention = storage.lostEnd(in: node.term, of: id, toldBy: leader)
+        node.goOnWithoutLostEntries(in: abstention.until, votingFor: abstention.votesFor)
+        onLogEndLost?(commit, last)
+    }
+
+    func send(_ messages: [Message]) {
+        for message in messages {
+            switch message.body {
+            case .snapshot: manager.sending.offer(message, from: self)
+            case .append(let append): sendAppend(message, isEmpty: append.entries.isEmpty)
+            case .heartbeatResponse where staysSilent(): break
+            case .voteResponse(granted: true, _):
+                CoverageMark.voteGranted.hit()
+                manager.post(message, of: group)
+            default: manager.post(message, of: group)
+            }
+        }
+    }
+
+    // MARK: Back-pressure
+
+    /// Whether it takes no further entries: what is lost of them is sent again.
+    ///
+    /// Held back it is only once the leader has committed something of its own term: before that it
+    /// could not serve, and nobody could be read from.
+    private var isFull: Bool {
+        mustWait && (try? storage.term(at: node.commit)) == node.term
+            || waitsForRoom && storage.pendingBytes >= Self.waitingBytes
+    }
+
+    private static let waitingBytes = 1 << 20
+
+    /// It is held back for its own sake, or its node is overloaded.
+    private var mustWait: Bool { isHeldBack || !usesReserve && manager.isOverloaded }
+
+    /// Whether a heartbeat is not answered: with each answer a leader may send again what is not
+    /// acknowledged.
+    ///
+    /// Some are, for the leader needs to hear of a majority.
+    private func staysSilent() -> Bool {
+        guard mustWait || waitsForRoom else { return false }
+        let silence = UInt64(manager.config.electionTicks) / 2
+        guard manager.ticks >= lastAnswer + silence else { return true }
+        lastAnswer = manager.ticks
+        return false
+    }
+}
+
+extension Message.Body {
+    /// What goes to and fro in a group where nothing happens.
+    var isRoutine: Bool {
+        switch self {
+        case .heartbeat, .heartbeatResponse: true
+        default: false
+        }
+    }
+}
