@@ -6,12 +6,14 @@ SIMULATION_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/simulation \
 	-Xswiftc -enforce-exclusivity=unchecked
 PYTEST := .venv/bin/python -m pytest -p no:cacheprovider -q
 SOURCES := Package.swift Sources Tests Examples
+# Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
+INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
 FUZZ_TARGETS := requests batches groups log frames
 FUZZ_SECONDS := 30
 
 .DEFAULT_GOAL := help
-.PHONY: help run build test test-unit test-simulation simulate fuzz test-clients test-cluster test-cluster-long \
-	test-embedding docs lint format clean
+.PHONY: help run build test test-unit test-integration test-simulation simulate fuzz test-clients test-cluster \
+	test-cluster-long test-embedding docs lint format clean
 
 help: ## what each target does
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1: \2/p' Makefile
@@ -27,12 +29,17 @@ build: ## the release programs, under .build/release
 	swift build $(RELEASE_FLAGS) --product chronik-server
 	swift build $(RELEASE_FLAGS) --product chronik-bench
 
-test: lint test-unit test-simulation fuzz test-clients test-cluster test-embedding ## everything that has to pass
+test: lint test-unit test-integration test-simulation fuzz test-clients test-cluster test-embedding ## everything that has to pass
 
-test-unit: ## the unit tests and the simulations
+test-unit: ## the unit tests
 	@scripts/setup
 	swift build $(SWIFT_FLAGS) --build-tests
-	scripts/unit-tests $(SWIFT_FLAGS)
+	scripts/swift-tests $(SWIFT_FLAGS) --skip '$(INTEGRATION)'
+
+test-integration: ## whole nodes, groups and logs under faults, in one process
+	@scripts/setup
+	swift build $(SWIFT_FLAGS) --build-tests
+	scripts/swift-tests $(SWIFT_FLAGS) --filter '$(INTEGRATION)'
 
 test-simulation: ## ten clusters of known seeds and fifty of new ones, under faults
 	@scripts/setup
