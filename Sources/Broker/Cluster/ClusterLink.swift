@@ -199,8 +199,8 @@ final class ClusterLink: NodeCalls {
             metadata: metadata,
             nodes: settings.nodes.map(\.id),
             peers: { [weak self] in self?.heard ?? [:] },
-            isLinked: { [weak self] node in
-                self?.dispatcher.withLock { $0 }?.isLinked(ReplicaID(UInt64(node))) ?? false
+            isLinked: { [manager = shards[0].manager] node in
+                manager.peers.isLinked(ReplicaID(UInt64(node)))
             }
         )
         await metadata.onLeading { [loop] leads in

@@ -42,7 +42,7 @@ actor BrokerWatch: LoopActor {
     ///   - metadata: What is to know of the brokers.
     ///   - nodes: All nodes of the cluster, as this one is configured.
     ///   - peers: The nodes that are heard, and the incarnation of each.
-    ///   - isLinked: Whether a node answers recent beats of this one.
+    ///   - isLinked: Whether a node answers recent beats of this one; asked on `loop` only.
     init(
         loop: EventLoop,
         nodeID: Int32,

@@ -19,7 +19,6 @@ package final class RaftDispatcher: RaftTransportDelegate {
     private let config: RaftConfig
     private let home: HomeState
     private let heard = Mutex<[ReplicaID: UInt64]>([:])
-    private let view = Mutex(PeerView())
     private let restarted = Mutex<Set<ReplicaID>>([])
 
     /// - Parameters:
@@ -93,9 +92,6 @@ package final class RaftDispatcher: RaftTransportDelegate {
     /// Whether a node's beats arrive; on any loop.
     package func hears(_ peer: ReplicaID) -> Bool { heard.withLock { $0[peer] != nil } }
 
-    /// Whether a node's beats answer recent ones of ours; on any loop.
-    package func isLinked(_ peer: ReplicaID) -> Bool { view.withLock { $0.isLinked(peer) } }
-
     /// Whether more than one life of a node was heard in this life of ours; on any loop.
     package func hasRestarted(_ peer: ReplicaID) -> Bool {
         restarted.withLock { $0.contains(peer) }
@@ -109,7 +105,6 @@ package final class RaftDispatcher: RaftTransportDelegate {
         }
         let lives = home.liveness.heardPeers
         heard.withLock { $0 = lives }
-        view.withLock { $0 = change.view }
         for peer in change.restarted { calls?.peerIsUnreachable(peer) }
         for manager in managers {
             on(manager.loop) {
