@@ -44,7 +44,7 @@ enum Generator {
                 includingPropertiesForKeys: nil
             )
             for url in urls where url.pathExtension == "json" {
-                let schema = try Schema(file: url)
+                let schema = try Schema(file: url, replacing: schemas)
                 schemas[schema.name] = schema
             }
         }

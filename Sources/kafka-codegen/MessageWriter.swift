@@ -182,7 +182,7 @@ struct MessageWriter {
         versions: Versions,
         _ out: inout SwiftText
     ) {
-        let property = SwiftName.property(field.name)
+        let property = SwiftName.member(field.name)
         let flexible = field.flexible == nil ? "flexible" : "false"
         let mayBeNull = nullability(field, versions)
         let context = "field: \"\(field.name)\""
@@ -299,7 +299,7 @@ struct MessageWriter {
     }
 
     private func isNotDefault(_ field: Field) -> String {
-        let property = SwiftName.property(field.name)
+        let property = SwiftName.member(field.name)
         if case .array = field.type, field.defaultText != "null", field.nullable.isEmpty {
             return "!\(property).isEmpty"
         }
@@ -331,7 +331,7 @@ struct MessageWriter {
         versions: Versions,
         _ out: inout SwiftText
     ) {
-        let property = SwiftName.property(field.name)
+        let property = SwiftName.member(field.name)
         let flexible = field.flexible == nil ? "flexible" : "false"
         let mayBeNull = nullability(field, versions)
         let optional = !field.nullable.isEmpty || field.type == .records

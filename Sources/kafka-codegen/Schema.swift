@@ -136,7 +136,11 @@ struct Schema {
     let fields: [Field]
     let commonStructs: [(name: String, fields: [Field])]
 
-    init(file: URL) throws {
+    /// Reads a schema, which replaces the one of its name in `known`.
+    ///
+    /// An older release's schema brings back versions that Kafka has removed. It also takes the
+    /// newer versions of the schema it replaces, provided that those add no field.
+    init(file: URL, replacing known: [String: Schema]) throws {
         let text = try String(contentsOf: file, encoding: .utf8)
         let plain = text.split(separator: "\n", omittingEmptySubsequences: false)
             .filter { !$0.trimmingCharacters(in: .whitespaces).hasPrefix("//") }
@@ -153,10 +157,13 @@ struct Schema {
             }
         apiKey = json["apiKey"] as? Int
         listeners = json["listeners"] as? [String] ?? []
-        let valid = try Versions(json["validVersions"] as? String ?? "0")
+        let replaced = known[name]
+        var valid = try Versions(json["validVersions"] as? String ?? "0")
+        if let replaced { valid.high = max(valid.high, replaced.valid.high) }
         self.valid = valid
         flexible = try Versions(json["flexibleVersions"] as? String ?? "none")
-        latestVersionUnstable = json["latestVersionUnstable"] as? Bool ?? false
+        latestVersionUnstable =
+            replaced?.latestVersionUnstable ?? json["latestVersionUnstable"] as? Bool ?? false
         fields = try (json["fields"] as? [[String: Any]] ?? []).map { try Field($0, parent: valid) }
         commonStructs = try (json["commonStructs"] as? [[String: Any]] ?? []).map { common in
             let versions = try Versions(common["versions"] as? String ?? "0+").clipped(to: valid)
@@ -167,12 +174,23 @@ struct Schema {
                 }
             )
         }
+        let missing = Set(Self.paths(of: replaced?.fields ?? [])).subtracting(Self.paths(of: fields))
+        guard missing.isEmpty else {
+            throw SchemaProblem("\(file.path) lacks fields of newer versions: \(missing.sorted())")
+        }
+    }
+
+    private static func paths(of fields: [Field]) -> [String] {
+        fields.flatMap { field in
+            [field.name] + paths(of: field.fields ?? []).map { "\(field.name).\($0)" }
+        }
     }
 
     /// What clients, brokers' own topics or tools need; what only controllers say to each other is
-    /// left out.
+    /// left out, as are share groups and streams groups, which the broker does not have.
     var isWanted: Bool {
-        switch kind {
+        guard !name.contains("Share"), !name.contains("Streams") else { return false }
+        return switch kind {
         case .request: listeners.contains("broker")
         case .response: false
         case .other: !name.hasSuffix("Record") && !name.hasSuffix("Message")

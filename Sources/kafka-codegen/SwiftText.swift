@@ -35,6 +35,12 @@ enum SwiftName {
         let lowered = name.prefix(1).lowercased() + name.dropFirst()
         return keywords.contains(lowered) ? "`\(lowered)`" : lowered
     }
+
+    /// A property as a decoder or an encoder names it, whose parameter `version` may hide it.
+    static func member(_ name: String) -> String {
+        let property = property(name)
+        return property == "version" ? "self.version" : property
+    }
 }
 
 extension Versions {

@@ -61,19 +61,10 @@ package enum APIKey: Int16, CaseIterable, Sendable {
     case consumerGroupDescribe = 69
     case getTelemetrySubscriptions = 71
     case pushTelemetry = 72
-    case listClientMetricsResources = 74
+    case listConfigResources = 74
     case describeTopicPartitions = 75
-    case shareGroupHeartbeat = 76
-    case shareGroupDescribe = 77
-    case shareFetch = 78
-    case shareAcknowledge = 79
     case addRaftVoter = 80
     case removeRaftVoter = 81
-    case initializeShareGroupState = 83
-    case readShareGroupState = 84
-    case writeShareGroupState = 85
-    case deleteShareGroupState = 86
-    case readShareGroupStateSummary = 87
 
     package var validVersions: ClosedRange<Int16> {
         switch self {
@@ -136,19 +127,10 @@ package enum APIKey: Int16, CaseIterable, Sendable {
             case .consumerGroupDescribe: ConsumerGroupDescribeRequest.validVersions
             case .getTelemetrySubscriptions: GetTelemetrySubscriptionsRequest.validVersions
             case .pushTelemetry: PushTelemetryRequest.validVersions
-            case .listClientMetricsResources: ListClientMetricsResourcesRequest.validVersions
+            case .listConfigResources: ListConfigResourcesRequest.validVersions
             case .describeTopicPartitions: DescribeTopicPartitionsRequest.validVersions
-            case .shareGroupHeartbeat: ShareGroupHeartbeatRequest.validVersions
-            case .shareGroupDescribe: ShareGroupDescribeRequest.validVersions
-            case .shareFetch: ShareFetchRequest.validVersions
-            case .shareAcknowledge: ShareAcknowledgeRequest.validVersions
             case .addRaftVoter: AddRaftVoterRequest.validVersions
             case .removeRaftVoter: RemoveRaftVoterRequest.validVersions
-            case .initializeShareGroupState: InitializeShareGroupStateRequest.validVersions
-            case .readShareGroupState: ReadShareGroupStateRequest.validVersions
-            case .writeShareGroupState: WriteShareGroupStateRequest.validVersions
-            case .deleteShareGroupState: DeleteShareGroupStateRequest.validVersions
-            case .readShareGroupStateSummary: ReadShareGroupStateSummaryRequest.validVersions
         }
     }
 
@@ -213,19 +195,10 @@ package enum APIKey: Int16, CaseIterable, Sendable {
             case .consumerGroupDescribe: ConsumerGroupDescribeRequest.isFlexible(version: version)
             case .getTelemetrySubscriptions: GetTelemetrySubscriptionsRequest.isFlexible(version: version)
             case .pushTelemetry: PushTelemetryRequest.isFlexible(version: version)
-            case .listClientMetricsResources: ListClientMetricsResourcesRequest.isFlexible(version: version)
+            case .listConfigResources: ListConfigResourcesRequest.isFlexible(version: version)
             case .describeTopicPartitions: DescribeTopicPartitionsRequest.isFlexible(version: version)
-            case .shareGroupHeartbeat: ShareGroupHeartbeatRequest.isFlexible(version: version)
-            case .shareGroupDescribe: ShareGroupDescribeRequest.isFlexible(version: version)
-            case .shareFetch: ShareFetchRequest.isFlexible(version: version)
-            case .shareAcknowledge: ShareAcknowledgeRequest.isFlexible(version: version)
             case .addRaftVoter: AddRaftVoterRequest.isFlexible(version: version)
             case .removeRaftVoter: RemoveRaftVoterRequest.isFlexible(version: version)
-            case .initializeShareGroupState: InitializeShareGroupStateRequest.isFlexible(version: version)
-            case .readShareGroupState: ReadShareGroupStateRequest.isFlexible(version: version)
-            case .writeShareGroupState: WriteShareGroupStateRequest.isFlexible(version: version)
-            case .deleteShareGroupState: DeleteShareGroupStateRequest.isFlexible(version: version)
-            case .readShareGroupStateSummary: ReadShareGroupStateSummaryRequest.isFlexible(version: version)
         }
     }
 }

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct AddRaftVoterRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "AddRaftVoterRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
     package typealias Response = AddRaftVoterResponse
     package static let apiKey = APIKey.addRaftVoter
@@ -15,6 +15,7 @@ package struct AddRaftVoterRequest: KafkaRequest, Equatable, Sendable {
     package var voterId: Int32 = 0
     package var voterDirectoryId: KafkaUUID = .zero
     package var listeners: [Listener] = []
+    package var ackWhenCommitted: Bool = true
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -30,6 +31,9 @@ package struct AddRaftVoterRequest: KafkaRequest, Equatable, Sendable {
             elements.reserveCapacity(min(count, 256))
             for _ in 0..<count { elements.append(try Listener(from: &reader, version: version)) }
             listeners = elements
+        }
+        if version == 1 {
+            ackWhenCommitted = try reader.readBool()
         }
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
@@ -50,6 +54,12 @@ package struct AddRaftVoterRequest: KafkaRequest, Equatable, Sendable {
         writer.writeCount(listeners.count, flexible: flexible)
         for place in listeners.indices {
             try listeners[place].encode(into: &writer, version: version)
+        }
+        if version == 1 {
+            writer.write(Int8(ackWhenCommitted ? 1 : 0))
+        }
+        if !(version == 1) && ackWhenCommitted != true {
+            throw .fieldNotInVersion(message: "AddRaftVoterRequest", field: "AckWhenCommitted", version: version)
         }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct AddRaftVoterResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "AddRaftVoterResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
 
     package var throttleTimeMs: Int32 = 0

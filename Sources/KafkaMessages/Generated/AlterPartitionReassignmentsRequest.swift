@@ -4,13 +4,14 @@ package import Bytes
 
 package struct AlterPartitionReassignmentsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "AlterPartitionReassignmentsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
     package typealias Response = AlterPartitionReassignmentsResponse
     package static let apiKey = APIKey.alterPartitionReassignments
 
     package var timeoutMs: Int32 = 60000
+    package var allowReplicationFactorChange: Bool = true
     package var topics: [ReassignableTopic] = []
     package var unknownTaggedFields: [TaggedField] = []
 
@@ -19,6 +20,9 @@ package struct AlterPartitionReassignmentsRequest: KafkaRequest, Equatable, Send
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
         let flexible = true
         timeoutMs = try reader.readInt32()
+        if version == 1 {
+            allowReplicationFactorChange = try reader.readBool()
+        }
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Topics") {
             var elements: [ReassignableTopic] = []
             elements.reserveCapacity(min(count, 256))
@@ -33,6 +37,12 @@ package struct AlterPartitionReassignmentsRequest: KafkaRequest, Equatable, Send
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
         let flexible = true
         writer.write(timeoutMs)
+        if version == 1 {
+            writer.write(Int8(allowReplicationFactorChange ? 1 : 0))
+        }
+        if !(version == 1) && allowReplicationFactorChange != true {
+            throw .fieldNotInVersion(message: "AlterPartitionReassignmentsRequest", field: "AllowReplicationFactorChange", version: version)
+        }
         writer.writeCount(topics.count, flexible: flexible)
         for place in topics.indices {
             try topics[place].encode(into: &writer, version: version)

@@ -4,11 +4,12 @@ package import Bytes
 
 package struct AlterPartitionReassignmentsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "AlterPartitionReassignmentsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
 
     package var throttleTimeMs: Int32 = 0
+    package var allowReplicationFactorChange: Bool = true
     package var errorCode: Int16 = 0
     package var errorMessage: String? = ""
     package var responses: [ReassignableTopicResponse] = []
@@ -19,6 +20,9 @@ package struct AlterPartitionReassignmentsResponse: KafkaMessage, Equatable, Sen
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
         let flexible = true
         throttleTimeMs = try reader.readInt32()
+        if version == 1 {
+            allowReplicationFactorChange = try reader.readBool()
+        }
         errorCode = try reader.readInt16()
         errorMessage = try reader.readString(flexible: flexible, nullable: true, field: "ErrorMessage")
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Responses") {
@@ -35,6 +39,9 @@ package struct AlterPartitionReassignmentsResponse: KafkaMessage, Equatable, Sen
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
         let flexible = true
         writer.write(throttleTimeMs)
+        if version == 1 {
+            writer.write(Int8(allowReplicationFactorChange ? 1 : 0))
+        }
         writer.write(errorCode)
         if let value = errorMessage {
             try writer.writeString(value, flexible: flexible)

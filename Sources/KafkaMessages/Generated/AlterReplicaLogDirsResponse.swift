@@ -4,8 +4,8 @@ package import Bytes
 
 package struct AlterReplicaLogDirsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "AlterReplicaLogDirsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...2
-    package static let stableVersions: ClosedRange<Int16> = 0...2
+    package static let validVersions: ClosedRange<Int16> = 1...2
+    package static let stableVersions: ClosedRange<Int16> = 1...2
     package static func isFlexible(version: Int16) -> Bool { version == 2 }
 
     package var throttleTimeMs: Int32 = 0

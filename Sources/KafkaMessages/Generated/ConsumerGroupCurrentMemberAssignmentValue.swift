@@ -60,6 +60,7 @@ package struct ConsumerGroupCurrentMemberAssignmentValue: KafkaMessage, Equatabl
     package struct TopicPartitions: Equatable, Sendable {
         package var topicId: KafkaUUID = .zero
         package var partitions: [Int32] = []
+        package var assignmentEpochs: [Int32]? = []
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -74,7 +75,21 @@ package struct ConsumerGroupCurrentMemberAssignmentValue: KafkaMessage, Equatabl
                 partitions = elements
             }
             if flexible {
-                unknownTaggedFields = try reader.readTaggedFields()
+                for field in try reader.readTaggedFields() {
+                    switch field.tag {
+                        case 0:
+                            var reader = ByteReader(field.data)
+                        if let count = try reader.readCount(flexible: flexible, elementBytes: 4, nullable: true, field: "AssignmentEpochs") {
+                            var elements: [Int32] = []
+                            elements.reserveCapacity(min(count, 256))
+                            for _ in 0..<count { elements.append(try reader.readInt32()) }
+                            assignmentEpochs = elements
+                        }
+                        else { assignmentEpochs = nil }
+                            try reader.expectEnd()
+                        default: unknownTaggedFields.append(field)
+                    }
+                }
             }
         }
 
@@ -86,7 +101,21 @@ package struct ConsumerGroupCurrentMemberAssignmentValue: KafkaMessage, Equatabl
                 writer.write(element)
             }
             if flexible {
-                writer.writeTaggedFields(unknownTaggedFields)
+                var tags: [TaggedField] = []
+                if assignmentEpochs != [] {
+                    var nested = ByteWriter(capacity: 64)
+                    if let value = assignmentEpochs {
+                        nested.writeCount(value.count, flexible: flexible)
+                        for element in value {
+                            nested.write(element)
+                        }
+                    }
+                    else {
+                        nested.writeNullLength(flexible: flexible)
+                    }
+                    tags.append(TaggedField(tag: 0, data: nested.finishContiguous()))
+                }
+                writer.writeTaggedFields(tags + unknownTaggedFields)
             }
         }
     }

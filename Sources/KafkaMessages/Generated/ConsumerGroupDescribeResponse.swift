@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ConsumerGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "ConsumerGroupDescribeResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
 
     package var throttleTimeMs: Int32 = 0
@@ -179,6 +179,7 @@ package struct ConsumerGroupDescribeResponse: KafkaMessage, Equatable, Sendable 
         package var subscribedTopicRegex: String? = nil
         package var assignment: Assignment = Assignment()
         package var targetAssignment: Assignment = Assignment()
+        package var memberType: Int8 = -1
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -200,6 +201,9 @@ package struct ConsumerGroupDescribeResponse: KafkaMessage, Equatable, Sendable 
             subscribedTopicRegex = try reader.readString(flexible: flexible, nullable: true, field: "SubscribedTopicRegex")
             assignment = try Assignment(from: &reader, version: version)
             targetAssignment = try Assignment(from: &reader, version: version)
+            if version == 1 {
+                memberType = try reader.readInt8()
+            }
             if flexible {
                 unknownTaggedFields = try reader.readTaggedFields()
             }
@@ -235,6 +239,9 @@ package struct ConsumerGroupDescribeResponse: KafkaMessage, Equatable, Sendable 
             }
             try assignment.encode(into: &writer, version: version)
             try targetAssignment.encode(into: &writer, version: version)
+            if version == 1 {
+                writer.write(memberType)
+            }
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

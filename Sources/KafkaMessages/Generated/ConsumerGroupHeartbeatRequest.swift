@@ -5,7 +5,7 @@ package import Bytes
 package struct ConsumerGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "ConsumerGroupHeartbeatRequest"
     package static let validVersions: ClosedRange<Int16> = 0...1
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
     package typealias Response = ConsumerGroupHeartbeatResponse
     package static let apiKey = APIKey.consumerGroupHeartbeat

@@ -9,6 +9,7 @@ package struct ConsumerGroupMetadataValue: KafkaMessage, Equatable, Sendable {
     package static func isFlexible(version: Int16) -> Bool { true }
 
     package var epoch: Int32 = 0
+    package var metadataHash: Int64 = 0
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -17,7 +18,15 @@ package struct ConsumerGroupMetadataValue: KafkaMessage, Equatable, Sendable {
         let flexible = true
         epoch = try reader.readInt32()
         if flexible {
-            unknownTaggedFields = try reader.readTaggedFields()
+            for field in try reader.readTaggedFields() {
+                switch field.tag {
+                    case 0:
+                        var reader = ByteReader(field.data)
+                    metadataHash = try reader.readInt64()
+                        try reader.expectEnd()
+                    default: unknownTaggedFields.append(field)
+                }
+            }
         }
     }
 
@@ -25,7 +34,13 @@ package struct ConsumerGroupMetadataValue: KafkaMessage, Equatable, Sendable {
         let flexible = true
         writer.write(epoch)
         if flexible {
-            writer.writeTaggedFields(unknownTaggedFields)
+            var tags: [TaggedField] = []
+            if metadataHash != 0 {
+                var nested = ByteWriter(capacity: 64)
+                nested.write(metadataHash)
+                tags.append(TaggedField(tag: 0, data: nested.finishContiguous()))
+            }
+            writer.writeTaggedFields(tags + unknownTaggedFields)
         }
     }
 }

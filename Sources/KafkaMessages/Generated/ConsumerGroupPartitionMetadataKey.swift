@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ConsumerGroupPartitionMetadataKey: KafkaMessage, Equatable, Sendable {
     package static let name = "ConsumerGroupPartitionMetadataKey"
-    package static let validVersions: ClosedRange<Int16> = 4...4
-    package static let stableVersions: ClosedRange<Int16> = 4...4
+    package static let validVersions: ClosedRange<Int16> = 0...0
+    package static let stableVersions: ClosedRange<Int16> = 0...0
     package static func isFlexible(version: Int16) -> Bool { false }
 
     package var groupId: String = ""

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ConsumerGroupTargetAssignmentMemberKey: KafkaMessage, Equatable, Sendable {
     package static let name = "ConsumerGroupTargetAssignmentMemberKey"
-    package static let validVersions: ClosedRange<Int16> = 7...7
-    package static let stableVersions: ClosedRange<Int16> = 7...7
+    package static let validVersions: ClosedRange<Int16> = 0...0
+    package static let stableVersions: ClosedRange<Int16> = 0...0
     package static func isFlexible(version: Int16) -> Bool { false }
 
     package var groupId: String = ""

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ConsumerGroupTargetAssignmentMetadataKey: KafkaMessage, Equatable, Sendable {
     package static let name = "ConsumerGroupTargetAssignmentMetadataKey"
-    package static let validVersions: ClosedRange<Int16> = 6...6
-    package static let stableVersions: ClosedRange<Int16> = 6...6
+    package static let validVersions: ClosedRange<Int16> = 0...0
+    package static let stableVersions: ClosedRange<Int16> = 0...0
     package static func isFlexible(version: Int16) -> Bool { false }
 
     package var groupId: String = ""

@@ -9,6 +9,7 @@ package struct ConsumerGroupTargetAssignmentMetadataValue: KafkaMessage, Equatab
     package static func isFlexible(version: Int16) -> Bool { true }
 
     package var assignmentEpoch: Int32 = 0
+    package var assignmentTimestamp: Int64 = 0
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -17,7 +18,15 @@ package struct ConsumerGroupTargetAssignmentMetadataValue: KafkaMessage, Equatab
         let flexible = true
         assignmentEpoch = try reader.readInt32()
         if flexible {
-            unknownTaggedFields = try reader.readTaggedFields()
+            for field in try reader.readTaggedFields() {
+                switch field.tag {
+                    case 0:
+                        var reader = ByteReader(field.data)
+                    assignmentTimestamp = try reader.readInt64()
+                        try reader.expectEnd()
+                    default: unknownTaggedFields.append(field)
+                }
+            }
         }
     }
 
@@ -25,7 +34,13 @@ package struct ConsumerGroupTargetAssignmentMetadataValue: KafkaMessage, Equatab
         let flexible = true
         writer.write(assignmentEpoch)
         if flexible {
-            writer.writeTaggedFields(unknownTaggedFields)
+            var tags: [TaggedField] = []
+            if assignmentTimestamp != 0 {
+                var nested = ByteWriter(capacity: 64)
+                nested.write(assignmentTimestamp)
+                tags.append(TaggedField(tag: 0, data: nested.finishContiguous()))
+            }
+            writer.writeTaggedFields(tags + unknownTaggedFields)
         }
     }
 }

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct CreateAclsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "CreateAclsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...3
-    package static let stableVersions: ClosedRange<Int16> = 0...3
+    package static let validVersions: ClosedRange<Int16> = 1...3
+    package static let stableVersions: ClosedRange<Int16> = 1...3
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
     package typealias Response = CreateAclsResponse
     package static let apiKey = APIKey.createAcls
@@ -55,9 +55,7 @@ package struct CreateAclsRequest: KafkaRequest, Equatable, Sendable {
             let flexible = version >= 2
             resourceType = try reader.readInt8()
             resourceName = try reader.readString(flexible: flexible, field: "ResourceName")
-            if version >= 1 {
-                resourcePatternType = try reader.readInt8()
-            }
+            resourcePatternType = try reader.readInt8()
             principal = try reader.readString(flexible: flexible, field: "Principal")
             host = try reader.readString(flexible: flexible, field: "Host")
             operation = try reader.readInt8()
@@ -71,12 +69,7 @@ package struct CreateAclsRequest: KafkaRequest, Equatable, Sendable {
             let flexible = version >= 2
             writer.write(resourceType)
             try writer.writeString(resourceName, flexible: flexible)
-            if version >= 1 {
-                writer.write(resourcePatternType)
-            }
-            if !(version >= 1) && resourcePatternType != 3 {
-                throw .fieldNotInVersion(message: "CreateAclsRequest", field: "ResourcePatternType", version: version)
-            }
+            writer.write(resourcePatternType)
             try writer.writeString(principal, flexible: flexible)
             try writer.writeString(host, flexible: flexible)
             writer.write(operation)

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct CreateAclsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "CreateAclsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...3
-    package static let stableVersions: ClosedRange<Int16> = 0...3
+    package static let validVersions: ClosedRange<Int16> = 1...3
+    package static let stableVersions: ClosedRange<Int16> = 1...3
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
 
     package var throttleTimeMs: Int32 = 0

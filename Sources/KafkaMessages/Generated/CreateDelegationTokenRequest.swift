@@ -4,8 +4,8 @@ package import Bytes
 
 package struct CreateDelegationTokenRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "CreateDelegationTokenRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...3
-    package static let stableVersions: ClosedRange<Int16> = 0...3
+    package static let validVersions: ClosedRange<Int16> = 1...3
+    package static let stableVersions: ClosedRange<Int16> = 1...3
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
     package typealias Response = CreateDelegationTokenResponse
     package static let apiKey = APIKey.createDelegationToken

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct CreateDelegationTokenResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "CreateDelegationTokenResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...3
-    package static let stableVersions: ClosedRange<Int16> = 0...3
+    package static let validVersions: ClosedRange<Int16> = 1...3
+    package static let stableVersions: ClosedRange<Int16> = 1...3
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
 
     package var errorCode: Int16 = 0

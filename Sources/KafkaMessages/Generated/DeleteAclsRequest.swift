@@ -4,8 +4,8 @@ package import Bytes
 
 package struct DeleteAclsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "DeleteAclsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...3
-    package static let stableVersions: ClosedRange<Int16> = 0...3
+    package static let validVersions: ClosedRange<Int16> = 1...3
+    package static let stableVersions: ClosedRange<Int16> = 1...3
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
     package typealias Response = DeleteAclsResponse
     package static let apiKey = APIKey.deleteAcls
@@ -55,9 +55,7 @@ package struct DeleteAclsRequest: KafkaRequest, Equatable, Sendable {
             let flexible = version >= 2
             resourceTypeFilter = try reader.readInt8()
             resourceNameFilter = try reader.readString(flexible: flexible, nullable: true, field: "ResourceNameFilter")
-            if version >= 1 {
-                patternTypeFilter = try reader.readInt8()
-            }
+            patternTypeFilter = try reader.readInt8()
             principalFilter = try reader.readString(flexible: flexible, nullable: true, field: "PrincipalFilter")
             hostFilter = try reader.readString(flexible: flexible, nullable: true, field: "HostFilter")
             operation = try reader.readInt8()
@@ -76,12 +74,7 @@ package struct DeleteAclsRequest: KafkaRequest, Equatable, Sendable {
             else {
                 writer.writeNullString(flexible: flexible)
             }
-            if version >= 1 {
-                writer.write(patternTypeFilter)
-            }
-            if !(version >= 1) && patternTypeFilter != 3 {
-                throw .fieldNotInVersion(message: "DeleteAclsRequest", field: "PatternTypeFilter", version: version)
-            }
+            writer.write(patternTypeFilter)
             if let value = principalFilter {
                 try writer.writeString(value, flexible: flexible)
             }

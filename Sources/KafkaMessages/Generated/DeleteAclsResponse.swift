@@ -4,8 +4,8 @@ package import Bytes
 
 package struct DeleteAclsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "DeleteAclsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...3
-    package static let stableVersions: ClosedRange<Int16> = 0...3
+    package static let validVersions: ClosedRange<Int16> = 1...3
+    package static let stableVersions: ClosedRange<Int16> = 1...3
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
 
     package var throttleTimeMs: Int32 = 0
@@ -102,9 +102,7 @@ package struct DeleteAclsResponse: KafkaMessage, Equatable, Sendable {
             errorMessage = try reader.readString(flexible: flexible, nullable: true, field: "ErrorMessage")
             resourceType = try reader.readInt8()
             resourceName = try reader.readString(flexible: flexible, field: "ResourceName")
-            if version >= 1 {
-                patternType = try reader.readInt8()
-            }
+            patternType = try reader.readInt8()
             principal = try reader.readString(flexible: flexible, field: "Principal")
             host = try reader.readString(flexible: flexible, field: "Host")
             operation = try reader.readInt8()
@@ -125,9 +123,7 @@ package struct DeleteAclsResponse: KafkaMessage, Equatable, Sendable {
             }
             writer.write(resourceType)
             try writer.writeString(resourceName, flexible: flexible)
-            if version >= 1 {
-                writer.write(patternType)
-            }
+            writer.write(patternType)
             try writer.writeString(principal, flexible: flexible)
             try writer.writeString(host, flexible: flexible)
             writer.write(operation)

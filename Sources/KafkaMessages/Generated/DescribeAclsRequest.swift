@@ -4,8 +4,8 @@ package import Bytes
 
 package struct DescribeAclsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "DescribeAclsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...3
-    package static let stableVersions: ClosedRange<Int16> = 0...3
+    package static let validVersions: ClosedRange<Int16> = 1...3
+    package static let stableVersions: ClosedRange<Int16> = 1...3
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
     package typealias Response = DescribeAclsResponse
     package static let apiKey = APIKey.describeAcls
@@ -25,9 +25,7 @@ package struct DescribeAclsRequest: KafkaRequest, Equatable, Sendable {
         let flexible = version >= 2
         resourceTypeFilter = try reader.readInt8()
         resourceNameFilter = try reader.readString(flexible: flexible, nullable: true, field: "ResourceNameFilter")
-        if version >= 1 {
-            patternTypeFilter = try reader.readInt8()
-        }
+        patternTypeFilter = try reader.readInt8()
         principalFilter = try reader.readString(flexible: flexible, nullable: true, field: "PrincipalFilter")
         hostFilter = try reader.readString(flexible: flexible, nullable: true, field: "HostFilter")
         operation = try reader.readInt8()
@@ -46,12 +44,7 @@ package struct DescribeAclsRequest: KafkaRequest, Equatable, Sendable {
         else {
             writer.writeNullString(flexible: flexible)
         }
-        if version >= 1 {
-            writer.write(patternTypeFilter)
-        }
-        if !(version >= 1) && patternTypeFilter != 3 {
-            throw .fieldNotInVersion(message: "DescribeAclsRequest", field: "PatternTypeFilter", version: version)
-        }
+        writer.write(patternTypeFilter)
         if let value = principalFilter {
             try writer.writeString(value, flexible: flexible)
         }

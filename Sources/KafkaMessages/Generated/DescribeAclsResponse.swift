@@ -4,8 +4,8 @@ package import Bytes
 
 package struct DescribeAclsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "DescribeAclsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...3
-    package static let stableVersions: ClosedRange<Int16> = 0...3
+    package static let validVersions: ClosedRange<Int16> = 1...3
+    package static let stableVersions: ClosedRange<Int16> = 1...3
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
 
     package var throttleTimeMs: Int32 = 0
@@ -64,9 +64,7 @@ package struct DescribeAclsResponse: KafkaMessage, Equatable, Sendable {
             let flexible = version >= 2
             resourceType = try reader.readInt8()
             resourceName = try reader.readString(flexible: flexible, field: "ResourceName")
-            if version >= 1 {
-                patternType = try reader.readInt8()
-            }
+            patternType = try reader.readInt8()
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Acls") {
                 var elements: [AclDescription] = []
                 elements.reserveCapacity(min(count, 256))
@@ -82,9 +80,7 @@ package struct DescribeAclsResponse: KafkaMessage, Equatable, Sendable {
             let flexible = version >= 2
             writer.write(resourceType)
             try writer.writeString(resourceName, flexible: flexible)
-            if version >= 1 {
-                writer.write(patternType)
-            }
+            writer.write(patternType)
             writer.writeCount(acls.count, flexible: flexible)
             for place in acls.indices {
                 try acls[place].encode(into: &writer, version: version)

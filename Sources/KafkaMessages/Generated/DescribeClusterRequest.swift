@@ -4,14 +4,15 @@ package import Bytes
 
 package struct DescribeClusterRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "DescribeClusterRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...1
-    package static let stableVersions: ClosedRange<Int16> = 0...1
+    package static let validVersions: ClosedRange<Int16> = 0...2
+    package static let stableVersions: ClosedRange<Int16> = 0...2
     package static func isFlexible(version: Int16) -> Bool { true }
     package typealias Response = DescribeClusterResponse
     package static let apiKey = APIKey.describeCluster
 
     package var includeClusterAuthorizedOperations: Bool = false
     package var endpointType: Int8 = 1
+    package var includeFencedBrokers: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -19,8 +20,11 @@ package struct DescribeClusterRequest: KafkaRequest, Equatable, Sendable {
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
         let flexible = true
         includeClusterAuthorizedOperations = try reader.readBool()
-        if version == 1 {
+        if version >= 1 {
             endpointType = try reader.readInt8()
+        }
+        if version == 2 {
+            includeFencedBrokers = try reader.readBool()
         }
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
@@ -30,11 +34,17 @@ package struct DescribeClusterRequest: KafkaRequest, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
         let flexible = true
         writer.write(Int8(includeClusterAuthorizedOperations ? 1 : 0))
-        if version == 1 {
+        if version >= 1 {
             writer.write(endpointType)
         }
-        if !(version == 1) && endpointType != 1 {
+        if !(version >= 1) && endpointType != 1 {
             throw .fieldNotInVersion(message: "DescribeClusterRequest", field: "EndpointType", version: version)
+        }
+        if version == 2 {
+            writer.write(Int8(includeFencedBrokers ? 1 : 0))
+        }
+        if !(version == 2) && includeFencedBrokers != false {
+            throw .fieldNotInVersion(message: "DescribeClusterRequest", field: "IncludeFencedBrokers", version: version)
         }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)

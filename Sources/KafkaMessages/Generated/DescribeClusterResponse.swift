@@ -4,8 +4,8 @@ package import Bytes
 
 package struct DescribeClusterResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "DescribeClusterResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...1
-    package static let stableVersions: ClosedRange<Int16> = 0...1
+    package static let validVersions: ClosedRange<Int16> = 0...2
+    package static let stableVersions: ClosedRange<Int16> = 0...2
     package static func isFlexible(version: Int16) -> Bool { true }
 
     package var throttleTimeMs: Int32 = 0
@@ -25,7 +25,7 @@ package struct DescribeClusterResponse: KafkaMessage, Equatable, Sendable {
         throttleTimeMs = try reader.readInt32()
         errorCode = try reader.readInt16()
         errorMessage = try reader.readString(flexible: flexible, nullable: true, field: "ErrorMessage")
-        if version == 1 {
+        if version >= 1 {
             endpointType = try reader.readInt8()
         }
         clusterId = try reader.readString(flexible: flexible, field: "ClusterId")
@@ -52,7 +52,7 @@ package struct DescribeClusterResponse: KafkaMessage, Equatable, Sendable {
         else {
             writer.writeNullString(flexible: flexible)
         }
-        if version == 1 {
+        if version >= 1 {
             writer.write(endpointType)
         }
         try writer.writeString(clusterId, flexible: flexible)
@@ -72,6 +72,7 @@ package struct DescribeClusterResponse: KafkaMessage, Equatable, Sendable {
         package var host: String = ""
         package var port: Int32 = 0
         package var rack: String? = nil
+        package var isFenced: Bool = false
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -82,6 +83,9 @@ package struct DescribeClusterResponse: KafkaMessage, Equatable, Sendable {
             host = try reader.readString(flexible: flexible, field: "Host")
             port = try reader.readInt32()
             rack = try reader.readString(flexible: flexible, nullable: true, field: "Rack")
+            if version == 2 {
+                isFenced = try reader.readBool()
+            }
             if flexible {
                 unknownTaggedFields = try reader.readTaggedFields()
             }
@@ -97,6 +101,9 @@ package struct DescribeClusterResponse: KafkaMessage, Equatable, Sendable {
             }
             else {
                 writer.writeNullString(flexible: flexible)
+            }
+            if version == 2 {
+                writer.write(Int8(isFenced ? 1 : 0))
             }
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)

@@ -4,9 +4,9 @@ package import Bytes
 
 package struct DescribeGroupsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "DescribeGroupsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...5
-    package static let stableVersions: ClosedRange<Int16> = 0...5
-    package static func isFlexible(version: Int16) -> Bool { version == 5 }
+    package static let validVersions: ClosedRange<Int16> = 0...6
+    package static let stableVersions: ClosedRange<Int16> = 0...6
+    package static func isFlexible(version: Int16) -> Bool { version >= 5 }
     package typealias Response = DescribeGroupsResponse
     package static let apiKey = APIKey.describeGroups
 
@@ -17,7 +17,7 @@ package struct DescribeGroupsRequest: KafkaRequest, Equatable, Sendable {
     package init() {}
 
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-        let flexible = version == 5
+        let flexible = version >= 5
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Groups") {
             var elements: [String] = []
             elements.reserveCapacity(min(count, 256))
@@ -33,7 +33,7 @@ package struct DescribeGroupsRequest: KafkaRequest, Equatable, Sendable {
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-        let flexible = version == 5
+        let flexible = version >= 5
         writer.writeCount(groups.count, flexible: flexible)
         for element in groups {
             try writer.writeString(element, flexible: flexible)

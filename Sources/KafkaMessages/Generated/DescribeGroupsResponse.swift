@@ -4,9 +4,9 @@ package import Bytes
 
 package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "DescribeGroupsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...5
-    package static let stableVersions: ClosedRange<Int16> = 0...5
-    package static func isFlexible(version: Int16) -> Bool { version == 5 }
+    package static let validVersions: ClosedRange<Int16> = 0...6
+    package static let stableVersions: ClosedRange<Int16> = 0...6
+    package static func isFlexible(version: Int16) -> Bool { version >= 5 }
 
     package var throttleTimeMs: Int32 = 0
     package var groups: [DescribedGroup] = []
@@ -15,7 +15,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
     package init() {}
 
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-        let flexible = version == 5
+        let flexible = version >= 5
         if version >= 1 {
             throttleTimeMs = try reader.readInt32()
         }
@@ -31,7 +31,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-        let flexible = version == 5
+        let flexible = version >= 5
         if version >= 1 {
             writer.write(throttleTimeMs)
         }
@@ -46,6 +46,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
 
     package struct DescribedGroup: Equatable, Sendable {
         package var errorCode: Int16 = 0
+        package var errorMessage: String? = nil
         package var groupId: String = ""
         package var groupState: String = ""
         package var protocolType: String = ""
@@ -57,8 +58,11 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
         package init() {}
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-            let flexible = version == 5
+            let flexible = version >= 5
             errorCode = try reader.readInt16()
+            if version == 6 {
+                errorMessage = try reader.readString(flexible: flexible, nullable: true, field: "ErrorMessage")
+            }
             groupId = try reader.readString(flexible: flexible, field: "GroupId")
             groupState = try reader.readString(flexible: flexible, field: "GroupState")
             protocolType = try reader.readString(flexible: flexible, field: "ProtocolType")
@@ -78,8 +82,16 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-            let flexible = version == 5
+            let flexible = version >= 5
             writer.write(errorCode)
+            if version == 6 {
+                if let value = errorMessage {
+                    try writer.writeString(value, flexible: flexible)
+                }
+                else {
+                    writer.writeNullString(flexible: flexible)
+                }
+            }
             try writer.writeString(groupId, flexible: flexible)
             try writer.writeString(groupState, flexible: flexible)
             try writer.writeString(protocolType, flexible: flexible)
@@ -109,7 +121,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
         package init() {}
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-            let flexible = version == 5
+            let flexible = version >= 5
             memberId = try reader.readString(flexible: flexible, field: "MemberId")
             if version >= 4 {
                 groupInstanceId = try reader.readString(flexible: flexible, nullable: true, field: "GroupInstanceId")
@@ -124,7 +136,7 @@ package struct DescribeGroupsResponse: KafkaMessage, Equatable, Sendable {
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-            let flexible = version == 5
+            let flexible = version >= 5
             try writer.writeString(memberId, flexible: flexible)
             if version >= 4 {
                 if let value = groupInstanceId {

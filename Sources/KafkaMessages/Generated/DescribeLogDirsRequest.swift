@@ -4,8 +4,8 @@ package import Bytes
 
 package struct DescribeLogDirsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "DescribeLogDirsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...4
-    package static let stableVersions: ClosedRange<Int16> = 0...4
+    package static let validVersions: ClosedRange<Int16> = 1...5
+    package static let stableVersions: ClosedRange<Int16> = 1...5
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
     package typealias Response = DescribeLogDirsResponse
     package static let apiKey = APIKey.describeLogDirs

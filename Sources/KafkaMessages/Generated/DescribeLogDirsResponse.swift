@@ -4,8 +4,8 @@ package import Bytes
 
 package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "DescribeLogDirsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...4
-    package static let stableVersions: ClosedRange<Int16> = 0...4
+    package static let validVersions: ClosedRange<Int16> = 1...5
+    package static let stableVersions: ClosedRange<Int16> = 1...5
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
 
     package var throttleTimeMs: Int32 = 0
@@ -53,6 +53,7 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
         package var topics: [DescribeLogDirsTopic] = []
         package var totalBytes: Int64 = -1
         package var usableBytes: Int64 = -1
+        package var isCordoned: Bool = false
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -67,11 +68,14 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
                 for _ in 0..<count { elements.append(try DescribeLogDirsTopic(from: &reader, version: version)) }
                 topics = elements
             }
-            if version == 4 {
+            if version >= 4 {
                 totalBytes = try reader.readInt64()
             }
-            if version == 4 {
+            if version >= 4 {
                 usableBytes = try reader.readInt64()
+            }
+            if version == 5 {
+                isCordoned = try reader.readBool()
             }
             if flexible {
                 unknownTaggedFields = try reader.readTaggedFields()
@@ -86,11 +90,14 @@ package struct DescribeLogDirsResponse: KafkaMessage, Equatable, Sendable {
             for place in topics.indices {
                 try topics[place].encode(into: &writer, version: version)
             }
-            if version == 4 {
+            if version >= 4 {
                 writer.write(totalBytes)
             }
-            if version == 4 {
+            if version >= 4 {
                 writer.write(usableBytes)
+            }
+            if version == 5 {
+                writer.write(Int8(isCordoned ? 1 : 0))
             }
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)

@@ -5,7 +5,7 @@ package import Bytes
 package struct EndTxnRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "EndTxnRequest"
     package static let validVersions: ClosedRange<Int16> = 0...5
-    package static let stableVersions: ClosedRange<Int16> = 0...4
+    package static let stableVersions: ClosedRange<Int16> = 0...5
     package static func isFlexible(version: Int16) -> Bool { version >= 3 }
     package typealias Response = EndTxnResponse
     package static let apiKey = APIKey.endTxn

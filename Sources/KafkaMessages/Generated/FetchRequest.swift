@@ -4,8 +4,8 @@ package import Bytes
 
 package struct FetchRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "FetchRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...17
-    package static let stableVersions: ClosedRange<Int16> = 0...17
+    package static let validVersions: ClosedRange<Int16> = 4...18
+    package static let stableVersions: ClosedRange<Int16> = 4...18
     package static func isFlexible(version: Int16) -> Bool { version >= 12 }
     package typealias Response = FetchResponse
     package static let apiKey = APIKey.fetch
@@ -33,12 +33,8 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
         }
         maxWaitMs = try reader.readInt32()
         minBytes = try reader.readInt32()
-        if version >= 3 {
-            maxBytes = try reader.readInt32()
-        }
-        if version >= 4 {
-            isolationLevel = try reader.readInt8()
-        }
+        maxBytes = try reader.readInt32()
+        isolationLevel = try reader.readInt8()
         if version >= 7 {
             sessionId = try reader.readInt32()
         }
@@ -92,12 +88,8 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
         }
         writer.write(maxWaitMs)
         writer.write(minBytes)
-        if version >= 3 {
-            writer.write(maxBytes)
-        }
-        if version >= 4 {
-            writer.write(isolationLevel)
-        }
+        writer.write(maxBytes)
+        writer.write(isolationLevel)
         if version >= 7 {
             writer.write(sessionId)
         }
@@ -220,6 +212,7 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
         package var logStartOffset: Int64 = -1
         package var partitionMaxBytes: Int32 = 0
         package var replicaDirectoryId: KafkaUUID = .zero
+        package var highWatermark: Int64 = 9223372036854775807
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -241,9 +234,13 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
             if flexible {
                 for field in try reader.readTaggedFields() {
                     switch field.tag {
-                        case 0 where version == 17:
+                        case 0 where version >= 17:
                             var reader = ByteReader(field.data)
                         replicaDirectoryId = try reader.readUUID()
+                            try reader.expectEnd()
+                        case 1 where version == 18:
+                            var reader = ByteReader(field.data)
+                        highWatermark = try reader.readInt64()
                             try reader.expectEnd()
                         default: unknownTaggedFields.append(field)
                     }
@@ -270,10 +267,15 @@ package struct FetchRequest: KafkaRequest, Equatable, Sendable {
             writer.write(partitionMaxBytes)
             if flexible {
                 var tags: [TaggedField] = []
-                if version == 17 && replicaDirectoryId != .zero {
+                if version >= 17 && replicaDirectoryId != .zero {
                     var nested = ByteWriter(capacity: 64)
                     nested.write(replicaDirectoryId)
                     tags.append(TaggedField(tag: 0, data: nested.finishContiguous()))
+                }
+                if version == 18 && highWatermark != 9223372036854775807 {
+                    var nested = ByteWriter(capacity: 64)
+                    nested.write(highWatermark)
+                    tags.append(TaggedField(tag: 1, data: nested.finishContiguous()))
                 }
                 writer.writeTaggedFields(tags + unknownTaggedFields)
             }

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct FetchResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "FetchResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...17
-    package static let stableVersions: ClosedRange<Int16> = 0...17
+    package static let validVersions: ClosedRange<Int16> = 4...18
+    package static let stableVersions: ClosedRange<Int16> = 4...18
     package static func isFlexible(version: Int16) -> Bool { version >= 12 }
 
     package var throttleTimeMs: Int32 = 0
@@ -19,9 +19,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
 
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
         let flexible = version >= 12
-        if version >= 1 {
-            throttleTimeMs = try reader.readInt32()
-        }
+        throttleTimeMs = try reader.readInt32()
         if version >= 7 {
             errorCode = try reader.readInt16()
         }
@@ -54,9 +52,7 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
         let flexible = version >= 12
-        if version >= 1 {
-            writer.write(throttleTimeMs)
-        }
+        writer.write(throttleTimeMs)
         if version >= 7 {
             writer.write(errorCode)
         }
@@ -147,21 +143,17 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             partitionIndex = try reader.readInt32()
             errorCode = try reader.readInt16()
             highWatermark = try reader.readInt64()
-            if version >= 4 {
-                lastStableOffset = try reader.readInt64()
-            }
+            lastStableOffset = try reader.readInt64()
             if version >= 5 {
                 logStartOffset = try reader.readInt64()
             }
-            if version >= 4 {
-                if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: true, field: "AbortedTransactions") {
-                    var elements: [AbortedTransaction] = []
-                    elements.reserveCapacity(min(count, 256))
-                    for _ in 0..<count { elements.append(try AbortedTransaction(from: &reader, version: version)) }
-                    abortedTransactions = elements
-                }
-                else { abortedTransactions = nil }
+            if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: true, field: "AbortedTransactions") {
+                var elements: [AbortedTransaction] = []
+                elements.reserveCapacity(min(count, 256))
+                for _ in 0..<count { elements.append(try AbortedTransaction(from: &reader, version: version)) }
+                abortedTransactions = elements
             }
+            else { abortedTransactions = nil }
             if version >= 11 {
                 preferredReadReplica = try reader.readInt32()
             }
@@ -192,22 +184,18 @@ package struct FetchResponse: KafkaMessage, Equatable, Sendable {
             writer.write(partitionIndex)
             writer.write(errorCode)
             writer.write(highWatermark)
-            if version >= 4 {
-                writer.write(lastStableOffset)
-            }
+            writer.write(lastStableOffset)
             if version >= 5 {
                 writer.write(logStartOffset)
             }
-            if version >= 4 {
-                if let value = abortedTransactions {
-                    writer.writeCount(value.count, flexible: flexible)
-                    for place in value.indices {
-                        try value[place].encode(into: &writer, version: version)
-                    }
+            if let value = abortedTransactions {
+                writer.writeCount(value.count, flexible: flexible)
+                for place in value.indices {
+                    try value[place].encode(into: &writer, version: version)
                 }
-                else {
-                    writer.writeNullLength(flexible: flexible)
-                }
+            }
+            else {
+                writer.writeNullLength(flexible: flexible)
             }
             if version >= 11 {
                 writer.write(preferredReadReplica)

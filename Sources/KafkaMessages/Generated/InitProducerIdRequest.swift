@@ -4,7 +4,7 @@ package import Bytes
 
 package struct InitProducerIdRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "InitProducerIdRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...5
+    package static let validVersions: ClosedRange<Int16> = 0...6
     package static let stableVersions: ClosedRange<Int16> = 0...5
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
     package typealias Response = InitProducerIdResponse
@@ -14,6 +14,8 @@ package struct InitProducerIdRequest: KafkaRequest, Equatable, Sendable {
     package var transactionTimeoutMs: Int32 = 0
     package var producerId: Int64 = -1
     package var producerEpoch: Int16 = -1
+    package var enable2Pc: Bool = false
+    package var keepPreparedTxn: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -27,6 +29,12 @@ package struct InitProducerIdRequest: KafkaRequest, Equatable, Sendable {
         }
         if version >= 3 {
             producerEpoch = try reader.readInt16()
+        }
+        if version == 6 {
+            enable2Pc = try reader.readBool()
+        }
+        if version == 6 {
+            keepPreparedTxn = try reader.readBool()
         }
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
@@ -53,6 +61,18 @@ package struct InitProducerIdRequest: KafkaRequest, Equatable, Sendable {
         }
         if !(version >= 3) && producerEpoch != -1 {
             throw .fieldNotInVersion(message: "InitProducerIdRequest", field: "ProducerEpoch", version: version)
+        }
+        if version == 6 {
+            writer.write(Int8(enable2Pc ? 1 : 0))
+        }
+        if !(version == 6) && enable2Pc != false {
+            throw .fieldNotInVersion(message: "InitProducerIdRequest", field: "Enable2Pc", version: version)
+        }
+        if version == 6 {
+            writer.write(Int8(keepPreparedTxn ? 1 : 0))
+        }
+        if !(version == 6) && keepPreparedTxn != false {
+            throw .fieldNotInVersion(message: "InitProducerIdRequest", field: "KeepPreparedTxn", version: version)
         }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)

@@ -4,14 +4,16 @@ package import Bytes
 
 package struct InitProducerIdResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "InitProducerIdResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...5
-    package static let stableVersions: ClosedRange<Int16> = 0...5
+    package static let validVersions: ClosedRange<Int16> = 0...6
+    package static let stableVersions: ClosedRange<Int16> = 0...6
     package static func isFlexible(version: Int16) -> Bool { version >= 2 }
 
     package var throttleTimeMs: Int32 = 0
     package var errorCode: Int16 = 0
     package var producerId: Int64 = -1
     package var producerEpoch: Int16 = 0
+    package var ongoingTxnProducerId: Int64 = -1
+    package var ongoingTxnProducerEpoch: Int16 = -1
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -22,6 +24,12 @@ package struct InitProducerIdResponse: KafkaMessage, Equatable, Sendable {
         errorCode = try reader.readInt16()
         producerId = try reader.readInt64()
         producerEpoch = try reader.readInt16()
+        if version == 6 {
+            ongoingTxnProducerId = try reader.readInt64()
+        }
+        if version == 6 {
+            ongoingTxnProducerEpoch = try reader.readInt16()
+        }
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
         }
@@ -33,6 +41,12 @@ package struct InitProducerIdResponse: KafkaMessage, Equatable, Sendable {
         writer.write(errorCode)
         writer.write(producerId)
         writer.write(producerEpoch)
+        if version == 6 {
+            writer.write(ongoingTxnProducerId)
+        }
+        if version == 6 {
+            writer.write(ongoingTxnProducerEpoch)
+        }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)
         }

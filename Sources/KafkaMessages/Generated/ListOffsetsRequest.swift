@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ListOffsetsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "ListOffsetsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...10
-    package static let stableVersions: ClosedRange<Int16> = 0...10
+    package static let validVersions: ClosedRange<Int16> = 0...11
+    package static let stableVersions: ClosedRange<Int16> = 0...11
     package static func isFlexible(version: Int16) -> Bool { version >= 6 }
     package typealias Response = ListOffsetsResponse
     package static let apiKey = APIKey.listOffsets
@@ -30,7 +30,7 @@ package struct ListOffsetsRequest: KafkaRequest, Equatable, Sendable {
             for _ in 0..<count { elements.append(try ListOffsetsTopic(from: &reader, version: version)) }
             topics = elements
         }
-        if version == 10 {
+        if version >= 10 {
             timeoutMs = try reader.readInt32()
         }
         if flexible {
@@ -51,7 +51,7 @@ package struct ListOffsetsRequest: KafkaRequest, Equatable, Sendable {
         for place in topics.indices {
             try topics[place].encode(into: &writer, version: version)
         }
-        if version == 10 {
+        if version >= 10 {
             writer.write(timeoutMs)
         }
         if flexible {

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ListOffsetsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "ListOffsetsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...10
-    package static let stableVersions: ClosedRange<Int16> = 0...10
+    package static let validVersions: ClosedRange<Int16> = 0...11
+    package static let stableVersions: ClosedRange<Int16> = 0...11
     package static func isFlexible(version: Int16) -> Bool { version >= 6 }
 
     package var throttleTimeMs: Int32 = 0

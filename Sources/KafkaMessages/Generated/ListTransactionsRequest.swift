@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ListTransactionsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "ListTransactionsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...1
-    package static let stableVersions: ClosedRange<Int16> = 0...1
+    package static let validVersions: ClosedRange<Int16> = 0...2
+    package static let stableVersions: ClosedRange<Int16> = 0...2
     package static func isFlexible(version: Int16) -> Bool { true }
     package typealias Response = ListTransactionsResponse
     package static let apiKey = APIKey.listTransactions
@@ -13,6 +13,7 @@ package struct ListTransactionsRequest: KafkaRequest, Equatable, Sendable {
     package var stateFilters: [String] = []
     package var producerIdFilters: [Int64] = []
     package var durationFilter: Int64 = -1
+    package var transactionalIdPattern: String? = nil
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -31,8 +32,11 @@ package struct ListTransactionsRequest: KafkaRequest, Equatable, Sendable {
             for _ in 0..<count { elements.append(try reader.readInt64()) }
             producerIdFilters = elements
         }
-        if version == 1 {
+        if version >= 1 {
             durationFilter = try reader.readInt64()
+        }
+        if version == 2 {
+            transactionalIdPattern = try reader.readString(flexible: flexible, nullable: true, field: "TransactionalIdPattern")
         }
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
@@ -49,11 +53,22 @@ package struct ListTransactionsRequest: KafkaRequest, Equatable, Sendable {
         for element in producerIdFilters {
             writer.write(element)
         }
-        if version == 1 {
+        if version >= 1 {
             writer.write(durationFilter)
         }
-        if !(version == 1) && durationFilter != -1 {
+        if !(version >= 1) && durationFilter != -1 {
             throw .fieldNotInVersion(message: "ListTransactionsRequest", field: "DurationFilter", version: version)
+        }
+        if version == 2 {
+            if let value = transactionalIdPattern {
+                try writer.writeString(value, flexible: flexible)
+            }
+            else {
+                writer.writeNullString(flexible: flexible)
+            }
+        }
+        if !(version == 2) && transactionalIdPattern != nil {
+            throw .fieldNotInVersion(message: "ListTransactionsRequest", field: "TransactionalIdPattern", version: version)
         }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct MetadataRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "MetadataRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...12
-    package static let stableVersions: ClosedRange<Int16> = 0...12
+    package static let validVersions: ClosedRange<Int16> = 0...13
+    package static let stableVersions: ClosedRange<Int16> = 0...13
     package static func isFlexible(version: Int16) -> Bool { version >= 9 }
     package typealias Response = MetadataResponse
     package static let apiKey = APIKey.metadata

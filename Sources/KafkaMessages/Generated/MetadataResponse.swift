@@ -4,8 +4,8 @@ package import Bytes
 
 package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "MetadataResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...12
-    package static let stableVersions: ClosedRange<Int16> = 0...12
+    package static let validVersions: ClosedRange<Int16> = 0...13
+    package static let stableVersions: ClosedRange<Int16> = 0...13
     package static func isFlexible(version: Int16) -> Bool { version >= 9 }
 
     package var throttleTimeMs: Int32 = 0
@@ -14,6 +14,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
     package var controllerId: Int32 = -1
     package var topics: [MetadataResponseTopic] = []
     package var clusterAuthorizedOperations: Int32 = -2147483648
+    package var errorCode: Int16 = 0
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -43,6 +44,9 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
         }
         if version >= 8 && version <= 10 {
             clusterAuthorizedOperations = try reader.readInt32()
+        }
+        if version == 13 {
+            errorCode = try reader.readInt16()
         }
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
@@ -75,6 +79,9 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
         }
         if version >= 8 && version <= 10 {
             writer.write(clusterAuthorizedOperations)
+        }
+        if version == 13 {
+            writer.write(errorCode)
         }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)
@@ -136,7 +143,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version >= 9
             errorCode = try reader.readInt16()
-            name = try reader.readString(flexible: flexible, nullable: version == 12, field: "Name")
+            name = try reader.readString(flexible: flexible, nullable: version >= 12, field: "Name")
             if version >= 10 {
                 topicId = try reader.readUUID()
             }
@@ -164,7 +171,7 @@ package struct MetadataResponse: KafkaMessage, Equatable, Sendable {
                 try writer.writeString(value, flexible: flexible)
             }
             else {
-                guard version == 12 else { throw .unexpectedNull(message: "MetadataResponse", field: "Name", version: version) }
+                guard version >= 12 else { throw .unexpectedNull(message: "MetadataResponse", field: "Name", version: version) }
                 writer.writeNullString(flexible: flexible)
             }
             if version >= 10 {

@@ -4,8 +4,8 @@ package import Bytes
 
 package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "OffsetCommitRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...9
-    package static let stableVersions: ClosedRange<Int16> = 0...9
+    package static let validVersions: ClosedRange<Int16> = 2...10
+    package static let stableVersions: ClosedRange<Int16> = 2...10
     package static func isFlexible(version: Int16) -> Bool { version >= 8 }
     package typealias Response = OffsetCommitResponse
     package static let apiKey = APIKey.offsetCommit
@@ -23,16 +23,12 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
         let flexible = version >= 8
         groupId = try reader.readString(flexible: flexible, field: "GroupId")
-        if version >= 1 {
-            generationIdOrMemberEpoch = try reader.readInt32()
-        }
-        if version >= 1 {
-            memberId = try reader.readString(flexible: flexible, field: "MemberId")
-        }
+        generationIdOrMemberEpoch = try reader.readInt32()
+        memberId = try reader.readString(flexible: flexible, field: "MemberId")
         if version >= 7 {
             groupInstanceId = try reader.readString(flexible: flexible, nullable: true, field: "GroupInstanceId")
         }
-        if version >= 2 && version <= 4 {
+        if version <= 4 {
             retentionTimeMs = try reader.readInt64()
         }
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Topics") {
@@ -49,12 +45,8 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
         let flexible = version >= 8
         try writer.writeString(groupId, flexible: flexible)
-        if version >= 1 {
-            writer.write(generationIdOrMemberEpoch)
-        }
-        if version >= 1 {
-            try writer.writeString(memberId, flexible: flexible)
-        }
+        writer.write(generationIdOrMemberEpoch)
+        try writer.writeString(memberId, flexible: flexible)
         if version >= 7 {
             if let value = groupInstanceId {
                 try writer.writeString(value, flexible: flexible)
@@ -66,7 +58,7 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
         if !(version >= 7) && groupInstanceId != nil {
             throw .fieldNotInVersion(message: "OffsetCommitRequest", field: "GroupInstanceId", version: version)
         }
-        if version >= 2 && version <= 4 {
+        if version <= 4 {
             writer.write(retentionTimeMs)
         }
         writer.writeCount(topics.count, flexible: flexible)
@@ -80,6 +72,7 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
 
     package struct OffsetCommitRequestTopic: Equatable, Sendable {
         package var name: String = ""
+        package var topicId: KafkaUUID = .zero
         package var partitions: [OffsetCommitRequestPartition] = []
         package var unknownTaggedFields: [TaggedField] = []
 
@@ -87,7 +80,12 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version >= 8
-            name = try reader.readString(flexible: flexible, field: "Name")
+            if version <= 9 {
+                name = try reader.readString(flexible: flexible, field: "Name")
+            }
+            if version == 10 {
+                topicId = try reader.readUUID()
+            }
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Partitions") {
                 var elements: [OffsetCommitRequestPartition] = []
                 elements.reserveCapacity(min(count, 256))
@@ -101,7 +99,12 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
             let flexible = version >= 8
-            try writer.writeString(name, flexible: flexible)
+            if version <= 9 {
+                try writer.writeString(name, flexible: flexible)
+            }
+            if version == 10 {
+                writer.write(topicId)
+            }
             writer.writeCount(partitions.count, flexible: flexible)
             for place in partitions.indices {
                 try partitions[place].encode(into: &writer, version: version)
@@ -116,7 +119,6 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
         package var partitionIndex: Int32 = 0
         package var committedOffset: Int64 = 0
         package var committedLeaderEpoch: Int32 = -1
-        package var commitTimestamp: Int64 = -1
         package var committedMetadata: String? = ""
         package var unknownTaggedFields: [TaggedField] = []
 
@@ -128,9 +130,6 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
             committedOffset = try reader.readInt64()
             if version >= 6 {
                 committedLeaderEpoch = try reader.readInt32()
-            }
-            if version == 1 {
-                commitTimestamp = try reader.readInt64()
             }
             committedMetadata = try reader.readString(flexible: flexible, nullable: true, field: "CommittedMetadata")
             if flexible {
@@ -144,12 +143,6 @@ package struct OffsetCommitRequest: KafkaRequest, Equatable, Sendable {
             writer.write(committedOffset)
             if version >= 6 {
                 writer.write(committedLeaderEpoch)
-            }
-            if version == 1 {
-                writer.write(commitTimestamp)
-            }
-            if !(version == 1) && commitTimestamp != -1 {
-                throw .fieldNotInVersion(message: "OffsetCommitRequest", field: "CommitTimestamp", version: version)
             }
             if let value = committedMetadata {
                 try writer.writeString(value, flexible: flexible)

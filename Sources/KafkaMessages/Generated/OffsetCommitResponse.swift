@@ -4,8 +4,8 @@ package import Bytes
 
 package struct OffsetCommitResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "OffsetCommitResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...9
-    package static let stableVersions: ClosedRange<Int16> = 0...9
+    package static let validVersions: ClosedRange<Int16> = 2...10
+    package static let stableVersions: ClosedRange<Int16> = 2...10
     package static func isFlexible(version: Int16) -> Bool { version >= 8 }
 
     package var throttleTimeMs: Int32 = 0
@@ -46,6 +46,7 @@ package struct OffsetCommitResponse: KafkaMessage, Equatable, Sendable {
 
     package struct OffsetCommitResponseTopic: Equatable, Sendable {
         package var name: String = ""
+        package var topicId: KafkaUUID = .zero
         package var partitions: [OffsetCommitResponsePartition] = []
         package var unknownTaggedFields: [TaggedField] = []
 
@@ -53,7 +54,12 @@ package struct OffsetCommitResponse: KafkaMessage, Equatable, Sendable {
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version >= 8
-            name = try reader.readString(flexible: flexible, field: "Name")
+            if version <= 9 {
+                name = try reader.readString(flexible: flexible, field: "Name")
+            }
+            if version == 10 {
+                topicId = try reader.readUUID()
+            }
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Partitions") {
                 var elements: [OffsetCommitResponsePartition] = []
                 elements.reserveCapacity(min(count, 256))
@@ -67,7 +73,12 @@ package struct OffsetCommitResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
             let flexible = version >= 8
-            try writer.writeString(name, flexible: flexible)
+            if version <= 9 {
+                try writer.writeString(name, flexible: flexible)
+            }
+            if version == 10 {
+                writer.write(topicId)
+            }
             writer.writeCount(partitions.count, flexible: flexible)
             for place in partitions.indices {
                 try partitions[place].encode(into: &writer, version: version)

@@ -13,6 +13,7 @@ package struct OffsetCommitValue: KafkaMessage, Equatable, Sendable {
     package var metadata: String = ""
     package var commitTimestamp: Int64 = 0
     package var expireTimestamp: Int64 = -1
+    package var topicId: KafkaUUID = .zero
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -29,7 +30,15 @@ package struct OffsetCommitValue: KafkaMessage, Equatable, Sendable {
             expireTimestamp = try reader.readInt64()
         }
         if flexible {
-            unknownTaggedFields = try reader.readTaggedFields()
+            for field in try reader.readTaggedFields() {
+                switch field.tag {
+                    case 0 where version == 4:
+                        var reader = ByteReader(field.data)
+                    topicId = try reader.readUUID()
+                        try reader.expectEnd()
+                    default: unknownTaggedFields.append(field)
+                }
+            }
         }
     }
 
@@ -45,7 +54,13 @@ package struct OffsetCommitValue: KafkaMessage, Equatable, Sendable {
             writer.write(expireTimestamp)
         }
         if flexible {
-            writer.writeTaggedFields(unknownTaggedFields)
+            var tags: [TaggedField] = []
+            if version == 4 && topicId != .zero {
+                var nested = ByteWriter(capacity: 64)
+                nested.write(topicId)
+                tags.append(TaggedField(tag: 0, data: nested.finishContiguous()))
+            }
+            writer.writeTaggedFields(tags + unknownTaggedFields)
         }
     }
 }

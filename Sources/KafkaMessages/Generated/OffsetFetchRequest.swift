@@ -4,8 +4,8 @@ package import Bytes
 
 package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "OffsetFetchRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...9
-    package static let stableVersions: ClosedRange<Int16> = 0...9
+    package static let validVersions: ClosedRange<Int16> = 1...10
+    package static let stableVersions: ClosedRange<Int16> = 1...10
     package static func isFlexible(version: Int16) -> Bool { version >= 6 }
     package typealias Response = OffsetFetchResponse
     package static let apiKey = APIKey.offsetFetch
@@ -137,10 +137,10 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version >= 6
             groupId = try reader.readString(flexible: flexible, field: "GroupId")
-            if version == 9 {
+            if version >= 9 {
                 memberId = try reader.readString(flexible: flexible, nullable: true, field: "MemberId")
             }
-            if version == 9 {
+            if version >= 9 {
                 memberEpoch = try reader.readInt32()
             }
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: true, field: "Topics") {
@@ -158,7 +158,7 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
             let flexible = version >= 6
             try writer.writeString(groupId, flexible: flexible)
-            if version == 9 {
+            if version >= 9 {
                 if let value = memberId {
                     try writer.writeString(value, flexible: flexible)
                 }
@@ -166,7 +166,7 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
                     writer.writeNullString(flexible: flexible)
                 }
             }
-            if version == 9 {
+            if version >= 9 {
                 writer.write(memberEpoch)
             }
             if let value = topics {
@@ -186,6 +186,7 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
 
     package struct OffsetFetchRequestTopics: Equatable, Sendable {
         package var name: String = ""
+        package var topicId: KafkaUUID = .zero
         package var partitionIndexes: [Int32] = []
         package var unknownTaggedFields: [TaggedField] = []
 
@@ -193,7 +194,12 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version >= 6
-            name = try reader.readString(flexible: flexible, field: "Name")
+            if version <= 9 {
+                name = try reader.readString(flexible: flexible, field: "Name")
+            }
+            if version == 10 {
+                topicId = try reader.readUUID()
+            }
             if let count = try reader.readCount(flexible: flexible, elementBytes: 4, nullable: false, field: "PartitionIndexes") {
                 var elements: [Int32] = []
                 elements.reserveCapacity(min(count, 256))
@@ -207,7 +213,12 @@ package struct OffsetFetchRequest: KafkaRequest, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
             let flexible = version >= 6
-            try writer.writeString(name, flexible: flexible)
+            if version <= 9 {
+                try writer.writeString(name, flexible: flexible)
+            }
+            if version == 10 {
+                writer.write(topicId)
+            }
             writer.writeCount(partitionIndexes.count, flexible: flexible)
             for element in partitionIndexes {
                 writer.write(element)

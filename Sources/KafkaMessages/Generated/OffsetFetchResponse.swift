@@ -4,8 +4,8 @@ package import Bytes
 
 package struct OffsetFetchResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "OffsetFetchResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...9
-    package static let stableVersions: ClosedRange<Int16> = 0...9
+    package static let validVersions: ClosedRange<Int16> = 1...10
+    package static let stableVersions: ClosedRange<Int16> = 1...10
     package static func isFlexible(version: Int16) -> Bool { version >= 6 }
 
     package var throttleTimeMs: Int32 = 0
@@ -187,6 +187,7 @@ package struct OffsetFetchResponse: KafkaMessage, Equatable, Sendable {
 
     package struct OffsetFetchResponseTopics: Equatable, Sendable {
         package var name: String = ""
+        package var topicId: KafkaUUID = .zero
         package var partitions: [OffsetFetchResponsePartitions] = []
         package var unknownTaggedFields: [TaggedField] = []
 
@@ -194,7 +195,12 @@ package struct OffsetFetchResponse: KafkaMessage, Equatable, Sendable {
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version >= 6
-            name = try reader.readString(flexible: flexible, field: "Name")
+            if version <= 9 {
+                name = try reader.readString(flexible: flexible, field: "Name")
+            }
+            if version == 10 {
+                topicId = try reader.readUUID()
+            }
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Partitions") {
                 var elements: [OffsetFetchResponsePartitions] = []
                 elements.reserveCapacity(min(count, 256))
@@ -208,7 +214,12 @@ package struct OffsetFetchResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
             let flexible = version >= 6
-            try writer.writeString(name, flexible: flexible)
+            if version <= 9 {
+                try writer.writeString(name, flexible: flexible)
+            }
+            if version == 10 {
+                writer.write(topicId)
+            }
             writer.writeCount(partitions.count, flexible: flexible)
             for place in partitions.indices {
                 try partitions[place].encode(into: &writer, version: version)

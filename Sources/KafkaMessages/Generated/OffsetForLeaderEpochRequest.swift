@@ -4,8 +4,8 @@ package import Bytes
 
 package struct OffsetForLeaderEpochRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "OffsetForLeaderEpochRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...4
-    package static let stableVersions: ClosedRange<Int16> = 0...4
+    package static let validVersions: ClosedRange<Int16> = 2...4
+    package static let stableVersions: ClosedRange<Int16> = 2...4
     package static func isFlexible(version: Int16) -> Bool { version == 4 }
     package typealias Response = OffsetForLeaderEpochResponse
     package static let apiKey = APIKey.offsetForLeaderEpoch
@@ -91,9 +91,7 @@ package struct OffsetForLeaderEpochRequest: KafkaRequest, Equatable, Sendable {
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version == 4
             partition = try reader.readInt32()
-            if version >= 2 {
-                currentLeaderEpoch = try reader.readInt32()
-            }
+            currentLeaderEpoch = try reader.readInt32()
             leaderEpoch = try reader.readInt32()
             if flexible {
                 unknownTaggedFields = try reader.readTaggedFields()
@@ -103,9 +101,7 @@ package struct OffsetForLeaderEpochRequest: KafkaRequest, Equatable, Sendable {
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
             let flexible = version == 4
             writer.write(partition)
-            if version >= 2 {
-                writer.write(currentLeaderEpoch)
-            }
+            writer.write(currentLeaderEpoch)
             writer.write(leaderEpoch)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)

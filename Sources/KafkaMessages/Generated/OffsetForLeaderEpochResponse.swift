@@ -4,8 +4,8 @@ package import Bytes
 
 package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "OffsetForLeaderEpochResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...4
-    package static let stableVersions: ClosedRange<Int16> = 0...4
+    package static let validVersions: ClosedRange<Int16> = 2...4
+    package static let stableVersions: ClosedRange<Int16> = 2...4
     package static func isFlexible(version: Int16) -> Bool { version == 4 }
 
     package var throttleTimeMs: Int32 = 0
@@ -16,9 +16,7 @@ package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
 
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
         let flexible = version == 4
-        if version >= 2 {
-            throttleTimeMs = try reader.readInt32()
-        }
+        throttleTimeMs = try reader.readInt32()
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Topics") {
             var elements: [OffsetForLeaderTopicResult] = []
             elements.reserveCapacity(min(count, 256))
@@ -32,9 +30,7 @@ package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
         let flexible = version == 4
-        if version >= 2 {
-            writer.write(throttleTimeMs)
-        }
+        writer.write(throttleTimeMs)
         writer.writeCount(topics.count, flexible: flexible)
         for place in topics.indices {
             try topics[place].encode(into: &writer, version: version)
@@ -91,9 +87,7 @@ package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
             let flexible = version == 4
             errorCode = try reader.readInt16()
             partition = try reader.readInt32()
-            if version >= 1 {
-                leaderEpoch = try reader.readInt32()
-            }
+            leaderEpoch = try reader.readInt32()
             endOffset = try reader.readInt64()
             if flexible {
                 unknownTaggedFields = try reader.readTaggedFields()
@@ -104,9 +98,7 @@ package struct OffsetForLeaderEpochResponse: KafkaMessage, Equatable, Sendable {
             let flexible = version == 4
             writer.write(errorCode)
             writer.write(partition)
-            if version >= 1 {
-                writer.write(leaderEpoch)
-            }
+            writer.write(leaderEpoch)
             writer.write(endOffset)
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)

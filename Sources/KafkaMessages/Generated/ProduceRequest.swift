@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "ProduceRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...11
-    package static let stableVersions: ClosedRange<Int16> = 0...11
+    package static let validVersions: ClosedRange<Int16> = 3...13
+    package static let stableVersions: ClosedRange<Int16> = 3...13
     package static func isFlexible(version: Int16) -> Bool { version >= 9 }
     package typealias Response = ProduceResponse
     package static let apiKey = APIKey.produce
@@ -20,9 +20,7 @@ package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
 
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
         let flexible = version >= 9
-        if version >= 3 {
-            transactionalId = try reader.readString(flexible: flexible, nullable: true, field: "TransactionalId")
-        }
+        transactionalId = try reader.readString(flexible: flexible, nullable: true, field: "TransactionalId")
         acks = try reader.readInt16()
         timeoutMs = try reader.readInt32()
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "TopicData") {
@@ -38,16 +36,11 @@ package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
         let flexible = version >= 9
-        if version >= 3 {
-            if let value = transactionalId {
-                try writer.writeString(value, flexible: flexible)
-            }
-            else {
-                writer.writeNullString(flexible: flexible)
-            }
+        if let value = transactionalId {
+            try writer.writeString(value, flexible: flexible)
         }
-        if !(version >= 3) && transactionalId != nil {
-            throw .fieldNotInVersion(message: "ProduceRequest", field: "TransactionalId", version: version)
+        else {
+            writer.writeNullString(flexible: flexible)
         }
         writer.write(acks)
         writer.write(timeoutMs)
@@ -62,6 +55,7 @@ package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
 
     package struct TopicProduceData: Equatable, Sendable {
         package var name: String = ""
+        package var topicId: KafkaUUID = .zero
         package var partitionData: [PartitionProduceData] = []
         package var unknownTaggedFields: [TaggedField] = []
 
@@ -69,7 +63,12 @@ package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version >= 9
-            name = try reader.readString(flexible: flexible, field: "Name")
+            if version <= 12 {
+                name = try reader.readString(flexible: flexible, field: "Name")
+            }
+            if version == 13 {
+                topicId = try reader.readUUID()
+            }
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "PartitionData") {
                 var elements: [PartitionProduceData] = []
                 elements.reserveCapacity(min(count, 256))
@@ -83,7 +82,12 @@ package struct ProduceRequest: KafkaRequest, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
             let flexible = version >= 9
-            try writer.writeString(name, flexible: flexible)
+            if version <= 12 {
+                try writer.writeString(name, flexible: flexible)
+            }
+            if version == 13 {
+                writer.write(topicId)
+            }
             writer.writeCount(partitionData.count, flexible: flexible)
             for place in partitionData.indices {
                 try partitionData[place].encode(into: &writer, version: version)

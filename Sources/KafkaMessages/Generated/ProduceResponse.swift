@@ -4,8 +4,8 @@ package import Bytes
 
 package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "ProduceResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...11
-    package static let stableVersions: ClosedRange<Int16> = 0...11
+    package static let validVersions: ClosedRange<Int16> = 3...13
+    package static let stableVersions: ClosedRange<Int16> = 3...13
     package static func isFlexible(version: Int16) -> Bool { version >= 9 }
 
     package var responses: [TopicProduceResponse] = []
@@ -23,9 +23,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
             for _ in 0..<count { elements.append(try TopicProduceResponse(from: &reader, version: version)) }
             responses = elements
         }
-        if version >= 1 {
-            throttleTimeMs = try reader.readInt32()
-        }
+        throttleTimeMs = try reader.readInt32()
         if flexible {
             for field in try reader.readTaggedFields() {
                 switch field.tag {
@@ -50,9 +48,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
         for place in responses.indices {
             try responses[place].encode(into: &writer, version: version)
         }
-        if version >= 1 {
-            writer.write(throttleTimeMs)
-        }
+        writer.write(throttleTimeMs)
         if flexible {
             var tags: [TaggedField] = []
             if version >= 10 && !nodeEndpoints.isEmpty {
@@ -69,6 +65,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
 
     package struct TopicProduceResponse: Equatable, Sendable {
         package var name: String = ""
+        package var topicId: KafkaUUID = .zero
         package var partitionResponses: [PartitionProduceResponse] = []
         package var unknownTaggedFields: [TaggedField] = []
 
@@ -76,7 +73,12 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
             let flexible = version >= 9
-            name = try reader.readString(flexible: flexible, field: "Name")
+            if version <= 12 {
+                name = try reader.readString(flexible: flexible, field: "Name")
+            }
+            if version == 13 {
+                topicId = try reader.readUUID()
+            }
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "PartitionResponses") {
                 var elements: [PartitionProduceResponse] = []
                 elements.reserveCapacity(min(count, 256))
@@ -90,7 +92,12 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
             let flexible = version >= 9
-            try writer.writeString(name, flexible: flexible)
+            if version <= 12 {
+                try writer.writeString(name, flexible: flexible)
+            }
+            if version == 13 {
+                writer.write(topicId)
+            }
             writer.writeCount(partitionResponses.count, flexible: flexible)
             for place in partitionResponses.indices {
                 try partitionResponses[place].encode(into: &writer, version: version)
@@ -119,9 +126,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
             index = try reader.readInt32()
             errorCode = try reader.readInt16()
             baseOffset = try reader.readInt64()
-            if version >= 2 {
-                logAppendTimeMs = try reader.readInt64()
-            }
+            logAppendTimeMs = try reader.readInt64()
             if version >= 5 {
                 logStartOffset = try reader.readInt64()
             }
@@ -154,9 +159,7 @@ package struct ProduceResponse: KafkaMessage, Equatable, Sendable {
             writer.write(index)
             writer.write(errorCode)
             writer.write(baseOffset)
-            if version >= 2 {
-                writer.write(logAppendTimeMs)
-            }
+            writer.write(logAppendTimeMs)
             if version >= 5 {
                 writer.write(logStartOffset)
             }

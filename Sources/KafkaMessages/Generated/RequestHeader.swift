@@ -4,8 +4,8 @@ package import Bytes
 
 package struct RequestHeader: KafkaMessage, Equatable, Sendable {
     package static let name = "RequestHeader"
-    package static let validVersions: ClosedRange<Int16> = 0...2
-    package static let stableVersions: ClosedRange<Int16> = 0...2
+    package static let validVersions: ClosedRange<Int16> = 1...2
+    package static let stableVersions: ClosedRange<Int16> = 1...2
     package static func isFlexible(version: Int16) -> Bool { version == 2 }
 
     package var requestApiKey: Int16 = 0
@@ -21,9 +21,7 @@ package struct RequestHeader: KafkaMessage, Equatable, Sendable {
         requestApiKey = try reader.readInt16()
         requestApiVersion = try reader.readInt16()
         correlationId = try reader.readInt32()
-        if version >= 1 {
-            clientId = try reader.readString(flexible: false, nullable: true, field: "ClientId")
-        }
+        clientId = try reader.readString(flexible: false, nullable: true, field: "ClientId")
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
         }
@@ -34,13 +32,11 @@ package struct RequestHeader: KafkaMessage, Equatable, Sendable {
         writer.write(requestApiKey)
         writer.write(requestApiVersion)
         writer.write(correlationId)
-        if version >= 1 {
-            if let value = clientId {
-                try writer.writeString(value, flexible: false)
-            }
-            else {
-                writer.writeNullString(flexible: false)
-            }
+        if let value = clientId {
+            try writer.writeString(value, flexible: false)
+        }
+        else {
+            writer.writeNullString(flexible: false)
         }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)

@@ -12,6 +12,7 @@ package struct TransactionLogValue: KafkaMessage, Equatable, Sendable {
     package var previousProducerId: Int64 = -1
     package var nextProducerId: Int64 = -1
     package var producerEpoch: Int16 = 0
+    package var nextProducerEpoch: Int16 = -1
     package var transactionTimeoutMs: Int32 = 0
     package var transactionStatus: Int8 = 0
     package var transactionPartitions: [PartitionsSchema]? = []
@@ -32,6 +33,9 @@ package struct TransactionLogValue: KafkaMessage, Equatable, Sendable {
             nextProducerId = try reader.readInt64()
         }
         producerEpoch = try reader.readInt16()
+        if version == 0 {
+            nextProducerEpoch = try reader.readInt16()
+        }
         transactionTimeoutMs = try reader.readInt32()
         transactionStatus = try reader.readInt8()
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: true, field: "TransactionPartitions") {
@@ -57,6 +61,10 @@ package struct TransactionLogValue: KafkaMessage, Equatable, Sendable {
                         var reader = ByteReader(field.data)
                     nextProducerId = try reader.readInt64()
                         try reader.expectEnd()
+                    case 3 where version == 1:
+                        var reader = ByteReader(field.data)
+                    nextProducerEpoch = try reader.readInt16()
+                        try reader.expectEnd()
                     case 2 where version == 1:
                         var reader = ByteReader(field.data)
                     clientTransactionVersion = try reader.readInt16()
@@ -77,6 +85,9 @@ package struct TransactionLogValue: KafkaMessage, Equatable, Sendable {
             writer.write(nextProducerId)
         }
         writer.write(producerEpoch)
+        if version == 0 {
+            writer.write(nextProducerEpoch)
+        }
         writer.write(transactionTimeoutMs)
         writer.write(transactionStatus)
         if let value = transactionPartitions {
@@ -109,6 +120,11 @@ package struct TransactionLogValue: KafkaMessage, Equatable, Sendable {
                 var nested = ByteWriter(capacity: 64)
                 nested.write(clientTransactionVersion)
                 tags.append(TaggedField(tag: 2, data: nested.finishContiguous()))
+            }
+            if version == 1 && nextProducerEpoch != -1 {
+                var nested = ByteWriter(capacity: 64)
+                nested.write(nextProducerEpoch)
+                tags.append(TaggedField(tag: 3, data: nested.finishContiguous()))
             }
             writer.writeTaggedFields(tags + unknownTaggedFields)
         }

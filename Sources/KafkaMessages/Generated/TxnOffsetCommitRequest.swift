@@ -4,8 +4,8 @@ package import Bytes
 
 package struct TxnOffsetCommitRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "TxnOffsetCommitRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...4
-    package static let stableVersions: ClosedRange<Int16> = 0...4
+    package static let validVersions: ClosedRange<Int16> = 0...5
+    package static let stableVersions: ClosedRange<Int16> = 0...5
     package static func isFlexible(version: Int16) -> Bool { version >= 3 }
     package typealias Response = TxnOffsetCommitResponse
     package static let apiKey = APIKey.txnOffsetCommit

@@ -4,9 +4,9 @@ package import Bytes
 
 package struct WriteTxnMarkersRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "WriteTxnMarkersRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...1
-    package static let stableVersions: ClosedRange<Int16> = 0...1
-    package static func isFlexible(version: Int16) -> Bool { version == 1 }
+    package static let validVersions: ClosedRange<Int16> = 1...2
+    package static let stableVersions: ClosedRange<Int16> = 1...2
+    package static func isFlexible(version: Int16) -> Bool { true }
     package typealias Response = WriteTxnMarkersResponse
     package static let apiKey = APIKey.writeTxnMarkers
 
@@ -16,7 +16,7 @@ package struct WriteTxnMarkersRequest: KafkaRequest, Equatable, Sendable {
     package init() {}
 
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-        let flexible = version == 1
+        let flexible = true
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Markers") {
             var elements: [WritableTxnMarker] = []
             elements.reserveCapacity(min(count, 256))
@@ -29,7 +29,7 @@ package struct WriteTxnMarkersRequest: KafkaRequest, Equatable, Sendable {
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-        let flexible = version == 1
+        let flexible = true
         writer.writeCount(markers.count, flexible: flexible)
         for place in markers.indices {
             try markers[place].encode(into: &writer, version: version)
@@ -45,12 +45,13 @@ package struct WriteTxnMarkersRequest: KafkaRequest, Equatable, Sendable {
         package var transactionResult: Bool = false
         package var topics: [WritableTxnMarkerTopic] = []
         package var coordinatorEpoch: Int32 = 0
+        package var transactionVersion: Int8 = 0
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-            let flexible = version == 1
+            let flexible = true
             producerId = try reader.readInt64()
             producerEpoch = try reader.readInt16()
             transactionResult = try reader.readBool()
@@ -61,13 +62,16 @@ package struct WriteTxnMarkersRequest: KafkaRequest, Equatable, Sendable {
                 topics = elements
             }
             coordinatorEpoch = try reader.readInt32()
+            if version == 2 {
+                transactionVersion = try reader.readInt8()
+            }
             if flexible {
                 unknownTaggedFields = try reader.readTaggedFields()
             }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-            let flexible = version == 1
+            let flexible = true
             writer.write(producerId)
             writer.write(producerEpoch)
             writer.write(Int8(transactionResult ? 1 : 0))
@@ -76,6 +80,9 @@ package struct WriteTxnMarkersRequest: KafkaRequest, Equatable, Sendable {
                 try topics[place].encode(into: &writer, version: version)
             }
             writer.write(coordinatorEpoch)
+            if version == 2 {
+                writer.write(transactionVersion)
+            }
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }
@@ -90,7 +97,7 @@ package struct WriteTxnMarkersRequest: KafkaRequest, Equatable, Sendable {
         package init() {}
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-            let flexible = version == 1
+            let flexible = true
             name = try reader.readString(flexible: flexible, field: "Name")
             if let count = try reader.readCount(flexible: flexible, elementBytes: 4, nullable: false, field: "PartitionIndexes") {
                 var elements: [Int32] = []
@@ -104,7 +111,7 @@ package struct WriteTxnMarkersRequest: KafkaRequest, Equatable, Sendable {
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-            let flexible = version == 1
+            let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitionIndexes.count, flexible: flexible)
             for element in partitionIndexes {

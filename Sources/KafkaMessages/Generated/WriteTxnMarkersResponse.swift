@@ -4,9 +4,9 @@ package import Bytes
 
 package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "WriteTxnMarkersResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...1
-    package static let stableVersions: ClosedRange<Int16> = 0...1
-    package static func isFlexible(version: Int16) -> Bool { version == 1 }
+    package static let validVersions: ClosedRange<Int16> = 1...2
+    package static let stableVersions: ClosedRange<Int16> = 1...2
+    package static func isFlexible(version: Int16) -> Bool { true }
 
     package var markers: [WritableTxnMarkerResult] = []
     package var unknownTaggedFields: [TaggedField] = []
@@ -14,7 +14,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
     package init() {}
 
     package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-        let flexible = version == 1
+        let flexible = true
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Markers") {
             var elements: [WritableTxnMarkerResult] = []
             elements.reserveCapacity(min(count, 256))
@@ -27,7 +27,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-        let flexible = version == 1
+        let flexible = true
         writer.writeCount(markers.count, flexible: flexible)
         for place in markers.indices {
             try markers[place].encode(into: &writer, version: version)
@@ -45,7 +45,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
         package init() {}
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-            let flexible = version == 1
+            let flexible = true
             producerId = try reader.readInt64()
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Topics") {
                 var elements: [WritableTxnMarkerTopicResult] = []
@@ -59,7 +59,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-            let flexible = version == 1
+            let flexible = true
             writer.write(producerId)
             writer.writeCount(topics.count, flexible: flexible)
             for place in topics.indices {
@@ -79,7 +79,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
         package init() {}
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-            let flexible = version == 1
+            let flexible = true
             name = try reader.readString(flexible: flexible, field: "Name")
             if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Partitions") {
                 var elements: [WritableTxnMarkerPartitionResult] = []
@@ -93,7 +93,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-            let flexible = version == 1
+            let flexible = true
             try writer.writeString(name, flexible: flexible)
             writer.writeCount(partitions.count, flexible: flexible)
             for place in partitions.indices {
@@ -113,7 +113,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
         package init() {}
 
         package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
-            let flexible = version == 1
+            let flexible = true
             partitionIndex = try reader.readInt32()
             errorCode = try reader.readInt16()
             if flexible {
@@ -122,7 +122,7 @@ package struct WriteTxnMarkersResponse: KafkaMessage, Equatable, Sendable {
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
-            let flexible = version == 1
+            let flexible = true
             writer.write(partitionIndex)
             writer.write(errorCode)
             if flexible {

@@ -10,6 +10,9 @@ extension AddRaftVoterRequest: SampledMessage {
         sample.voterId = values.int32()
         sample.voterDirectoryId = values.uuid()
         sample.listeners = [AddRaftVoterRequest.Listener.sample(version: version, from: &values), AddRaftVoterRequest.Listener.sample(version: version, from: &values)]
+        if version == 1 {
+            sample.ackWhenCommitted = !sample.ackWhenCommitted
+        }
         if AddRaftVoterRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

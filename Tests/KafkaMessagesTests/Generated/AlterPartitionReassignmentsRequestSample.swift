@@ -6,6 +6,9 @@ extension AlterPartitionReassignmentsRequest: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.timeoutMs = values.int32()
+        if version == 1 {
+            sample.allowReplicationFactorChange = !sample.allowReplicationFactorChange
+        }
         sample.topics = [AlterPartitionReassignmentsRequest.ReassignableTopic.sample(version: version, from: &values), AlterPartitionReassignmentsRequest.ReassignableTopic.sample(version: version, from: &values)]
         if AlterPartitionReassignmentsRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -6,6 +6,9 @@ extension AlterPartitionReassignmentsResponse: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.throttleTimeMs = values.int32()
+        if version == 1 {
+            sample.allowReplicationFactorChange = !sample.allowReplicationFactorChange
+        }
         sample.errorCode = values.int16()
         sample.errorMessage = values.leavesOut(true) ? nil : values.string()
         sample.responses = [AlterPartitionReassignmentsResponse.ReassignableTopicResponse.sample(version: version, from: &values), AlterPartitionReassignmentsResponse.ReassignableTopicResponse.sample(version: version, from: &values)]

@@ -22,6 +22,7 @@ extension ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions {
         var sample = Self()
         sample.topicId = values.uuid()
         sample.partitions = [values.int32(), values.int32()]
+        sample.assignmentEpochs = values.leavesOut(true) ? nil : [values.int32(), values.int32()]
         if ConsumerGroupCurrentMemberAssignmentValue.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

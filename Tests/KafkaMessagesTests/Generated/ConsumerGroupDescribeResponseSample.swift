@@ -70,6 +70,9 @@ extension ConsumerGroupDescribeResponse.Member {
         sample.subscribedTopicRegex = values.leavesOut(true) ? nil : values.string()
         sample.assignment = ConsumerGroupDescribeResponse.Assignment.sample(version: version, from: &values)
         sample.targetAssignment = ConsumerGroupDescribeResponse.Assignment.sample(version: version, from: &values)
+        if version == 1 {
+            sample.memberType = values.int8()
+        }
         if ConsumerGroupDescribeResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

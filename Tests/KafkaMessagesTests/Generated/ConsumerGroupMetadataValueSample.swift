@@ -6,6 +6,7 @@ extension ConsumerGroupMetadataValue: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.epoch = values.int32()
+        sample.metadataHash = values.int64()
         if ConsumerGroupMetadataValue.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

@@ -6,6 +6,7 @@ extension ConsumerGroupTargetAssignmentMetadataValue: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.assignmentEpoch = values.int32()
+        sample.assignmentTimestamp = values.int64()
         if ConsumerGroupTargetAssignmentMetadataValue.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

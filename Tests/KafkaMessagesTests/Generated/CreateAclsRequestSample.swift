@@ -18,9 +18,7 @@ extension CreateAclsRequest.AclCreation {
         var sample = Self()
         sample.resourceType = values.int8()
         sample.resourceName = values.string()
-        if version >= 1 {
-            sample.resourcePatternType = values.int8()
-        }
+        sample.resourcePatternType = values.int8()
         sample.principal = values.string()
         sample.host = values.string()
         sample.operation = values.int8()

@@ -18,9 +18,7 @@ extension DeleteAclsRequest.DeleteAclsFilter {
         var sample = Self()
         sample.resourceTypeFilter = values.int8()
         sample.resourceNameFilter = values.leavesOut(true) ? nil : values.string()
-        if version >= 1 {
-            sample.patternTypeFilter = values.int8()
-        }
+        sample.patternTypeFilter = values.int8()
         sample.principalFilter = values.leavesOut(true) ? nil : values.string()
         sample.hostFilter = values.leavesOut(true) ? nil : values.string()
         sample.operation = values.int8()

@@ -34,9 +34,7 @@ extension DeleteAclsResponse.DeleteAclsMatchingAcl {
         sample.errorMessage = values.leavesOut(true) ? nil : values.string()
         sample.resourceType = values.int8()
         sample.resourceName = values.string()
-        if version >= 1 {
-            sample.patternType = values.int8()
-        }
+        sample.patternType = values.int8()
         sample.principal = values.string()
         sample.host = values.string()
         sample.operation = values.int8()

@@ -21,9 +21,7 @@ extension DescribeAclsResponse.DescribeAclsResource {
         var sample = Self()
         sample.resourceType = values.int8()
         sample.resourceName = values.string()
-        if version >= 1 {
-            sample.patternType = values.int8()
-        }
+        sample.patternType = values.int8()
         sample.acls = [DescribeAclsResponse.AclDescription.sample(version: version, from: &values), DescribeAclsResponse.AclDescription.sample(version: version, from: &values)]
         if DescribeAclsResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

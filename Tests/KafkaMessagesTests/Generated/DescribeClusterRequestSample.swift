@@ -6,8 +6,11 @@ extension DescribeClusterRequest: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.includeClusterAuthorizedOperations = !sample.includeClusterAuthorizedOperations
-        if version == 1 {
+        if version >= 1 {
             sample.endpointType = values.int8()
+        }
+        if version == 2 {
+            sample.includeFencedBrokers = !sample.includeFencedBrokers
         }
         if DescribeClusterRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

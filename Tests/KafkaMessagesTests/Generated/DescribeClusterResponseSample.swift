@@ -8,7 +8,7 @@ extension DescribeClusterResponse: SampledMessage {
         sample.throttleTimeMs = values.int32()
         sample.errorCode = values.int16()
         sample.errorMessage = values.leavesOut(true) ? nil : values.string()
-        if version == 1 {
+        if version >= 1 {
             sample.endpointType = values.int8()
         }
         sample.clusterId = values.string()
@@ -29,6 +29,9 @@ extension DescribeClusterResponse.DescribeClusterBroker {
         sample.host = values.string()
         sample.port = values.int32()
         sample.rack = values.leavesOut(true) ? nil : values.string()
+        if version == 2 {
+            sample.isFenced = !sample.isFenced
+        }
         if DescribeClusterResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

@@ -20,6 +20,9 @@ extension DescribeGroupsResponse.DescribedGroup {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.errorCode = values.int16()
+        if version == 6 {
+            sample.errorMessage = values.leavesOut(true) ? nil : values.string()
+        }
         sample.groupId = values.string()
         sample.groupState = values.string()
         sample.protocolType = values.string()

@@ -23,11 +23,14 @@ extension DescribeLogDirsResponse.DescribeLogDirsResult {
         sample.errorCode = values.int16()
         sample.logDir = values.string()
         sample.topics = [DescribeLogDirsResponse.DescribeLogDirsTopic.sample(version: version, from: &values), DescribeLogDirsResponse.DescribeLogDirsTopic.sample(version: version, from: &values)]
-        if version == 4 {
+        if version >= 4 {
             sample.totalBytes = values.int64()
         }
-        if version == 4 {
+        if version >= 4 {
             sample.usableBytes = values.int64()
+        }
+        if version == 5 {
+            sample.isCordoned = !sample.isCordoned
         }
         if DescribeLogDirsResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -16,12 +16,8 @@ extension FetchRequest: SampledMessage {
         }
         sample.maxWaitMs = values.int32()
         sample.minBytes = values.int32()
-        if version >= 3 {
-            sample.maxBytes = values.int32()
-        }
-        if version >= 4 {
-            sample.isolationLevel = values.int8()
-        }
+        sample.maxBytes = values.int32()
+        sample.isolationLevel = values.int8()
         if version >= 7 {
             sample.sessionId = values.int32()
         }
@@ -86,8 +82,11 @@ extension FetchRequest.FetchPartition {
             sample.logStartOffset = values.int64()
         }
         sample.partitionMaxBytes = values.int32()
-        if version == 17 {
+        if version >= 17 {
             sample.replicaDirectoryId = values.uuid()
+        }
+        if version == 18 {
+            sample.highWatermark = values.int64()
         }
         if FetchRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -5,9 +5,7 @@ import KafkaMessages
 extension FetchResponse: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        if version >= 1 {
-            sample.throttleTimeMs = values.int32()
-        }
+        sample.throttleTimeMs = values.int32()
         if version >= 7 {
             sample.errorCode = values.int16()
         }
@@ -48,9 +46,7 @@ extension FetchResponse.PartitionData {
         sample.partitionIndex = values.int32()
         sample.errorCode = values.int16()
         sample.highWatermark = values.int64()
-        if version >= 4 {
-            sample.lastStableOffset = values.int64()
-        }
+        sample.lastStableOffset = values.int64()
         if version >= 5 {
             sample.logStartOffset = values.int64()
         }
@@ -63,9 +59,7 @@ extension FetchResponse.PartitionData {
         if version >= 12 {
             sample.snapshotId = FetchResponse.SnapshotId.sample(version: version, from: &values)
         }
-        if version >= 4 {
-            sample.abortedTransactions = values.leavesOut(true) ? nil : [FetchResponse.AbortedTransaction.sample(version: version, from: &values), FetchResponse.AbortedTransaction.sample(version: version, from: &values)]
-        }
+        sample.abortedTransactions = values.leavesOut(true) ? nil : [FetchResponse.AbortedTransaction.sample(version: version, from: &values), FetchResponse.AbortedTransaction.sample(version: version, from: &values)]
         if version >= 11 {
             sample.preferredReadReplica = values.int32()
         }

@@ -13,6 +13,12 @@ extension InitProducerIdRequest: SampledMessage {
         if version >= 3 {
             sample.producerEpoch = values.int16()
         }
+        if version == 6 {
+            sample.enable2Pc = !sample.enable2Pc
+        }
+        if version == 6 {
+            sample.keepPreparedTxn = !sample.keepPreparedTxn
+        }
         if InitProducerIdRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

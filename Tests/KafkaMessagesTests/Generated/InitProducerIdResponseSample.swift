@@ -9,6 +9,12 @@ extension InitProducerIdResponse: SampledMessage {
         sample.errorCode = values.int16()
         sample.producerId = values.int64()
         sample.producerEpoch = values.int16()
+        if version == 6 {
+            sample.ongoingTxnProducerId = values.int64()
+        }
+        if version == 6 {
+            sample.ongoingTxnProducerEpoch = values.int16()
+        }
         if InitProducerIdResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

@@ -10,7 +10,7 @@ extension ListOffsetsRequest: SampledMessage {
             sample.isolationLevel = values.int8()
         }
         sample.topics = [ListOffsetsRequest.ListOffsetsTopic.sample(version: version, from: &values), ListOffsetsRequest.ListOffsetsTopic.sample(version: version, from: &values)]
-        if version == 10 {
+        if version >= 10 {
             sample.timeoutMs = values.int32()
         }
         if ListOffsetsRequest.isFlexible(version: version) {

@@ -7,8 +7,11 @@ extension ListTransactionsRequest: SampledMessage {
         var sample = Self()
         sample.stateFilters = [values.string(), values.string()]
         sample.producerIdFilters = [values.int64(), values.int64()]
-        if version == 1 {
+        if version >= 1 {
             sample.durationFilter = values.int64()
+        }
+        if version == 2 {
+            sample.transactionalIdPattern = values.leavesOut(true) ? nil : values.string()
         }
         if ListTransactionsRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -19,6 +19,9 @@ extension MetadataResponse: SampledMessage {
         if version >= 8 && version <= 10 {
             sample.clusterAuthorizedOperations = values.int32()
         }
+        if version == 13 {
+            sample.errorCode = values.int16()
+        }
         if MetadataResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }
@@ -46,7 +49,7 @@ extension MetadataResponse.MetadataResponseTopic {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.errorCode = values.int16()
-        sample.name = values.leavesOut(version == 12) ? nil : values.string()
+        sample.name = values.leavesOut(version >= 12) ? nil : values.string()
         if version >= 10 {
             sample.topicId = values.uuid()
         }

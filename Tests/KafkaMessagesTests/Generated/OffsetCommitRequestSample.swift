@@ -6,16 +6,12 @@ extension OffsetCommitRequest: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.groupId = values.string()
-        if version >= 1 {
-            sample.generationIdOrMemberEpoch = values.int32()
-        }
-        if version >= 1 {
-            sample.memberId = values.string()
-        }
+        sample.generationIdOrMemberEpoch = values.int32()
+        sample.memberId = values.string()
         if version >= 7 {
             sample.groupInstanceId = values.leavesOut(true) ? nil : values.string()
         }
-        if version >= 2 && version <= 4 {
+        if version <= 4 {
             sample.retentionTimeMs = values.int64()
         }
         sample.topics = [OffsetCommitRequest.OffsetCommitRequestTopic.sample(version: version, from: &values), OffsetCommitRequest.OffsetCommitRequestTopic.sample(version: version, from: &values)]
@@ -29,7 +25,12 @@ extension OffsetCommitRequest: SampledMessage {
 extension OffsetCommitRequest.OffsetCommitRequestTopic {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        sample.name = values.string()
+        if version <= 9 {
+            sample.name = values.string()
+        }
+        if version == 10 {
+            sample.topicId = values.uuid()
+        }
         sample.partitions = [OffsetCommitRequest.OffsetCommitRequestPartition.sample(version: version, from: &values), OffsetCommitRequest.OffsetCommitRequestPartition.sample(version: version, from: &values)]
         if OffsetCommitRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
@@ -45,9 +46,6 @@ extension OffsetCommitRequest.OffsetCommitRequestPartition {
         sample.committedOffset = values.int64()
         if version >= 6 {
             sample.committedLeaderEpoch = values.int32()
-        }
-        if version == 1 {
-            sample.commitTimestamp = values.int64()
         }
         sample.committedMetadata = values.leavesOut(true) ? nil : values.string()
         if OffsetCommitRequest.isFlexible(version: version) {

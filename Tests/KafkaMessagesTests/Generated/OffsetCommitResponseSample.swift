@@ -19,7 +19,12 @@ extension OffsetCommitResponse: SampledMessage {
 extension OffsetCommitResponse.OffsetCommitResponseTopic {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        sample.name = values.string()
+        if version <= 9 {
+            sample.name = values.string()
+        }
+        if version == 10 {
+            sample.topicId = values.uuid()
+        }
         sample.partitions = [OffsetCommitResponse.OffsetCommitResponsePartition.sample(version: version, from: &values), OffsetCommitResponse.OffsetCommitResponsePartition.sample(version: version, from: &values)]
         if OffsetCommitResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -14,6 +14,9 @@ extension OffsetCommitValue: SampledMessage {
         if version == 1 {
             sample.expireTimestamp = values.int64()
         }
+        if version == 4 {
+            sample.topicId = values.uuid()
+        }
         if OffsetCommitValue.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

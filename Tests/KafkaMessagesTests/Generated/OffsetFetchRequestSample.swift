@@ -40,10 +40,10 @@ extension OffsetFetchRequest.OffsetFetchRequestGroup {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.groupId = values.string()
-        if version == 9 {
+        if version >= 9 {
             sample.memberId = values.leavesOut(true) ? nil : values.string()
         }
-        if version == 9 {
+        if version >= 9 {
             sample.memberEpoch = values.int32()
         }
         sample.topics = values.leavesOut(true) ? nil : [OffsetFetchRequest.OffsetFetchRequestTopics.sample(version: version, from: &values), OffsetFetchRequest.OffsetFetchRequestTopics.sample(version: version, from: &values)]
@@ -57,7 +57,12 @@ extension OffsetFetchRequest.OffsetFetchRequestGroup {
 extension OffsetFetchRequest.OffsetFetchRequestTopics {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        sample.name = values.string()
+        if version <= 9 {
+            sample.name = values.string()
+        }
+        if version == 10 {
+            sample.topicId = values.uuid()
+        }
         sample.partitionIndexes = [values.int32(), values.int32()]
         if OffsetFetchRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -69,7 +69,12 @@ extension OffsetFetchResponse.OffsetFetchResponseGroup {
 extension OffsetFetchResponse.OffsetFetchResponseTopics {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        sample.name = values.string()
+        if version <= 9 {
+            sample.name = values.string()
+        }
+        if version == 10 {
+            sample.topicId = values.uuid()
+        }
         sample.partitions = [OffsetFetchResponse.OffsetFetchResponsePartitions.sample(version: version, from: &values), OffsetFetchResponse.OffsetFetchResponsePartitions.sample(version: version, from: &values)]
         if OffsetFetchResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -32,9 +32,7 @@ extension OffsetForLeaderEpochRequest.OffsetForLeaderPartition {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.partition = values.int32()
-        if version >= 2 {
-            sample.currentLeaderEpoch = values.int32()
-        }
+        sample.currentLeaderEpoch = values.int32()
         sample.leaderEpoch = values.int32()
         if OffsetForLeaderEpochRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -5,9 +5,7 @@ import KafkaMessages
 extension OffsetForLeaderEpochResponse: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        if version >= 2 {
-            sample.throttleTimeMs = values.int32()
-        }
+        sample.throttleTimeMs = values.int32()
         sample.topics = [OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult.sample(version: version, from: &values), OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult.sample(version: version, from: &values)]
         if OffsetForLeaderEpochResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
@@ -33,9 +31,7 @@ extension OffsetForLeaderEpochResponse.EpochEndOffset {
         var sample = Self()
         sample.errorCode = values.int16()
         sample.partition = values.int32()
-        if version >= 1 {
-            sample.leaderEpoch = values.int32()
-        }
+        sample.leaderEpoch = values.int32()
         sample.endOffset = values.int64()
         if OffsetForLeaderEpochResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

@@ -5,9 +5,7 @@ import KafkaMessages
 extension ProduceRequest: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        if version >= 3 {
-            sample.transactionalId = values.leavesOut(true) ? nil : values.string()
-        }
+        sample.transactionalId = values.leavesOut(true) ? nil : values.string()
         sample.acks = values.int16()
         sample.timeoutMs = values.int32()
         sample.topicData = [ProduceRequest.TopicProduceData.sample(version: version, from: &values), ProduceRequest.TopicProduceData.sample(version: version, from: &values)]
@@ -21,7 +19,12 @@ extension ProduceRequest: SampledMessage {
 extension ProduceRequest.TopicProduceData {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        sample.name = values.string()
+        if version <= 12 {
+            sample.name = values.string()
+        }
+        if version == 13 {
+            sample.topicId = values.uuid()
+        }
         sample.partitionData = [ProduceRequest.PartitionProduceData.sample(version: version, from: &values), ProduceRequest.PartitionProduceData.sample(version: version, from: &values)]
         if ProduceRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()

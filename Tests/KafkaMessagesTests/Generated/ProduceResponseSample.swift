@@ -6,9 +6,7 @@ extension ProduceResponse: SampledMessage {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
         sample.responses = [ProduceResponse.TopicProduceResponse.sample(version: version, from: &values), ProduceResponse.TopicProduceResponse.sample(version: version, from: &values)]
-        if version >= 1 {
-            sample.throttleTimeMs = values.int32()
-        }
+        sample.throttleTimeMs = values.int32()
         if version >= 10 {
             sample.nodeEndpoints = [ProduceResponse.NodeEndpoint.sample(version: version, from: &values), ProduceResponse.NodeEndpoint.sample(version: version, from: &values)]
         }
@@ -22,7 +20,12 @@ extension ProduceResponse: SampledMessage {
 extension ProduceResponse.TopicProduceResponse {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
-        sample.name = values.string()
+        if version <= 12 {
+            sample.name = values.string()
+        }
+        if version == 13 {
+            sample.topicId = values.uuid()
+        }
         sample.partitionResponses = [ProduceResponse.PartitionProduceResponse.sample(version: version, from: &values), ProduceResponse.PartitionProduceResponse.sample(version: version, from: &values)]
         if ProduceResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
@@ -37,9 +40,7 @@ extension ProduceResponse.PartitionProduceResponse {
         sample.index = values.int32()
         sample.errorCode = values.int16()
         sample.baseOffset = values.int64()
-        if version >= 2 {
-            sample.logAppendTimeMs = values.int64()
-        }
+        sample.logAppendTimeMs = values.int64()
         if version >= 5 {
             sample.logStartOffset = values.int64()
         }

@@ -8,9 +8,7 @@ extension RequestHeader: SampledMessage {
         sample.requestApiKey = values.int16()
         sample.requestApiVersion = values.int16()
         sample.correlationId = values.int32()
-        if version >= 1 {
-            sample.clientId = values.leavesOut(true) ? nil : values.string()
-        }
+        sample.clientId = values.leavesOut(true) ? nil : values.string()
         if RequestHeader.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

@@ -9,6 +9,7 @@ extension TransactionLogValue: SampledMessage {
         sample.previousProducerId = values.int64()
         sample.nextProducerId = values.int64()
         sample.producerEpoch = values.int16()
+        sample.nextProducerEpoch = values.int16()
         sample.transactionTimeoutMs = values.int32()
         sample.transactionStatus = values.int8()
         sample.transactionPartitions = values.leavesOut(true) ? nil : [TransactionLogValue.PartitionsSchema.sample(version: version, from: &values), TransactionLogValue.PartitionsSchema.sample(version: version, from: &values)]

@@ -21,6 +21,9 @@ extension WriteTxnMarkersRequest.WritableTxnMarker {
         sample.transactionResult = !sample.transactionResult
         sample.topics = [WriteTxnMarkersRequest.WritableTxnMarkerTopic.sample(version: version, from: &values), WriteTxnMarkersRequest.WritableTxnMarkerTopic.sample(version: version, from: &values)]
         sample.coordinatorEpoch = values.int32()
+        if version == 2 {
+            sample.transactionVersion = values.int8()
+        }
         if WriteTxnMarkersRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }
