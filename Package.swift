@@ -60,13 +60,19 @@ let package = Package(
         systemLibrary("CMicroHTTPD", apt: "libmicrohttpd-dev"),
         .target(name: "CGRPC", path: "Sources/C/CGRPC"),
         systemLibrary("COpenSSL", apt: "libssl-dev"),
+        .systemLibrary(
+            name: "CCodecs",
+            path: "Sources/C/CCodecs",
+            providers: [.apt(["zlib1g-dev", "libzstd-dev", "liblz4-dev", "libsnappy-dev"])]
+        ),
         .target(name: "CLinux", path: "Sources/C/CLinux"),
         .target(name: "CTOML", path: "Sources/C/CTOML"),
 
         module("Bytes"),
         module("Platform", ["Bytes", "CLibUV", "CISAL", "CLinux"]),
         module("KafkaMessages", ["Bytes"]),
-        module("KafkaProtocol", ["Bytes", "Platform", "KafkaMessages"]),
+        module("Compression", ["Bytes", "CCodecs"]),
+        module("KafkaProtocol", ["Bytes", "Platform", "Compression", "KafkaMessages"]),
         module("Raft"),
         module("RaftScript", ["Raft"]),
         module("RaftSimulation", ["Raft"]),
