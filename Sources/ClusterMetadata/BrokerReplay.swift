@@ -38,7 +38,8 @@ extension MetadataImage {
             brokers.removeAll { $0.id == id && $0.epoch == epoch }
         case .brokerSnapshot(let broker): put(broker)
         case .topic, .partition, .partitionState, .topicConfig, .brokerConfig, .removeTopic,
-            .producerIDs, .leaderships, .assignment, .counters, .removedTopics, .snapshot:
+            .producerIDs, .leaderships, .assignment, .counters, .removedTopics, .snapshot,
+            .featureLevel:
             preconditionFailure("\(record) is not of a broker")
         }
     }

@@ -38,6 +38,8 @@ package struct MetadataImage: Sendable {
     package private(set) var partitionCount = 0
     /// Ids of the topics removed last, so that a request that comes late does not bring one back.
     package private(set) var removedTopics: [KafkaUUID] = []
+    /// The finalized level: every node reads its formats.
+    package private(set) var featureLevel = FeatureLevel.initial
 
     static let rememberedRemovals = 256
 
@@ -126,6 +128,7 @@ package struct MetadataImage: Sendable {
             self.nextProducerID = max(self.nextProducerID, nextProducerID)
             self.nextBrokerEpoch = max(self.nextBrokerEpoch, nextBrokerEpoch)
         case .removedTopics(let ids): for id in ids { remember(removed: id) }
+        case .featureLevel(let level): featureLevel = max(featureLevel, level)
         case .snapshot: return
         }
     }

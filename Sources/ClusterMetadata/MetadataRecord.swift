@@ -32,6 +32,8 @@ package enum MetadataRecord: Equatable, Sendable {
     case removeBroker(id: Int32, epoch: Int64)
     case leaderships([GroupLeadership])
     case assignment(groupID: UInt64, ReplicaAssignment)
+    /// Precedes every record of that level, so a node that cannot read them stops here.
+    case featureLevel(FeatureLevel)
 
     // Of snapshots alone.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)

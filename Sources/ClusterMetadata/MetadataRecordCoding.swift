@@ -21,6 +21,7 @@ extension MetadataRecord {
         case counters = 16
         case removedTopics = 17
         case snapshot = 18
+        case featureLevel = 19
     }
 
     private var tag: Tag {
@@ -43,6 +44,7 @@ extension MetadataRecord {
         case .counters: .counters
         case .removedTopics: .removedTopics
         case .snapshot: .snapshot
+        case .featureLevel: .featureLevel
         }
     }
 
@@ -85,6 +87,7 @@ extension MetadataRecord {
             writer.write(nextProducerID)
             writer.write(nextBrokerEpoch)
         case .removedTopics(let ids): writer.write(list: ids) { $0.write($1) }
+        case .featureLevel(let level): writer.write(level.rawValue)
         case .snapshot(let piece):
             writer.write(UInt32(piece.count))
             writer.write(piece)
@@ -140,6 +143,7 @@ extension MetadataRecord {
             self = try Self.readBroker(tag, &reader)
         case .leaderships, .assignment, .partitionState, .counters, .removedTopics, .snapshot:
             self = try Self.readState(tag, &reader)
+        case .featureLevel: self = .featureLevel(try reader.readFeatureLevel())
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
@@ -297,6 +301,12 @@ extension ByteReader {
         let id: UInt64 = try read()
         guard id < UInt64.max else { throw .invalidLength(-1) }
         return id
+    }
+
+    fileprivate mutating func readFeatureLevel() throws(MalformedBytes) -> FeatureLevel {
+        let raw: Int16 = try read()
+        guard let level = FeatureLevel(rawValue: raw) else { throw .unsupportedVersion(raw) }
+        return level
     }
 
     mutating func readEndpoint() throws(MalformedBytes) -> BrokerEndpoint {

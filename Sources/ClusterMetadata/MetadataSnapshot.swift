@@ -122,13 +122,16 @@ package struct MetadataSnapshotWriter: Sendable {
     }
 
     private func clusterRecords() -> [MetadataRecord] {
-        var records: [MetadataRecord] = [
+        // The initial level has no record: release 0.1.0 could not read it.
+        var records: [MetadataRecord] =
+            image.featureLevel > .initial ? [.featureLevel(image.featureLevel)] : []
+        records.append(
             .counters(
                 nextGroupID: image.nextGroupID,
                 nextProducerID: image.nextProducerID,
                 nextBrokerEpoch: image.nextBrokerEpoch
             )
-        ]
+        )
         records += image.brokers.map { .brokerSnapshot($0) }
         for key in image.brokerConfigs.keys.sorted() {
             records.append(.brokerConfig(key: key, value: image.brokerConfigs[key]))
