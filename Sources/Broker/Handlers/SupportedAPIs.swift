@@ -2,64 +2,61 @@ import KafkaMessages
 
 /// The APIs of this broker; a handler registered here is advertised, and nothing else is.
 enum SupportedAPIs {
+    private static let all: [API] = [
+        API(ProduceHandler.init(broker:)),
+        API(FetchHandler.init(broker:)),
+        API(ListOffsetsHandler.init(broker:)),
+        API(MetadataHandler.init(broker:)),
+        API(OffsetCommitHandler.init(broker:)),
+        API(OffsetFetchHandler.init(broker:)),
+        API(FindCoordinatorHandler.init(broker:)),
+        API(JoinGroupHandler.init(broker:)),
+        API(HeartbeatHandler.init(broker:)),
+        API(LeaveGroupHandler.init(broker:)),
+        API(SyncGroupHandler.init(broker:)),
+        API(DescribeGroupsHandler.init(broker:)),
+        API(ListGroupsHandler.init(broker:)),
+        API { _ in ApiVersionsHandler() },
+        API(CreateTopicsHandler.init(broker:)),
+        API(DeleteTopicsHandler.init(broker:)),
+        API(DeleteRecordsHandler.init(broker:)),
+        API(InitProducerIdHandler.init(broker:)),
+        API(OffsetForLeaderEpochHandler.init(broker:)),
+        API { _ in DescribeAclsHandler() },
+        API(DescribeConfigsHandler.init(broker:)),
+        API(AlterConfigsHandler.init(broker:)),
+        API(CreatePartitionsHandler.init(broker:)),
+        API(DeleteGroupsHandler.init(broker:)),
+        API(IncrementalAlterConfigsHandler.init(broker:)),
+        API(AlterPartitionReassignmentsHandler.init(broker:)),
+        API(ListPartitionReassignmentsHandler.init(broker:)),
+        API(OffsetDeleteHandler.init(broker:)),
+        API(DescribeClusterHandler.init(broker:)),
+    ]
+
     static func handlers(_ broker: BrokerServices) -> [AnyRequestHandler] {
-        [
-            AnyRequestHandler(ProduceHandler(broker: broker)),
-            AnyRequestHandler(FetchHandler(broker: broker)),
-            AnyRequestHandler(ListOffsetsHandler(broker: broker)),
-            AnyRequestHandler(MetadataHandler(broker: broker)),
-            AnyRequestHandler(OffsetCommitHandler(broker: broker)),
-            AnyRequestHandler(OffsetFetchHandler(broker: broker)),
-            AnyRequestHandler(FindCoordinatorHandler(broker: broker)),
-            AnyRequestHandler(JoinGroupHandler(broker: broker)),
-            AnyRequestHandler(HeartbeatHandler(broker: broker)),
-            AnyRequestHandler(LeaveGroupHandler(broker: broker)),
-            AnyRequestHandler(SyncGroupHandler(broker: broker)),
-            AnyRequestHandler(DescribeGroupsHandler(broker: broker)),
-            AnyRequestHandler(ListGroupsHandler(broker: broker)),
-            AnyRequestHandler(ApiVersionsHandler()),
-            AnyRequestHandler(CreateTopicsHandler(broker: broker)),
-            AnyRequestHandler(DeleteTopicsHandler(broker: broker)),
-            AnyRequestHandler(DeleteRecordsHandler(broker: broker)),
-            AnyRequestHandler(InitProducerIdHandler(broker: broker)),
-            AnyRequestHandler(OffsetForLeaderEpochHandler(broker: broker)),
-            AnyRequestHandler(DescribeAclsHandler()),
-            AnyRequestHandler(DescribeConfigsHandler(broker: broker)),
-            AnyRequestHandler(AlterConfigsHandler(broker: broker)),
-            AnyRequestHandler(CreatePartitionsHandler(broker: broker)),
-            AnyRequestHandler(DeleteGroupsHandler(broker: broker)),
-            AnyRequestHandler(IncrementalAlterConfigsHandler(broker: broker)),
-            AnyRequestHandler(AlterPartitionReassignmentsHandler(broker: broker)),
-            AnyRequestHandler(ListPartitionReassignmentsHandler(broker: broker)),
-            AnyRequestHandler(OffsetDeleteHandler(broker: broker)),
-            AnyRequestHandler(DescribeClusterHandler(broker: broker)),
-        ]
+        all.map { $0.makeHandler(broker) }
     }
 
-    /// The same, with the versions that work, in the order of their keys.
-    static let versions: [(APIKey, ClosedRange<Int16>)] = [
-        (.produce, ProduceHandler.versions), (.fetch, FetchHandler.versions),
-        (.listOffsets, ListOffsetsHandler.versions), (.metadata, MetadataHandler.versions),
-        (.offsetCommit, OffsetCommitHandler.versions), (.offsetFetch, OffsetFetchHandler.versions),
-        (.findCoordinator, FindCoordinatorHandler.versions),
-        (.joinGroup, JoinGroupHandler.versions), (.heartbeat, HeartbeatHandler.versions),
-        (.leaveGroup, LeaveGroupHandler.versions), (.syncGroup, SyncGroupHandler.versions),
-        (.describeGroups, DescribeGroupsHandler.versions),
-        (.listGroups, ListGroupsHandler.versions), (.apiVersions, ApiVersionsHandler.versions),
-        (.createTopics, CreateTopicsHandler.versions),
-        (.deleteTopics, DeleteTopicsHandler.versions),
-        (.deleteRecords, DeleteRecordsHandler.versions),
-        (.initProducerId, InitProducerIdHandler.versions),
-        (.offsetForLeaderEpoch, OffsetForLeaderEpochHandler.versions),
-        (.describeAcls, DescribeAclsHandler.versions),
-        (.describeConfigs, DescribeConfigsHandler.versions),
-        (.alterConfigs, AlterConfigsHandler.versions),
-        (.createPartitions, CreatePartitionsHandler.versions),
-        (.deleteGroups, DeleteGroupsHandler.versions),
-        (.incrementalAlterConfigs, IncrementalAlterConfigsHandler.versions),
-        (.alterPartitionReassignments, AlterPartitionReassignmentsHandler.versions),
-        (.listPartitionReassignments, ListPartitionReassignmentsHandler.versions),
-        (.offsetDelete, OffsetDeleteHandler.versions),
-        (.describeCluster, DescribeClusterHandler.versions),
-    ]
+    /// The versions that work, in the order of the API keys.
+    static let versions: [(APIKey, ClosedRange<Int16>)] =
+        all.sorted { $0.key.rawValue < $1.key.rawValue }.map { ($0.key, $0.versions) }
+
+    private struct API: Sendable {
+        let key: APIKey
+        let versions: ClosedRange<Int16>
+        let makeHandler: @Sendable (BrokerServices) -> AnyRequestHandler
+
+        init<H: RequestHandler>(_ make: @escaping @Sendable (BrokerServices) -> H) {
+            key = H.Request.apiKey
+            versions = H.versions
+            makeHandler = { AnyRequestHandler(make($0)) }
+        }
+
+        init<H: CallbackHandler>(_ make: @escaping @Sendable (BrokerServices) -> H) {
+            key = H.Request.apiKey
+            versions = H.versions
+            makeHandler = { AnyRequestHandler(make($0)) }
+        }
+    }
 }
