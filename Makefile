@@ -1,22 +1,47 @@
-# `make run` and `make test` do all set-up themselves; `make help` lists the rest.
-SWIFT_FLAGS := --explicit-target-dependency-import-check error
-RELEASE_FLAGS := $(SWIFT_FLAGS) -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
+# Every target installs and builds what it needs; `make help` lists them.
+IMPORT_CHECK := --explicit-target-dependency-import-check error
+# Tests need neither an index nor debug information, which cost much of a build's time.
+DEBUG_FLAGS := $(IMPORT_CHECK) --disable-index-store -debug-info-format none -Xswiftc -use-ld=lld
+RELEASE_FLAGS := $(IMPORT_CHECK) -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
 # Runs are the same, bit by bit, and faster.
 SIMULATION_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/simulation \
 	-Xswiftc -enforce-exclusivity=unchecked
-PYTEST := .venv/bin/python -m pytest -p no:cacheprovider -q
+PLANTED_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
 SOURCES := Package.swift Sources Tests Examples
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
+# The integration tests that play many seeds, which `make check` leaves to `make test`.
+MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
 FUZZ_TARGETS := requests batches groups log frames
-FUZZ_SECONDS := 30
+FUZZ_SECONDS ?= 30
+SIMULATION_SEEDS ?= 100
+
+# Fresh seeds derive from this number, so a commit plays the same ones on every machine.
+COMMIT_SEED ?= $(shell scripts/commit-seed)
+export COMMIT_SEED
+
+# Tests with real processes mostly wait, so there is one more of them than processors.
+TEST_JOBS := $(shell echo $$(($$(nproc) + 1)))
+PYTEST := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-server} \
+	CHRONIK_SIM=$${CHRONIK_SIM:-$(CURDIR)/.build/release/chronik-sim} \
+	.venv/bin/python -m pytest -p no:cacheprovider -q --durations=5
 
 .DEFAULT_GOAL := help
-.PHONY: help run build test test-unit test-integration test-simulation simulate fuzz test-clients test-cluster \
-	test-cluster-long test-embedding docs lint format clean
+.PHONY: help setup setup-tests run build build-sim build-tests check test test-long test-quick \
+	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
+	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
+	lint format clean
 
 help: ## what each target does
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1: \2/p' Makefile
+
+# Building and running
+
+setup:
+	@scripts/setup
+
+setup-tests:
+	@scripts/setup --tests
 
 run: build ## build, and start the broker on 127.0.0.1:9092 with its data in ./data
 	@echo "The broker starts on 127.0.0.1:9092. From another terminal, send it the first message:"
@@ -24,74 +49,102 @@ run: build ## build, and start the broker on 127.0.0.1:9092 with its data in ./d
 	@echo "    kcat -b 127.0.0.1:9092 -t greetings -C -o beginning -e -q"
 	.build/release/chronik-server standalone
 
-build: ## the release programs, under .build/release
-	@scripts/setup
+build: setup ## the release programs, under .build/release
 	swift build $(RELEASE_FLAGS) --product chronik-server
 	swift build $(RELEASE_FLAGS) --product chronik-bench
 
-test: lint test-unit test-integration test-simulation fuzz test-clients test-cluster test-embedding ## everything that has to pass
+build-sim: setup ## the release chronik-sim, from the modules that `make build` compiles
+	swift build $(RELEASE_FLAGS) --product chronik-sim
 
-test-unit: ## the unit tests
-	@scripts/setup
-	swift build $(SWIFT_FLAGS) --build-tests
-	scripts/swift-tests $(SWIFT_FLAGS) --skip '$(INTEGRATION)'
+build-tests: setup ## the Swift tests and all programs, unoptimized, under .build/debug
+	swift build $(DEBUG_FLAGS) --build-tests
 
-test-integration: ## whole nodes, groups and logs under faults, in one process
-	@scripts/setup
-	swift build $(SWIFT_FLAGS) --build-tests
-	scripts/swift-tests $(SWIFT_FLAGS) --filter '$(INTEGRATION)'
+# The three gates
 
-test-simulation: ## ten clusters of known seeds and fifty of new ones, under faults
-	@scripts/setup
-	swift build $(SWIFT_FLAGS) --product chronik-sim
-	.build/debug/chronik-sim cluster --seeds 1-10 --seconds 3 --processes $$(nproc)
-	first=$$(date +%s) && .build/debug/chronik-sim cluster --seeds $$first-$$((first + 49)) \
-		--seconds 3 --processes $$(nproc)
+check: ## the quick gate for each commit: lint, and the Swift tests but those of many seeds
+	@scripts/stages setup setup-tests 'build-tests | lint' test-quick
 
-simulate: ## whole clusters under faults, one seed after the other, until something is found
-	@scripts/setup
+# An optimized build uses about one processor, so two trees are built side by side. Tests that
+# depend on real time have the machine to themselves.
+test: ## everything that has to pass, with each stage's time
+	@FUZZ_SECONDS=$${FUZZ_SECONDS:-10} scripts/stages setup setup-tests \
+		'build build-sim build-tests | lint fuzz test-embedding' \
+		test-unit test-integration test-simulation test-compatibility test-clients test-cluster
+
+test-long: ## the runs before a release: timing, upgrade, planted bugs, long fuzzing and faults
+	@FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
+		scripts/stages setup setup-tests \
+		'build build-sim test-simulation test-planted | fuzz' \
+		test-timing test-upgrade test-cluster-long
+
+# Their stages
+
+lint: setup-tests ## the Swift formatter, ruff, mypy and shellcheck have nothing to say
+	scripts/lint
+	swift format lint --strict --parallel --recursive $(SOURCES)
+
+test-quick: build-tests
+	scripts/swift-tests $(DEBUG_FLAGS) --skip '$(INTEGRATION)'
+	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(INTEGRATION)' --skip '$(MANY_SEEDS)'
+
+test-unit: build-tests ## the unit tests
+	scripts/swift-tests $(DEBUG_FLAGS) --skip '$(INTEGRATION)'
+
+test-integration: build-tests ## whole nodes, groups and logs under faults, in one process
+	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(INTEGRATION)'
+
+test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftTests
+	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(or $(FILTER),.)'
+
+test-simulation: build-sim ## clusters under faults: ten fixed seeds, and SIMULATION_SEEDS=100 from the commit
+	.build/release/chronik-sim cluster --seeds 1-10 --seconds 3 --processes $$(nproc)
+	.build/release/chronik-sim cluster --seconds 3 --processes $$(nproc) \
+		--seeds $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SIMULATION_SEEDS) - 1))
+
+test-planted: setup ## a build with the planted bugs; the simulations must find each
+	swift build $(PLANTED_FLAGS) --product chronik-sim
+	scripts/find-planted-bugs .build/planted/release/chronik-sim
+
+fuzz: setup ## hostile bytes for every parser, FUZZ_SECONDS=30 each
+	@for target in $(FUZZ_TARGETS); do scripts/fuzz $$target $(FUZZ_SECONDS) || exit 1; done
+
+# The tests of a file share a broker, so each file stays in one process.
+test-clients: setup-tests build build-tests ## real client libraries against the release server
+	$(PYTEST) -n $(TEST_JOBS) --dist loadfile Tests/Clients
+
+test-compatibility: setup-tests build build-tests ## the stored data and the interfaces of release 0.1.0
+	$(PYTEST) -n $(TEST_JOBS) --dist loadfile Tests/Compatibility
+
+test-cluster: setup-tests build build-sim ## clusters of real processes: killed, cut off, restarted; their logs compared
+	CHRONIK_TRANSPORTS=$${CHRONIK_TRANSPORTS:-framed} \
+		$(PYTEST) -n $(TEST_JOBS) --dist worksteal Tests/Cluster
+
+test-cluster-long: setup-tests build build-sim ## the same over each transport, and 50 minutes of random faults
+	CHRONIK_CLUSTER_ROUNDS=10 CHRONIK_CLUSTER_TOPICS=2000 CHRONIK_CLUSTER_PARTITIONS=1000 \
+		CHRONIK_CLUSTER_SCHEDULES=50 CHRONIK_CLUSTER_SECONDS=60 $(PYTEST) Tests/Cluster
+
+test-timing: setup-tests build build-sim ## bounds on wall-clock time, one test at a time; needs an idle machine
+	$(PYTEST) -m timing Tests/Clients
+	CHRONIK_CLUSTER_FAILOVERS=100 CHRONIK_CLUSTER_PARTITIONS=1000 $(PYTEST) -m timing Tests/Cluster
+
+test-upgrade: setup-tests build build-sim ## a rolling upgrade from release 0.1.0 under load
+	old=$${CHRONIK_OLD_SERVER:-$$(scripts/build-release 8fc4309)} && \
+		CHRONIK_OLD_SERVER=$$old $(PYTEST) -m upgrade Tests/Cluster
+
+test-embedding: setup ## a package of its own that has nothing but the product Raft
+	swift build --disable-index-store -debug-info-format none --package-path Tests/EmbeddingProbe \
+		--scratch-path .build/embedding --product embedding-probe
+	folder=$$(mktemp -d) && .build/embedding/debug/embedding-probe $$folder && rm -r $$folder
+
+# Other tasks
+
+simulate: setup ## whole clusters under faults, one seed after the other, until something is found
 	swift build $(SIMULATION_FLAGS) --product chronik-sim
 	.build/simulation/release/chronik-sim cluster --seed $${SEED:-$$(date +%s)} --endless \
 		--minutes $${MINUTES:-120} --processes $${PROCESSES:-$$(nproc)}
 
-fuzz: ## hostile bytes for every parser, FUZZ_SECONDS=30 each
-	@scripts/setup
-	@for target in $(FUZZ_TARGETS); do scripts/fuzz $$target $(FUZZ_SECONDS) || exit 1; done
-
-test-clients: ## real client libraries against a real broker
-	@scripts/setup --tests
-	swift build $(SWIFT_FLAGS) --product chronik-server
-	swift build $(SWIFT_FLAGS) --product chronik-bench
-	swift build $(SWIFT_FLAGS) --product codec-probe
-	swift build $(SWIFT_FLAGS) --product grpc-probe
-	$(PYTEST) Tests/Clients
-
-test-cluster: ## clusters of real processes: killed, cut off, restarted; their logs compared
-	@scripts/setup --tests
-	swift build $(SWIFT_FLAGS) --product chronik-server
-	swift build $(SWIFT_FLAGS) --product chronik-sim
-	CHRONIK_TRANSPORTS=$${CHRONIK_TRANSPORTS:-framed} $(PYTEST) Tests/Cluster
-
-test-cluster-long: build ## the same over each transport, and 50 minutes of random faults
-	@scripts/setup --tests
-	swift build $(SWIFT_FLAGS) --product chronik-sim
-	CHRONIK_SERVER=$(CURDIR)/.build/release/chronik-server CHRONIK_CLUSTER_ROUNDS=10 \
-		CHRONIK_CLUSTER_FAILOVERS=100 CHRONIK_CLUSTER_TOPICS=2000 \
-		CHRONIK_CLUSTER_PARTITIONS=1000 \
-		CHRONIK_CLUSTER_SCHEDULES=50 CHRONIK_CLUSTER_SECONDS=60 $(PYTEST) Tests/Cluster
-
-test-embedding: ## a package of its own that has nothing but the product Raft
-	@scripts/setup
-	swift build --package-path Tests/EmbeddingProbe --scratch-path .build/embedding \
-		--product embedding-probe
-	folder=$$(mktemp -d) && .build/embedding/debug/embedding-probe $$folder && rm -r $$folder
-
 docs: ## the documentation of the Raft library, under .build/docs
 	scripts/docs
-
-lint: ## the formatter has nothing to say
-	@scripts/setup
-	swift format lint --strict --parallel --recursive $(SOURCES)
 
 format: ## the sources as the formatter wants them
 	swift format --in-place --parallel --recursive $(SOURCES)

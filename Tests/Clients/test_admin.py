@@ -313,8 +313,12 @@ def test_a_restart_keeps_the_port(own_broker):
     assert ask(own_broker, "/readyz")[0] == 200
 
 
-def test_an_idle_broker_is_small_and_starts_fast(own_broker):
+def test_an_idle_broker_is_small(own_broker):
     """Bounds of a debug build; the release build is far below them."""
     samples = metrics(own_broker)
     assert value(samples, "process_resident_memory_bytes") < 64 << 20
+
+
+@pytest.mark.timing
+def test_a_broker_starts_fast(own_broker):
     assert int(re.search(r"milliseconds=(\d+)", own_broker.log).group(1)) < 1_000

@@ -30,12 +30,7 @@ def messages(cls=ApiMessage):
             yield from messages(message)
 
 
-# Of a version of Kafka after the one that our messages are made from.
-NEWER = {"ListConfigResourcesRequest", "ListConfigResourcesResponse"}
-MESSAGES = sorted(
-    (message for message in messages() if message.name not in NEWER),
-    key=lambda message: message.name,
-)
+MESSAGES = sorted(messages(), key=lambda message: message.name)
 
 
 class Probe:

@@ -285,35 +285,39 @@ def test_a_full_disk_refuses_produces_and_recovers_when_space_returns(tmp_path, 
     assert broker.log.count("ERROR") < 20, broker.log
 
 
-def check_full_disk(broker, disk, limit):
-    """Fills the disk; nothing acknowledged is lost, and more space is all that is needed."""
+FULL_DISK_PRODUCER = {
+    "batch.size": 65_536,
+    "max.in.flight": 5,
+    "message.timeout.ms": 8_000,
+    "retries": 2,
+    "retry.backoff.ms": 100,
+}
+
+
+def fill_disk(broker, limit):
+    """Produces until the disk is full; returns what was acknowledged."""
     make_topic(broker, "full", 4)
     acknowledged, errors = [], []
-    options = {
-        "batch.size": 65_536,
-        "max.in.flight": 5,
-        "message.timeout.ms": 8_000,
-        "retries": 2,
-        "retry.backoff.ms": 100,
-    }
     while not errors:
         some, errors = produce(
-            broker, "full", [os.urandom(10_000) for _ in range(100)], **options
+            broker, "full", [os.urandom(10_000) for _ in range(100)], **FULL_DISK_PRODUCER
         )
         acknowledged += some
         assert len(acknowledged) * 10_000 < limit, "the disk was never full"
     codes = {error.code() for error in errors}
     assert KafkaError.KAFKA_STORAGE_ERROR in codes, codes
-    before = cpu_seconds(broker)
+    return acknowledged
+
+
+def check_full_disk(broker, disk, limit):
+    """Fills the disk; nothing acknowledged is lost, and more space is all that is needed."""
+    acknowledged = fill_disk(broker, limit)
     # What was acknowledged is read all the same.
     assert read_all(broker, "full", 4) >= set(acknowledged)
-    idle = time.monotonic()
-    time.sleep(2)
-    assert cpu_seconds(broker) - before < 2 + (time.monotonic() - idle) / 2, "a tight loop"
     disk.resize("200M")
     deadline = time.monotonic() + 30
     while True:
-        some, errors = produce(broker, "full", [b"after"], **options)
+        some, errors = produce(broker, "full", [b"after"], **FULL_DISK_PRODUCER)
         acknowledged += some
         if not errors:
             break
@@ -322,6 +326,24 @@ def check_full_disk(broker, disk, limit):
     broker.kill()
     broker.start()
     assert read_all(broker, "full", 4) >= set(acknowledged)
+
+
+@pytest.mark.timing
+@pytest.mark.parametrize("full", ["wal", "segments"])
+def test_a_broker_does_not_spin_on_a_full_disk(tmp_path, small_disk, full):
+    options = ["--set", "wal.total.bytes=8MiB", "--set", "wal.file.bytes=1MiB"]
+    if full == "wal":
+        small_disk(tmp_path / "data", "24M")
+        broker = Broker(tmp_path / "data", *options).start()
+    else:
+        broker = start_with_segments_on(small_disk(tmp_path / "segments", "8M"), tmp_path, *options)
+    try:
+        fill_disk(broker, limit=40 * MIB)
+        before, began = cpu_seconds(broker), time.monotonic()
+        time.sleep(2)
+        assert cpu_seconds(broker) - before < (time.monotonic() - began) / 2, "a tight loop"
+    finally:
+        broker.stop()
 
 
 def cpu_seconds(broker):

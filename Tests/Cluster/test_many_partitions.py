@@ -1,21 +1,21 @@
 """Many idle partitions cost little, and the loss of a node is no storm.
 
-CHRONIK_CLUSTER_PARTITIONS partitions of three replicas. What they cost is asserted of a release
-build alone, for 1,000 of them; that all are led again, and by whom, of every build.
+CHRONIK_CLUSTER_PARTITIONS partitions of three replicas. What they cost and how long a failover
+takes is asserted by `make test-timing`, for 1,000 of them; that all are led again, and by whom, always.
 """
 
 import os
 import pathlib
 import time
 
-from broker import SERVER
+import pytest
+
 from cluster import eventually, say
 from load import create_topic, setting
 
 PARTITIONS = setting("CHRONIK_CLUSTER_PARTITIONS", 100)
 IDLE_SECONDS = setting("CHRONIK_CLUSTER_IDLE_SECONDS", 5)
 TICKS = os.sysconf("SC_CLK_TCK")
-IS_RELEASE = "release" in pathlib.Path(SERVER).parts
 
 
 def cpu_seconds(node):
@@ -56,8 +56,9 @@ def silent(cluster):
     return awake if max(awake.values()) <= 2 else None
 
 
+@pytest.mark.parametrize("is_timed", [False, pytest.param(True, marks=pytest.mark.timing)])
 def test_many_idle_partitions_cost_little_and_fail_over_together(cluster_factory, transport,
-                                                                 history, topic):
+                                                                 history, topic, is_timed):
     cluster = cluster_factory(transport=transport).start()
     cluster.wait_leader()
     empty = {node: resident_mib(node) for node in cluster.nodes}
@@ -77,7 +78,7 @@ def test_many_idle_partitions_cost_little_and_fail_over_together(cluster_factory
     for node in cluster.nodes:
         say(f"{node}: {100 * cost[node]:.2f} % of a core idle, {resident_mib(node):.0f} MiB "
             f"(empty {empty[node]:.0f}), {quiet[node]:.0f} groups awake")
-    if IS_RELEASE and PARTITIONS == 1_000:
+    if is_timed:
         assert max(cost.values()) <= 0.05
         assert max(resident_mib(node) for node in cluster.nodes) <= 150
 
@@ -107,7 +108,7 @@ def test_many_idle_partitions_cost_little_and_fail_over_together(cluster_factory
     assert all(after[p] == before[p] for p in before if p not in lost)
     assert held <= len(lost) + 1 + sum(rise - 1 for rise in rises)
     assert max(rises) <= 4 and sum(rises) <= 1.2 * len(lost) + 2
-    if IS_RELEASE:
+    if is_timed:
         assert took < 3
 
     victim.start().wait_ready()
@@ -118,5 +119,5 @@ def test_many_idle_partitions_cost_little_and_fail_over_together(cluster_factory
     say("after its return: " + ", ".join(f"{node} {100 * again[node]:.2f} %, "
                                          f"{resident_mib(node):.0f} MiB"
                                          for node in cluster.nodes))
-    if IS_RELEASE and PARTITIONS == 1_000:
+    if is_timed:
         assert max(again.values()) <= 0.05

@@ -43,7 +43,8 @@ def finish(loads, reader):
 
 
 @pytest.mark.parametrize("order", [[1, 2, 3], [3, 1, 2]])
-def test_there_is_exactly_one_leader_within_two_seconds(cluster_factory, transport, history, order):
+@pytest.mark.parametrize("bound", [None, pytest.param(2, marks=pytest.mark.timing)])
+def test_there_is_exactly_one_leader(cluster_factory, transport, history, order, bound):
     cluster = cluster_factory(transport=transport)
     cluster.observer.start()
     for number in order:
@@ -54,7 +55,7 @@ def test_there_is_exactly_one_leader_within_two_seconds(cluster_factory, transpo
     leader = cluster.wait_leader()
     took = time.monotonic() - began
     say(f"leader after {took * 1000:.0f} ms")
-    assert took < 2
+    assert bound is None or took < bound
     cluster.wait_ready()
     cluster.wait_healthy()
     views = [node.metadata() for node in cluster.nodes]
@@ -153,7 +154,8 @@ def test_a_leader_killed_under_load_loses_nothing(cluster, history, topic, verif
     say(f"{len(checker.produces)} records, {checker.lost_with_acks_one} lost with acks=1")
 
 
-def test_a_dead_leader_is_replaced_in_less_than_a_second(cluster, history, topic, verify):
+@pytest.mark.parametrize("bound", [None, pytest.param(1, marks=pytest.mark.timing)])
+def test_a_dead_leader_is_replaced(cluster, history, topic, verify, bound):
     create_topic(cluster, history, topic, PARTITIONS)
     took = []
     for number in range(FAILOVERS):
@@ -174,7 +176,7 @@ def test_a_dead_leader_is_replaced_in_less_than_a_second(cluster, history, topic
     say(f"served again after {took[0] * 1000:.0f} to {took[-1] * 1000:.0f} ms, "
         f"median {took[len(took) // 2] * 1000:.0f}")
     # One may have met a moment in which the machine stood still.
-    assert took[-2] < 1
+    assert bound is None or took[-2] < bound
     cluster.wait_healthy()
     verify(cluster, topic, PARTITIONS)
 
