@@ -18,27 +18,40 @@ enum ChronikServer {
                 version: version
             )
         } catch {
-            printError("chronik-server: " + error.message)
+            printError(error.message)
             exit(ConfigurationError.exitCode)
         }
         switch invocation {
         case .print(let text):
             print(text, terminator: "")
         case .standalone(let configuration, let warnings):
-            Logger.configure(level: configuration.logLevel, format: configuration.logFormat)
-            for warning in warnings { log.warning(warning) }
+            startLogging(configuration, warnings)
             run(configuration, NodeSettings.make(configuration))
         case .cluster(let configuration, let warnings):
             let server = configuration.server
-            Logger.configure(level: server.logLevel, format: server.logFormat)
-            for warning in warnings { log.warning(warning) }
+            startLogging(server, warnings)
             run(server, NodeSettings.make(configuration), securedBy: NodeSecurity(configuration))
         }
     }
 
-    static func printError(_ text: String) {
-        var line = text + "\n"
-        line.withUTF8 { _ = write(STDERR_FILENO, $0.baseAddress, $0.count) }
+    private static func startLogging(_ configuration: ServerConfiguration, _ warnings: [String]) {
+        // A log collector that is gone must not end the process, even at its first line.
+        signal(SIGPIPE, SIG_IGN)
+        Logger.configure(level: configuration.logLevel, format: configuration.logFormat)
+        LogOutput.startQueue()
+        for warning in warnings { log.warning(warning) }
+    }
+
+    /// Prints why the configuration cannot be used.
+    static func printError(_ text: String) { LogOutput.write("chronik-server: \(text)\n") }
+
+    /// Ends the process as soon as the last log lines are out, or cannot get out.
+    ///
+    /// Threads of gRPC may be amid a handshake, so the handlers that libraries have registered with
+    /// `exit` must not run. What is durable is so already.
+    static func exit(_ code: Int32) -> Never {
+        LogOutput.flush()
+        _exit(code)
     }
 
     /// Runs until SIGTERM or SIGINT.
@@ -64,7 +77,7 @@ enum ChronikServer {
         do {
             settings.cluster?.stage = try security?.stage(on: platform)
         } catch {
-            printError("chronik-server: \(error)")
+            printError("\(error)")
             exit(ConfigurationError.exitCode)
         }
         let life = NodeLife(platform: platform, settings: settings)

@@ -39,7 +39,7 @@ actor NodeLife: LoopActor {
         do {
             admin = try openDoor()
         } catch {
-            ChronikServer.printError("chronik-server: " + error.message)
+            ChronikServer.printError(error.message)
             end(ConfigurationError.exitCode)
         }
         do {
@@ -99,13 +99,8 @@ actor NodeLife: LoopActor {
         end(0)
     }
 
-    /// Ends the process at once.
-    ///
-    /// Threads of gRPC may be amid a handshake, which what libraries have registered with `exit`
-    /// would pull the ground from under. Nothing is left for it to do: logs are written unbuffered,
-    /// and what is durable is so already.
     private func end(_ code: Int32) -> Never {
         admin?.server.stop()
-        _exit(code)
+        ChronikServer.exit(code)
     }
 }

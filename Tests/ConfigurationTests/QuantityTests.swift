@@ -7,13 +7,15 @@ import Testing
     @Test(arguments: [
         ("0", 0), ("1048576", 1_048_576), ("64KiB", 65_536), ("1GiB", 1 << 30), ("1MB", 1_000_000),
         ("1.5KiB", 1536), ("2 MiB", 2 << 20), ("7B", 7), ("1TiB", 1 << 40), ("10kB", 10_000),
+        ("2Gi", 2 << 30), ("2G", 2 << 30), ("2g", 2 << 30), ("512M", 512 << 20), ("1kib", 1024),
+        ("2gb", 2_000_000_000),
     ])
     func `sizes are read`(_ text: String, _ bytes: Int) {
         #expect(ByteSize.parse(text) == bytes)
     }
 
     @Test(arguments: [
-        "", "KiB", "1Kib", "-1", "1.", "1.5B", "1..2KiB", "9223372036854775808", "9000000TiB",
+        "", "KiB", "1Kibi", "-1", "1.", "1.5B", "1..2KiB", "9223372036854775808", "9000000TiB",
         "0x10",
         "1 000", "1.0000001KiB", "٣",
     ])
@@ -30,6 +32,7 @@ import Testing
         (TimeUnit.milliseconds, "100", 100), (.milliseconds, "5s", 5_000),
         (.milliseconds, "7d", 604_800_000), (.hours, "7d", 168), (.hours, "168", 168),
         (.minutes, "2h", 120), (.milliseconds, "1.5s", 1500), (.milliseconds, "-1", -1),
+        (.minutes, "1h30m", 90), (.minutes, "1h 30 min", 90), (.hours, "7 Days", 168),
     ])
     func `durations are read in the setting's unit`(_ unit: TimeUnit, _ text: String, _ n: Int) {
         #expect(unit.parse(text) == n)
@@ -37,7 +40,8 @@ import Testing
 
     @Test(arguments: [
         (TimeUnit.hours, "90m"), (.minutes, "30s"), (.milliseconds, "5 years"), (.hours, "-2"),
-        (.milliseconds, "s"), (.milliseconds, ""),
+        (.milliseconds, "s"), (.milliseconds, ""), (.minutes, "1h30"), (.minutes, "1M"),
+        (.minutes, "1 000"), (.milliseconds, "9223372036854775807ms1ms"),
     ])
     func `what is no whole number of the unit is refused`(_ unit: TimeUnit, _ text: String) {
         #expect(unit.parse(text) == nil)

@@ -4,7 +4,6 @@
 #include <linux/falloc.h>
 #include <pthread.h>
 #include <sched.h>
-#include <stdio.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -24,16 +23,5 @@ int clinux_set_thread_name(const char *name) { return pthread_setname_np(pthread
 int clinux_eventfd(void) { return eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); }
 int clinux_usable_processors(void) {
     cpu_set_t allowed;
-    int count = 1;
-    if (sched_getaffinity(0, sizeof allowed, &allowed) == 0) count = CPU_COUNT(&allowed);
-    FILE *file = fopen("/sys/fs/cgroup/cpu.max", "re");
-    if (!file) return count;
-    long quota, period;
-    /* "max" instead of a quota means that there is none. */
-    if (fscanf(file, "%ld %ld", &quota, &period) == 2 && period > 0) {
-        long share = (quota + period - 1) / period;
-        if (share < count) count = share > 0 ? (int)share : 1;
-    }
-    fclose(file);
-    return count;
+    return sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : 1;
 }

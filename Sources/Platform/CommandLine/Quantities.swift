@@ -1,13 +1,19 @@
-/// Sizes in bytes as people write them: `1048576`, `64KiB`, `1GiB`, `1MB`.
+/// Sizes in bytes as people write them: `1048576`, `64KiB`, `2Gi`, `512m`, `1MB`.
+///
+/// Letter case does not matter. `KB` to `TB` are powers of 1000; a lone letter is a power of 1024,
+/// as it is to the JVM, Docker and systemd.
 package enum ByteSize {
     private static let units: [(name: String, factor: Int)] = [
         ("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10),
-        ("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("KB", 1000),
-        ("kB", 1000), ("B", 1),
+        ("Ti", 1 << 40), ("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10),
+        ("T", 1 << 40), ("G", 1 << 30), ("M", 1 << 20), ("K", 1 << 10),
+        ("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("KB", 1000), ("B", 1),
     ]
 
     package static func parse(_ text: String) -> Int? {
-        Quantity.parse(text, units: units, bare: 1)
+        Quantity.parse(text[...], bare: 1) { name in
+            units.first { $0.name.lowercased() == name.lowercased() }?.factor
+        }
     }
 
     /// In the largest binary unit that says it exactly.
@@ -28,6 +34,14 @@ package enum TimeUnit: Int, Sendable {
         ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000),
     ]
 
+    private static let longNames: [(names: [String], factor: Int)] = [
+        (["ms", "millis", "millisecond", "milliseconds"], 1),
+        (["s", "sec", "secs", "second", "seconds"], 1000),
+        (["m", "min", "mins", "minute", "minutes"], 60_000),
+        (["h", "hr", "hrs", "hour", "hours"], 3_600_000),
+        (["d", "day", "days"], 86_400_000),
+    ]
+
     /// A number of this unit out of `90s`, `7d` or a bare number, which counts in this unit.
     ///
     /// `nil` when it is no duration or no whole number of this unit.
@@ -41,7 +55,30 @@ package enum TimeUnit: Int, Sendable {
 
     /// The same in milliseconds, whatever a bare number counts in.
     package func milliseconds(in text: String) -> Int? {
-        Quantity.parse(text, units: Self.units, bare: rawValue)
+        var rest = text[...]
+        var total = 0
+        // One term after another, as in `1h30m`; only a number that stands alone may be bare.
+        repeat {
+            let number = rest.prefix { $0.isNumber || $0 == "." }
+            let term = rest[
+                ..<(rest[number.endIndex...].firstIndex(where: \.isNumber) ?? rest.endIndex)
+            ]
+            let bare = term.utf8.count == text.utf8.count ? rawValue : nil
+            guard let part = Quantity.parse(term, bare: bare, factor: Self.factor(of:)) else {
+                return nil
+            }
+            let (sum, overflow) = total.addingReportingOverflow(part)
+            guard !overflow else { return nil }
+            total = sum
+            rest = rest[term.endIndex...]
+        } while !rest.isEmpty
+        return total
+    }
+
+    private static func factor(of name: Substring) -> Int? {
+        // A capital M is as often a month as a minute.
+        let word = name.split(separator: " ").joined(separator: " ")
+        return word == "M" ? nil : longNames.first { $0.names.contains(word.lowercased()) }?.factor
     }
 
     /// In the largest unit that says it exactly.
@@ -54,10 +91,10 @@ package enum TimeUnit: Int, Sendable {
 }
 
 private enum Quantity {
-    static func parse(_ text: String, units: [(name: String, factor: Int)], bare: Int) -> Int? {
+    static func parse(_ text: Substring, bare: Int?, factor factorOf: (Substring) -> Int?) -> Int? {
         let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
         let name = text.dropFirst(digits.count).drop { $0 == " " }
-        let factor = name.isEmpty ? bare : units.first { $0.name == name }?.factor
+        let factor = name.isEmpty ? bare : factorOf(name)
         guard let factor, !digits.isEmpty else { return nil }
         let parts = digits.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count <= 2, let whole = Int(parts[0]) else { return nil }

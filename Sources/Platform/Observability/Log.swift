@@ -64,12 +64,13 @@ public struct Logger: Sendable {
         _ fields: KeyValuePairs<String, String>
     ) {
         guard level.rawValue >= Self.minimum.load(ordering: .relaxed) else { return }
-        let line =
-            Self.json.load(ordering: .relaxed)
-            ? jsonLine(level, message(), fields) : textLine(level, message(), fields)
-        // One write a line, so that lines of several threads never mix.
-        var bytes = line
-        bytes.withUTF8 { _ = write(STDERR_FILENO, $0.baseAddress, $0.count) }
+        LogOutput.write(line(level, message(), fields))
+    }
+
+    func line(_ level: Level, _ message: String, _ fields: KeyValuePairs<String, String>) -> String
+    {
+        Self.json.load(ordering: .relaxed)
+            ? jsonLine(level, message, fields) : textLine(level, message, fields)
     }
 
     private func textLine(
@@ -83,7 +84,7 @@ public struct Logger: Sendable {
     }
 
     /// What peers sent may be in a line: it must neither begin another nor steer a terminal.
-    private static func escapingControls(_ line: String) -> String {
+    package static func escapingControls(_ line: String) -> String {
         let isControl = { (scalar: Unicode.Scalar) in
             scalar.value < 0x20 || 0x7f..<0xa0 ~= scalar.value
         }

@@ -33,6 +33,11 @@ package enum ProcessMetrics {
             }
             return limit.rlim_cur == rlim_t.max ? .infinity : Double(limit.rlim_cur)
         }
+        registry.sampled(
+            "chronik_log_dropped_lines_total",
+            "Log lines that were dropped because standard error was blocked or failing.",
+            kind: .counter
+        ) { Double(LogOutput.droppedLines) }
         let start = wallSeconds()
         registry.sampled(
             "process_start_time_seconds",

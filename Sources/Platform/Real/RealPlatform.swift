@@ -48,5 +48,7 @@ public final class RealPlatform: HostPlatform {
     }
 
     /// Processors that this process may use: of a container its share, rounded up.
-    public static var processorCount: Int { max(1, Int(clinux_usable_processors())) }
+    public static var processorCount: Int {
+        min(max(1, Int(clinux_usable_processors())), ControlGroupLimits.current.processors ?? .max)
+    }
 }

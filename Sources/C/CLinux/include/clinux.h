@@ -13,6 +13,5 @@ int clinux_open(const char *path, int flags, unsigned mode);
 int clinux_o_direct(void);
 int clinux_set_thread_name(const char *name);
 int clinux_eventfd(void);
-/* Processors that the process may use: those of its affinity, and no more than the quota of its
-   control group rounded up. */
+/* Processors in the affinity mask of the process. */
 int clinux_usable_processors(void);

@@ -1,0 +1,71 @@
+import Glibc
+import Synchronization
+
+/// Standard error, as every log line of the process reaches it.
+///
+/// The caller writes, and may block, until ``startQueue()`` is called. A tool wants that, since it
+/// loses no line; a server does not, since a stalled log collector would stop its event loops.
+package enum LogOutput {
+    private static let backlogBytes = 1 << 20
+    /// Below a Raft heartbeat interval; it is spent once per stall.
+    private static let lineTimeout = Int64.milliseconds(20)
+    private static let exitTimeout = Int64.seconds(2)
+
+    private static let queue = Mutex<LogQueue?>(nil)
+
+    /// From now on a blocked standard error costs lines, not time.
+    package static func startQueue() {
+        queue.withLock { queue in
+            guard queue == nil else { return }
+            queue = LogQueue(
+                capacityBytes: backlogBytes,
+                timeoutNanoseconds: lineTimeout,
+                worker: RealWorker(name: "log", clock: RealClock()),
+                write: { writeBlocking($0) },
+                dropNotice: { count in
+                    Logger("log").line(
+                        .warning,
+                        "dropped log lines because standard error was blocked or failing",
+                        ["lines": "\(count)"]
+                    )
+                }
+            )
+        }
+    }
+
+    /// Writes `text`, which ends in a newline.
+    package static func write(_ text: String) {
+        if let queue = queue.withLock({ $0 }) {
+            queue.append(text)
+        } else {
+            _ = writeBlocking(text)
+        }
+    }
+
+    /// Gives the queued lines two seconds to get out; for just before the process exits.
+    package static func flush() { _ = queue.withLock { $0 }?.flush(nanoseconds: exitTimeout) }
+
+    static var droppedLines: UInt64 { queue.withLock { $0?.dropped.current ?? 0 } }
+
+    /// One write per line where the kernel takes it whole, so that lines never mix.
+    private static func writeBlocking(_ text: String) -> Bool {
+        var text = text
+        return text.withUTF8 { bytes in
+            guard let start = bytes.baseAddress else { return true }
+            var written = 0
+            while written < bytes.count {
+                let count = Glibc.write(STDERR_FILENO, start + written, bytes.count - written)
+                if count > 0 {
+                    written += count
+                } else if count < 0 && errno == EAGAIN {
+                    // A process that shares the descriptor has made it non-blocking.
+                    var wanted = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
+                    poll(&wanted, 1, -1)
+                } else if count == 0 || errno != EINTR {
+                    return false
+                }
+            }
+            return true
+        }
+    }
+}
