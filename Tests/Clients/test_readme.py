@@ -1,109 +1,41 @@
 """What the documentation says is so: its examples run, its names exist, its tables are true."""
 
-import collections
 import pathlib
 import re
 import socket
 import struct
 import subprocess
-import sys
 
 import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
+import manual
 from broker import ENVIRONMENT, ROOT, SERVER
+from manual import BLOCK_SECONDS, BLOCKS, PAGES
 
-README = ROOT / "README.md"
-BENCHMARKS = ROOT / "docs/benchmarks.md"
-PAGES = [
-    README,
-    ROOT / "ARCHITECTURE.md",
-    ROOT / "CONTRIBUTING.md",
-    ROOT / "CHANGELOG.md",
-    *sorted((ROOT / "docs").rglob("*.md")),
-]
-ADDRESS = "127.0.0.1:9092"
-NOT_RUN = re.compile(r"<!-- not run: .+ -->$")
-# Blocks that may be shown without being run: they start this suite, or a broker for good, or take
-# minutes.
-NOT_RUN_COMMANDS = {"make run", "make test", "scripts/benchmark standalone"}
-BLOCK_SECONDS = 120
 # Properties of clients, which are no settings of the broker.
 CLIENT_PROPERTIES = {"enable.idempotence", "fetch.min.bytes"}
 
-Block = collections.namedtuple("Block", "section language text is_run place")
 
-
-def blocks(page):
-    """The fenced blocks of a page, in order, each with the heading it is under."""
-    found, section, fence, before = [], "", None, ""
-    for number, line in enumerate(page.read_text().splitlines(), 1):
-        if fence is not None:
-            if line == "```":
-                language, start, is_run = fence
-                place = f"{page.name}:{start}"
-                found.append(Block(section, language, "\n".join(body) + "\n", is_run, place))
-                fence, before = None, ""
-            else:
-                body.append(line)
-        elif line.startswith("```"):
-            fence, body = (line[3:], number, not NOT_RUN.match(before)), []
-        else:
-            if line.startswith("## "):
-                section = line[3:]
-            before = line or before
-    assert fence is None, "a block is not closed"
-    return found
-
-
-BLOCKS = blocks(README) + [block for block in blocks(BENCHMARKS) if block.language]
-SECTIONS = list(dict.fromkeys(block.section for block in BLOCKS))
-
-
-def run(block, broker, folder):
-    """Runs an example as it stands, but for where the broker and the programs are."""
-    text = block.text.replace(ADDRESS, broker.address)
-    text = text.replace(".build/release/", f"{pathlib.Path(SERVER).resolve().parent}/")
-    text = text.replace("--duration 10s", "--duration 1s").replace("--rate 10000", "--rate 1000")
-    if block.language == "python":
-        command = [sys.executable, "-c", text]
-    else:
-        command = ["bash", "-euo", "pipefail", "-c", text]
-    done = subprocess.run(
-        command,
-        cwd=folder,
-        capture_output=True,
-        text=True,
-        timeout=BLOCK_SECONDS,
-        env=ENVIRONMENT,
-    )
-    assert done.returncode == 0, f"{block.place} failed:\n{done.stdout}{done.stderr}"
-    return done.stdout
-
-
-@pytest.mark.parametrize("section", SECTIONS)
+@pytest.mark.parametrize("section", manual.sections(manual.BROKER))
 def test_examples_run_and_print_what_is_shown(broker, section, tmp_path):
-    printed = None
-    for block in BLOCKS:
-        if block.section != section:
-            continue
-        if block.language == "text":
-            assert printed == block.text, f"{block.place} shows something else"
-            printed = None
-        elif block.language == "toml":
-            (tmp_path / "chronik.toml").write_text(block.text)
-        elif block.is_run:
-            assert block.language in ("sh", "python"), f"{block.place} cannot be run"
-            printed = run(block, broker, tmp_path)
+    manual.run_section(
+        section,
+        tmp_path,
+        {"127.0.0.1:9092": broker.address, "127.0.0.1:9644": broker.admin_address},
+    )
 
 
 def test_only_commands_that_start_a_broker_or_this_suite_are_not_run():
-    left_out = [block.text.strip() for block in BLOCKS if not block.is_run]
-    assert set(left_out) == NOT_RUN_COMMANDS and len(left_out) == len(NOT_RUN_COMMANDS)
+    assert sorted(block.text.splitlines()[-1] for block in BLOCKS if not block.is_run) == sorted(
+        manual.NOT_RUN_COMMANDS
+    )
 
 
 def test_each_line_of_a_configuration_file_is_taken(tmp_path):
     examples = [block for block in BLOCKS if block.language == "toml"]
+    # A list of nodes is checked by the command that follows it on its page.
+    examples = [block for block in examples if "[[nodes]]" not in block.text]
     assert examples
     for block in examples:
         path = tmp_path / "example.toml"
@@ -172,17 +104,10 @@ def is_file(name):
     return name.endswith((".swift", ".py", ".toml", ".md", ".properties", ".metadata", ".wal", ".json"))
 
 
-def table(name):
-    """The rows of the first table of a page."""
-    text = (ROOT / "docs" / name).read_text().split("\n## ")[0]
-    rows = [line for line in text.splitlines() if line.startswith("| ")]
-    return [[cell.strip() for cell in row.split("|")[1:-1]] for row in rows[1:]]
-
-
 def test_the_limits_are_the_defaults():
     settings = reference()[1]
     checked = 0
-    for what, limit, keys, _ in table("limits.md"):
+    for what, limit, keys, _ in manual.rows("docs/limits.md"):
         for key in re.findall(r"`([^`]+)`", keys)[:1]:
             shown = "2147483647" if limit == "no limit" else limit.replace(",", "")
             shown = shown.replace(" minutes", "m").replace(" bytes", "").replace(" ", "")
@@ -224,7 +149,7 @@ def test_the_table_of_apis_is_what_the_broker_answers(broker):
     source = (ROOT / "Sources/KafkaMessages/Generated/APIKey.swift").read_text()
     names = {int(n): name for name, n in re.findall(r"case (\w+) = (\d+)", source)}
     shown = []
-    for key, name, versions in table("protocol.md"):
+    for key, name, versions in manual.rows("docs/protocol.md"):
         assert name[0].lower() + name[1:] == names[int(key)]
         low, _, high = versions.partition("–")
         shown.append((int(key), int(low), int(high or low)))

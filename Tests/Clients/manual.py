@@ -1,0 +1,147 @@
+"""The pages of the manual: their tables, and their examples as something to run."""
+
+import os
+import pathlib
+import re
+import subprocess
+import sys
+from typing import NamedTuple
+
+from broker import ENVIRONMENT, ROOT, SERVER
+
+PAGES = [
+    ROOT / "README.md",
+    ROOT / "ARCHITECTURE.md",
+    ROOT / "CONTRIBUTING.md",
+    ROOT / "CHANGELOG.md",
+    *sorted((ROOT / "docs").rglob("*.md")),
+]
+BLOCK_SECONDS = 120
+NOT_RUN = re.compile(r"<!-- not run: .+ -->$")
+# The last line of each block that is shown without being run. These start this suite or a broker
+# for good, build a program, measure at full load, or need files from outside the repository.
+NOT_RUN_COMMANDS = [
+    "make run",
+    "make test",
+    "make build-sim",
+    "scripts/benchmark cluster",
+    ".build/release/chronik-bench raft-wire",
+    ".build/planted/release/chronik-sim planted --seeds 1-1000",
+    ".build/planted/release/chronik-sim cluster --seed 1 --seconds 12 --endless"
+    " --plant fetch-skips",
+    "    Sources/KafkaMessages/Generated --samples Tests/KafkaMessagesTests/Generated",
+]
+SHORTER_RUNS = {"--duration 10s": "--duration 1s", "--rate 10000": "--rate 1000"}
+
+# What the examples of a section need, which decides the test that runs them.
+BROKER, CLUSTER, SIMULATOR = "broker", "cluster", "simulator"
+
+
+class Block(NamedTuple):
+    section: str
+    language: str
+    text: str
+    is_run: bool
+    place: str
+
+
+def blocks(page):
+    """The fenced blocks of a page, in order, each with the heading it is under."""
+    found, heading, fence, body, before = [], "", None, [], ""
+    for number, line in enumerate(page.read_text().splitlines(), 1):
+        if fence is None and line.startswith("```"):
+            fence, body = (line[3:], number, not NOT_RUN.match(before)), []
+        elif fence is None:
+            if line.startswith("## "):
+                heading = line[3:]
+            before = line or before
+        elif line == "```":
+            language, start, is_run = fence
+            text = "\n".join(body) + "\n"
+            found.append(
+                Block(f"{page.name}#{heading}", language, text, is_run, f"{page.name}:{start}")
+            )
+            fence, before = None, ""
+        else:
+            body.append(line)
+    assert fence is None, f"{page.name}: a block is not closed"
+    return found
+
+
+# Blocks without a language are diagrams. The Swift tests compile the Swift blocks, and the server
+# generates the configuration reference.
+BLOCKS = [
+    block
+    for page in PAGES
+    if page.name != "configuration.md"
+    for block in blocks(page)
+    if block.language not in ("", "swift")
+]
+
+
+def sections(need):
+    """The sections whose examples need a broker, a cluster on fixed ports, or the simulator."""
+    commands = {}
+    for block in BLOCKS:
+        if block.is_run:
+            commands[block.section] = commands.get(block.section, "") + block.text
+
+    def need_of(text):
+        if "chronik-sim" in text:
+            return SIMULATOR
+        return CLUSTER if "scripts/cluster" in text else BROKER
+
+    return [section for section, text in commands.items() if need_of(text) == need]
+
+
+def run_section(section, folder, replacements, environment=ENVIRONMENT):
+    """Runs the examples of a section in order, in a folder that stands in for the checkout.
+
+    A `toml` block becomes chronik.toml, and a `text` block is the output of the block before it.
+    """
+    (folder / "docs").mkdir()
+    for name in ("Makefile", "scripts"):
+        os.symlink(ROOT / name, folder / name)
+    replacements = {
+        **replacements,
+        **SHORTER_RUNS,
+        ".build/release/": f"{pathlib.Path(SERVER).resolve().parent}/",
+    }
+    printed = None
+    for block in BLOCKS:
+        if block.section != section or not block.is_run:
+            continue
+        if block.language == "text":
+            assert printed == block.text, f"{block.place} shows something else:\n{printed}"
+            printed = None
+        elif block.language == "toml":
+            (folder / "chronik.toml").write_text(block.text)
+        else:
+            printed = run(block, folder, replacements, environment)
+
+
+def run(block, folder, replacements, environment):
+    pattern = "|".join(map(re.escape, replacements))
+    text = re.sub(pattern, lambda match: replacements[match[0]], block.text)
+    interpreters = {"python": [sys.executable, "-c"], "sh": ["bash", "-euo", "pipefail", "-c"]}
+    assert block.language in interpreters, f"{block.place} cannot be run"
+    done = subprocess.run(
+        [*interpreters[block.language], text],
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        timeout=BLOCK_SECONDS,
+        env=environment,
+    )
+    assert done.returncode == 0, f"{block.place} failed:\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def rows(name, heading=None):
+    """The cells of the tables of a page, or of one of its sections, without their header rows."""
+    text = (ROOT / name).read_text()
+    if heading:
+        text = text.split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    tables = re.findall(r"^\|[-:|]+\|\n((?:\|.*\n)+)", text, re.M)
+    lines = [line for table in tables for line in table.splitlines()]
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines]

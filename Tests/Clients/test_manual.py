@@ -1,0 +1,71 @@
+"""The manual's indexes and tables agree with each other and with the sources."""
+
+import re
+import runpy
+
+import pytest
+
+from broker import ROOT
+from manual import rows
+
+
+def source(name):
+    [path] = (ROOT / "Sources").rglob(name)
+    return path.read_text()
+
+
+def names_in(page, heading):
+    """The code spans in the first column of a section's tables."""
+    return sorted(name for row in rows(page, heading) for name in re.findall(r"`(.+?)`", row[0]))
+
+
+def test_the_readme_links_to_every_page():
+    linked = set(re.findall(r"\]\((docs/[\w-]+\.md)", (ROOT / "README.md").read_text()))
+    assert linked == {f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md")}
+
+
+def test_the_index_lists_every_decision_by_its_title():
+    folder = ROOT / "docs/decisions"
+    listed = re.findall(r"^- \[(.+)\]\((.+)\)$", (folder / "README.md").read_text(), re.M)
+    records = sorted(folder.glob("0*.md"))
+    assert listed == [(path.read_text().split("\n")[0][2:], path.name) for path in records]
+
+
+@pytest.mark.parametrize(
+    ("kind", "heading"), [("standalone", "One broker"), ("cluster", "Three nodes")]
+)
+def test_the_benchmark_tables_have_the_rows_that_the_script_prints(kind, heading):
+    printed = []
+    for load in runpy.run_path(str(ROOT / "scripts/benchmark"))["LOADS"][kind]:
+        printed.append(load.name)
+        if load.beside_unsynced:
+            printed.append(f"{load.name}, nothing synced")
+    assert [row[0] for row in rows("docs/benchmarks.md", heading)] == printed
+
+
+def test_the_figures_of_the_readme_are_the_medians_of_the_benchmarks():
+    columns = {"records/s": 1, "p50 ms": 2}
+    headline = rows("README.md", "Performance")
+    assert headline
+    for load, measure, *shown in headline:
+        for heading, figure in zip(("One broker", "Three nodes"), shown, strict=True):
+            [row] = [row for row in rows("docs/benchmarks.md", heading) if row[0] == load]
+            assert figure == row[columns[measure]].split(" (")[0], f"{heading}: {load}"
+
+
+def test_the_table_of_modules_has_every_library_module():
+    modules = re.findall(r'^ +module\(\s*"(\w+)"', (ROOT / "Package.swift").read_text(), re.M)
+    assert names_in("ARCHITECTURE.md", "Modules") == sorted(modules)
+
+
+@pytest.mark.parametrize(
+    ("page", "heading", "file", "pattern"),
+    [
+        ("cluster-simulation.md", "Faults", "ClusterFaults.swift", r'\("([a-z-]+)", \.'),
+        ("cluster-simulation.md", "Planted bugs", "PlantedClusterBug.swift", r'case \w+ = "(.+)"'),
+        ("raft-simulation.md", "Faults", "Faults.swift", r'\("([a-z-]+)", \.'),
+        ("raft-simulation.md", "Planted bugs", "PlantedBug.swift", r'case \w+ = "(.+)"'),
+    ],
+)
+def test_the_simulation_pages_name_every_fault_and_planted_bug(page, heading, file, pattern):
+    assert names_in(f"docs/{page}", heading) == sorted(re.findall(pattern, source(file)))
