@@ -75,6 +75,14 @@ open class FileSystem: @unchecked Sendable {
         preconditionFailure("a file system without an implementation")
     }
 
+    /// The size of the volume that holds `path`.
+    open func totalBytes(_ path: String) throws(FileError) -> Int {
+        preconditionFailure("a file system without an implementation")
+    }
+
+    /// The path from the root of a file or directory that exists.
+    open func absolutePath(_ path: String) throws(FileError) -> String { path }
+
     /// Takes the directory for this process alone until the returned lock is gone.
     ///
     /// - Throws: `EAGAIN` when another process holds it.

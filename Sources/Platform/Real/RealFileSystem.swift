@@ -105,11 +105,34 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
     }
 
     override func availableBytes(_ path: String) throws(FileError) -> Int {
+        let status = try volumeStatus(path)
+        return Int(status.f_bavail) * Int(status.f_frsize)
+    }
+
+    override func totalBytes(_ path: String) throws(FileError) -> Int {
+        let status = try volumeStatus(path)
+        // Some network file systems report more than 2^63 bytes.
+        let bytes = Int(clamping: status.f_blocks).multipliedReportingOverflow(
+            by: Int(status.f_frsize)
+        )
+        return bytes.overflow ? .max : bytes.partialValue
+    }
+
+    private func volumeStatus(_ path: String) throws(FileError) -> statvfs {
         var status = statvfs()
         guard statvfs(path, &status) == 0 else {
             throw FileError(errno: errno, operation: "statvfs", path: path)
         }
-        return Int(status.f_bavail) * Int(status.f_frsize)
+        return status
+    }
+
+    override func absolutePath(_ path: String) throws(FileError) -> String {
+        guard !path.hasPrefix("/") else { return path }
+        guard let resolved = realpath(path, nil) else {
+            throw FileError(errno: errno, operation: "realpath", path: path)
+        }
+        defer { free(resolved) }
+        return String(cString: resolved)
     }
 
     override func lock(_ path: String) throws(FileError) -> AnyObject {

@@ -328,6 +328,11 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         return capacity == .max ? 1 << 40 : max(0, capacity - usedBytes)
     }
 
+    package override func totalBytes(_ path: String) throws(FileError) -> Int {
+        guard isOn else { throw error(.powerCut, .read, path) }
+        return capacity == .max ? 1 << 40 : capacity
+    }
+
     package override func lock(_ path: String) throws(FileError) -> AnyObject {
         guard isOn else { throw error(.powerCut, .open, path) }
         guard locks.insert(path).inserted else { throw error(.locked, .open, path) }
