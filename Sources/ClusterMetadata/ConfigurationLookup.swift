@@ -13,6 +13,12 @@ package struct ConfigurationLookup {
         package let name: String
         package let value: String
         package let source: ConfigurationSource
+
+        package init(name: String, value: String, source: ConfigurationSource) {
+            self.name = name
+            self.value = value
+            self.source = source
+        }
     }
 
     private let topic: [String: String]
@@ -43,15 +49,18 @@ package struct ConfigurationLookup {
         return layers
     }
 
-    package var effective: EffectiveTopicConfiguration {
-        EffectiveTopicConfiguration { key in
-            var found = ""
-            visitLayers(of: key) { _, value, _ in
-                found = value
-                return false
-            }
-            return found
+    /// The value of the layer that counts.
+    func value(of key: TopicConfigurationKey) -> String {
+        var found = ""
+        visitLayers(of: key) { _, value, _ in
+            found = value
+            return false
         }
+        return found
+    }
+
+    package var effective: EffectiveTopicConfiguration {
+        EffectiveTopicConfiguration { value(of: $0) }
     }
 
     /// The layers that set the key, until `body` has seen enough.

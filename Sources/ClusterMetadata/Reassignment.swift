@@ -19,21 +19,16 @@ extension MetadataController {
         isRetry: Bool = false
     ) throws(MetadataProblem) -> Decision<Void> {
         guard let topic = decided.topic(name), index >= 0, index < topic.partitions.count else {
-            throw .init(.unknownTopicOrPartition, "there is no partition \(name)-\(index)")
+            throw .init(
+                .unknownTopicOrPartition,
+                "there is no partition \(index) of topic \(name.quotedInput)"
+            )
         }
         let partition = topic.partitions[Int(index)]
         let old = partition.assignment
         let new: ReplicaAssignment
         if let target {
             try checkReplicas(target)
-            let key = TopicConfigurationKey.minInSyncReplicas
-            try checkMinInSync(
-                key,
-                topic.configs[key],
-                replicas: target.count,
-                "the replicas that \(name)-\(index) is to have; set it lower first",
-                or: .invalidReplicaAssignment
-            )
             new = old.retargeted(target)
         } else {
             guard old.isReassigning else {
@@ -47,6 +42,23 @@ extension MetadataController {
         }
         guard new != old else { return Decision(records: [], answer: ()) }
         return decide([.assignment(groupID: partition.groupID, new)], ())
+    }
+
+    /// Throws if a reassignment that is otherwise valid changes the number of replicas (KIP-860).
+    package func checkKeepsReplicationFactor(
+        _ asked: MetadataCommand.PartitionReassignment
+    ) throws(MetadataProblem) {
+        guard let target = asked.replicas, let topic = decided.topic(asked.topic),
+            topic.partitions.indices.contains(Int(asked.partition))
+        else { return }
+        try checkReplicas(target)
+        let current = topic.partitions[Int(asked.partition)].assignment.target.count
+        guard target.count != current else { return }
+        throw .init(
+            .invalidReplicationFactor,
+            "the replication factor would change from \(current) to \(target.count), which the"
+                + " request does not allow"
+        )
     }
 
     /// What the leader of a group says of its members, once they have changed.

@@ -1,41 +1,46 @@
-/// The configuration keys of a topic: what they mean, what they may be, what they default to.
+import KafkaProtocol
+
+/// A configuration key of a topic: its meaning, its values and its default.
 ///
-/// Every key that Kafka's tools ask for is here, so that DescribeConfigs can list all of them;
-/// names and defaults are those of Kafka's topic configuration reference.
+/// Every topic key of Kafka 4.3 is here, under Kafka's name.
 package struct TopicConfigurationKey: Sendable {
-    package enum Kind: Sendable, Equatable {
-        case int(ClosedRange<Int64>)
-        case long(ClosedRange<Int64>)
-        case boolean
-        case double(ClosedRange<Double>)
-        case choice([String])
-        /// Comma-separated values out of the choices; none named means any.
-        case list([String])
+    /// Which of the values that Kafka accepts are accepted here.
+    enum Support: Sendable {
+        case full
+        /// Values other than the default need the level: older nodes would ignore them.
+        case since(FeatureLevel)
+        /// Every value is stored and described, and changes nothing.
+        case noEffect(reason: String)
+        /// The value, or a list that holds it, would promise what the broker does not do.
+        case refusing(String, remedy: String)
     }
 
     package let name: String
-    package let kind: Kind
+    package let type: ConfigurationValueType
     package let defaultValue: String
     /// The broker-wide key that sets the default of all topics, where there is one.
     package let brokerKey: String?
     package let documentation: String
-    /// Set where the value cannot be changed: why not, and what to do instead.
-    package let whyFixed: String?
+    private let support: Support
 
     init(
         _ name: String,
-        _ kind: Kind,
+        _ type: ConfigurationValueType,
         _ defaultValue: String,
         broker brokerKey: String? = nil,
-        fixed whyFixed: String? = nil,
+        support: Support = .full,
         _ documentation: String
     ) {
         self.name = name
-        self.kind = kind
+        self.type = type
         self.defaultValue = defaultValue
         self.brokerKey = brokerKey
-        self.documentation = documentation
-        self.whyFixed = whyFixed
+        self.support = support
+        if case .noEffect(let reason) = support {
+            self.documentation = "\(documentation) Has no effect: \(reason)."
+        } else {
+            self.documentation = documentation
+        }
     }
 
     package static let minInSyncReplicas = "min.insync.replicas"
@@ -44,58 +49,52 @@ package struct TopicConfigurationKey: Sendable {
         all.first { $0.name == name }
     }
 
-    /// The longest string the protocol can tell of.
+    /// The keys described for a topic with these overrides: an internal key only where it is set.
+    package static func listed(for overrides: [String: String]) -> [TopicConfigurationKey] {
+        all.filter { !$0.name.hasPrefix("internal.") || overrides[$0.name] != nil }
+    }
+
+    /// The longest string the protocol can carry.
     private static let maxValueBytes = Int(Int16.max)
 
-    /// Why `value` cannot be the key's value; `nil` when it can.
-    package func problem(with value: String) -> String? {
-        guard value.utf8.count <= Self.maxValueBytes else {
-            return "\(name) has at most \(Self.maxValueBytes) bytes, not \(value.utf8.count)"
+    /// The form in which a value is stored.
+    ///
+    /// - Throws: `INVALID_CONFIG` if the value is malformed or cannot be honoured at this level.
+    package func validated(_ text: String, at level: FeatureLevel) throws(MetadataProblem) -> String
+    {
+        guard text.utf8.count <= Self.maxValueBytes else {
+            throw .init(
+                .invalidConfig,
+                "\(name) has at most \(Self.maxValueBytes) bytes, not \(text.utf8.count)"
+            )
         }
-        switch kind {
-        case .int(let range), .long(let range):
-            guard let number = Int64(value), range.contains(number) else {
-                return "\(name) is a whole number from \(range.lowerBound) to \(range.upperBound),"
-                    + " not '\(value)'"
-            }
-        case .double(let range):
-            guard let number = Double(value), range.contains(number) else {
-                return "\(name) is a number from \(range.lowerBound) to \(range.upperBound),"
-                    + " not '\(value)'"
-            }
-        case .boolean:
-            guard value == "true" || value == "false" else {
-                return "\(name) is true or false, not '\(value)'"
-            }
-        case .choice(let choices):
-            guard choices.contains(value) else {
-                return "\(name) is one of \(choices.joined(separator: ", ")), not '\(value)'"
-            }
-        case .list(let choices):
-            for part in value.split(separator: ",") where !choices.isEmpty {
-                guard choices.contains(String(part)) else {
-                    return "\(name) lists \(choices.joined(separator: ", ")), not '\(part)'"
-                }
-            }
+        guard let value = type.canonical(text) else {
+            throw .init(.invalidConfig, "\(name) is \(text.quotedInput); expected \(type.allowed)")
         }
-        if let whyFixed, value != defaultValue {
-            return "\(name) can only be '\(defaultValue)', not '\(value)': \(whyFixed)"
+        switch support {
+        case .since(let needed) where level < needed && value != defaultValue:
+            throw .init(
+                .invalidConfig,
+                "\(name)=\(value) needs level \(needed) of the feature \(FeatureLevel.featureName),"
+                    + " and the cluster is at \(level); upgrade every node and do not hold the"
+                    + " level back with feature.level.max"
+            )
+        case .refusing(let refused, let remedy)
+        where ConfigurationValueType.elements(of: value).contains(refused):
+            throw .init(.invalidConfig, "\(name)=\(refused) is not supported: \(remedy)")
+        default: return value
         }
-        return nil
     }
 }
 
 extension TopicConfigurationKey {
-    private static let nothingCompacts =
-        "nothing is compacted yet; use retention.ms and retention.bytes"
-    private static let nothingCompresses =
-        "batches are kept as they were sent; set the compression of the producers"
-    private static let noThrottle =
-        "replicas are not throttled one by one; raft.snapshot.bytes.per.second bounds catching up"
-    private static let noTiers = "there is no tiered storage yet"
+    private static let noCompaction = Support.noEffect(reason: "no topic is compacted")
+    private static let noThrottle = Support.noEffect(
+        reason: "raft.snapshot.bytes.per.second limits the catch-up of all replicas"
+    )
+    private static let noTiers = Support.noEffect(reason: "there is no tiered storage")
 
-    private static let positiveLong: Kind = .long(0...Int64.max)
-    private static let longOrUnlimited: Kind = .long(-1...Int64.max)
+    private static let positiveLong: ConfigurationValueType = .long(0...Int64.max)
 
     /// Sorted by name.
     package static let all: [TopicConfigurationKey] = [
@@ -104,44 +103,47 @@ extension TopicConfigurationKey {
             .list(["delete", "compact"]),
             "delete",
             broker: "log.cleanup.policy",
-            fixed: nothingCompacts,
-            "What happens to old data: it is deleted by retention."
+            support: .refusing(
+                "compact",
+                remedy: "use cleanup.policy=delete with retention.ms and retention.bytes"
+            ),
+            "What happens to old data: 'delete' applies retention, an empty list keeps it all."
         ),
         .init(
             "compression.gzip.level",
-            .int(-1...9),
+            .int(-1...9, except: 0),
             "-1",
-            fixed: nothingCompresses,
-            "Level used when the broker compresses."
+            broker: "compression.gzip.level",
+            "Level used when compression.type is gzip."
         ),
         .init(
             "compression.lz4.level",
             .int(1...17),
             "9",
-            fixed: nothingCompresses,
-            "Level used when the broker compresses."
+            broker: "compression.lz4.level",
+            "Level used when compression.type is lz4."
         ),
         .init(
             "compression.type",
             .choice(["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
             "producer",
             broker: "compression.type",
-            fixed: nothingCompresses,
+            support: .since(.level2),
             "The codec of stored batches; 'producer' keeps each batch as it was sent."
         ),
         .init(
             "compression.zstd.level",
             .int(-131_072...22),
             "3",
-            fixed: nothingCompresses,
-            "Level used when the broker compresses."
+            broker: "compression.zstd.level",
+            "Level used when compression.type is zstd."
         ),
         .init(
             "delete.retention.ms",
             positiveLong,
             "86400000",
             broker: "log.cleaner.delete.retention.ms",
-            fixed: nothingCompacts,
+            support: noCompaction,
             "How long a compacted topic keeps the markers of deleted keys."
         ),
         .init(
@@ -149,8 +151,8 @@ extension TopicConfigurationKey {
             positiveLong,
             "0",
             broker: "log.segment.delete.delay.ms",
-            fixed: "a removed segment leaves the disk at once",
-            "How long a removed segment stays on disk: it is removed at once."
+            support: .noEffect(reason: "a segment is deleted at once, and open reads finish"),
+            "How long a removed segment stays on disk."
         ),
         .init(
             "flush.messages",
@@ -168,9 +170,9 @@ extension TopicConfigurationKey {
         ),
         .init(
             "follower.replication.throttled.replicas",
-            .list([]),
+            .replicaList,
             "",
-            fixed: noThrottle,
+            support: noThrottle,
             "Replicas whose following is throttled."
         ),
         .init(
@@ -181,24 +183,33 @@ extension TopicConfigurationKey {
             "Bytes of log between two offset index entries."
         ),
         .init(
-            "leader.replication.throttled.replicas",
-            .list([]),
+            "internal.segment.bytes",
+            .int(14...Int64(Int32.max)),
             "",
-            fixed: noThrottle,
+            support: .since(.level2),
+            "Overrides segment.bytes; test suites written for Kafka set it to get small segments."
+        ),
+        .init(
+            "leader.replication.throttled.replicas",
+            .replicaList,
+            "",
+            support: noThrottle,
             "Replicas whose leading is throttled."
         ),
         .init(
             "local.retention.bytes",
             .long(-2...Int64.max),
             "-2",
-            fixed: noTiers,
+            broker: "log.local.retention.bytes",
+            support: noTiers,
             "Bytes kept on the local disk when object storage holds the rest; -2: retention.bytes."
         ),
         .init(
             "local.retention.ms",
             .long(-2...Int64.max),
             "-2",
-            fixed: noTiers,
+            broker: "log.local.retention.ms",
+            support: noTiers,
             "Time kept on the local disk when object storage holds the rest; -2: retention.ms."
         ),
         .init(
@@ -206,7 +217,7 @@ extension TopicConfigurationKey {
             .long(1...Int64.max),
             "9223372036854775807",
             broker: "log.cleaner.max.compaction.lag.ms",
-            fixed: nothingCompacts,
+            support: noCompaction,
             "The longest a record may stay uncompacted."
         ),
         .init(
@@ -239,10 +250,10 @@ extension TopicConfigurationKey {
         ),
         .init(
             "min.cleanable.dirty.ratio",
-            .double(0...1),
+            .ratio,
             "0.5",
             broker: "log.cleaner.min.cleanable.ratio",
-            fixed: nothingCompacts,
+            support: noCompaction,
             "The share of uncompacted bytes at which compaction starts."
         ),
         .init(
@@ -250,7 +261,7 @@ extension TopicConfigurationKey {
             positiveLong,
             "0",
             broker: "log.cleaner.min.compaction.lag.ms",
-            fixed: nothingCompacts,
+            support: noCompaction,
             "The shortest a record stays uncompacted."
         ),
         .init(
@@ -265,40 +276,43 @@ extension TopicConfigurationKey {
             .boolean,
             "false",
             broker: "log.preallocate",
-            fixed: "segments are written in large pieces",
+            support: .noEffect(reason: "segments are written in large pieces"),
             "Whether segment files are allocated in advance."
         ),
         .init(
             "remote.log.copy.disable",
             .boolean,
             "false",
-            fixed: noTiers,
+            support: noTiers,
             "Stops copying segments to object storage."
         ),
         .init(
             "remote.log.delete.on.disable",
             .boolean,
             "false",
-            fixed: noTiers,
+            support: noTiers,
             "Deletes what object storage holds when it is switched off."
         ),
         .init(
             "remote.storage.enable",
             .boolean,
             "false",
-            fixed: noTiers,
+            support: .refusing(
+                "true",
+                remedy: "there is no tiered storage; size retention.bytes for the local disk"
+            ),
             "Whether old segments move to object storage."
         ),
         .init(
             "retention.bytes",
-            longOrUnlimited,
+            .long(Int64.min...Int64.max),
             "-1",
             broker: "log.retention.bytes",
-            "The size at which a partition's oldest segments go; -1: no limit."
+            "The size at which a partition's oldest segments go; negative: no limit."
         ),
         .init(
             "retention.ms",
-            longOrUnlimited,
+            .long(-1...Int64.max),
             "604800000",
             broker: "log.retention.ms",
             "The age at which a segment goes; -1: never."
@@ -322,7 +336,7 @@ extension TopicConfigurationKey {
             positiveLong,
             "0",
             broker: "log.roll.jitter.ms",
-            fixed: "segments of different partitions close independently",
+            support: .noEffect(reason: "each segment closes after segment.ms"),
             "Random time taken off segment.ms, so that not all segments close at once."
         ),
         .init(
@@ -337,64 +351,11 @@ extension TopicConfigurationKey {
             .boolean,
             "false",
             broker: "unclean.leader.election.enable",
-            fixed: "a replica that may lack acknowledged records never leads",
+            support: .refusing(
+                "true",
+                remedy: "a replica that may lack acknowledged records never leads; set it to false"
+            ),
             "Always false: a replica that may lack acknowledged records never leads."
         ),
     ]
-}
-
-/// What applies to a topic once overrides, the broker's settings and the defaults are laid over
-/// one another.
-package struct EffectiveTopicConfiguration: Sendable, Equatable {
-    package var retentionMilliseconds: Int64
-    package var retentionBytes: Int64
-    package var segmentBytes: Int
-    package var segmentMilliseconds: Int64
-    package var indexIntervalBytes: Int
-    package var maxMessageBytes: Int
-    package var usesLogAppendTime: Bool
-    package var timestampBeforeMaxMilliseconds: Int64
-    package var timestampAfterMaxMilliseconds: Int64
-    package var indexBytes: Int
-    package var minInSyncReplicas: Int
-
-    package init(_ lookup: (TopicConfigurationKey) -> String) {
-        func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }
-        // A later version may compact instead: nothing of that may go for its age.
-        let deletes = lookup(Keys.cleanupPolicy).split(separator: ",").contains("delete")
-        retentionMilliseconds = deletes ? long(Keys.retentionMilliseconds) : -1
-        retentionBytes = deletes ? long(Keys.retentionBytes) : -1
-        segmentBytes = Int(long(Keys.segmentBytes))
-        segmentMilliseconds = long(Keys.segmentMilliseconds)
-        indexIntervalBytes = Int(long(Keys.indexIntervalBytes))
-        maxMessageBytes = Int(long(Keys.maxMessageBytes))
-        usesLogAppendTime = lookup(Keys.timestampType) == "LogAppendTime"
-        timestampBeforeMaxMilliseconds = long(Keys.timestampBeforeMax)
-        timestampAfterMaxMilliseconds = long(Keys.timestampAfterMax)
-        indexBytes = Int(long(Keys.indexBytes))
-        minInSyncReplicas = Int(long(Keys.minInSyncReplicas))
-    }
-
-    /// Looked up once: a topic's configuration is worked out whenever one of its keys changes.
-    private enum Keys {
-        static let cleanupPolicy = key("cleanup.policy")
-        static let retentionMilliseconds = key("retention.ms")
-        static let retentionBytes = key("retention.bytes")
-        static let segmentBytes = key("segment.bytes")
-        static let segmentMilliseconds = key("segment.ms")
-        static let indexIntervalBytes = key("index.interval.bytes")
-        static let maxMessageBytes = key("max.message.bytes")
-        static let timestampType = key("message.timestamp.type")
-        static let timestampBeforeMax = key("message.timestamp.before.max.ms")
-        static let timestampAfterMax = key("message.timestamp.after.max.ms")
-        static let indexBytes = key("segment.index.bytes")
-        static let minInSyncReplicas = key(TopicConfigurationKey.minInSyncReplicas)
-
-        private static func key(_ name: String) -> TopicConfigurationKey {
-            guard let key = TopicConfigurationKey.named(name) else {
-                preconditionFailure("there is no key \(name)")
-            }
-            return key
-        }
-    }
 }

@@ -45,18 +45,13 @@ extension MetadataController {
         guard decided.topicNames[id] == nil, !decided.removedTopics.contains(id) else {
             throw .init(.unknownTopicId, "the id \(id) was that of a topic removed meanwhile")
         }
+        let configs = try overrides(from: topic.configs)
         let placement = try placement(of: topic, seed: id.low)
         try checkRoom(for: placement.count)
         var records: [MetadataRecord] = [.topic(id: id, name: topic.name)]
         records += partitionRecords(placement, of: id, from: 0)
-        for config in topic.configs {
-            guard let value = config.value else { continue }
-            try checkTopicConfig(
-                config.key,
-                value,
-                replicas: placement.map(\.count).min() ?? 0
-            )
-            records.append(.topicConfig(topicID: id, key: config.key, value: value))
+        for key in configs.keys.sorted() {
+            records.append(.topicConfig(topicID: id, key: key, value: configs[key]))
         }
         var preview = self
         let decision = preview.decide(records, ())
@@ -108,7 +103,7 @@ extension MetadataController {
         validateOnly: Bool
     ) throws(MetadataProblem) -> Decision<Void> {
         guard let topic = decided.topic(name) else {
-            throw .init(.unknownTopicOrPartition, "topic '\(name)' does not exist")
+            throw .init(.unknownTopicOrPartition, "topic \(name.quotedInput) does not exist")
         }
         guard !topic.isInternal else {
             throw .init(.invalidPartitions, "'\(name)' is the broker's own topic")
@@ -120,14 +115,8 @@ extension MetadataController {
                 "topic '\(name)' has \(old) partitions; \(count) is not more"
             )
         }
-        guard !topic.partitions.contains(where: \.assignment.isReassigning) else {
-            throw .init(
-                .reassignmentInProgress,
-                "partitions of '\(name)' are being reassigned; add others when that is done"
-            )
-        }
         try checkRoom(for: Int(count - old))
-        let replicationFactor = topic.partitions.first?.replicas.count ?? 1
+        let replicationFactor = topic.partitions.first?.assignment.target.count ?? 1
         let placement: [[Int32]]
         if let assignments {
             guard assignments.count == Int(count - old) else {
@@ -136,7 +125,7 @@ extension MetadataController {
                     "\(assignments.count) assignments for \(count - old) new partitions"
                 )
             }
-            for replicas in assignments { try checkReplicas(replicas, count: replicationFactor) }
+            for replicas in assignments { try checkFounders(replicas, count: replicationFactor) }
             placement = assignments
         } else {
             var chosen = try ReplicaPlacement(
@@ -196,9 +185,16 @@ extension MetadataController {
                 )
             }
             for replicas in topic.assignments {
-                try checkReplicas(replicas, count: topic.assignments[0].count)
+                try checkFounders(replicas, count: topic.assignments[0].count)
             }
             return topic.assignments
+        }
+        guard topic.replicationFactor == -1 || topic.replicationFactor > 0 else {
+            throw .init(
+                .invalidReplicationFactor,
+                "the replication factor is \(topic.replicationFactor); expected at least 1, or -1"
+                    + " for the default"
+            )
         }
         let count = topic.partitions == -1 ? settings.defaultPartitions : topic.partitions
         guard count > 0 else {
@@ -223,26 +219,40 @@ extension MetadataController {
         return (0..<count).map { placement.next(index: $0) }
     }
 
-    /// Checks replicas somebody names; other partitions may say how many there must be.
-    func checkReplicas(_ replicas: [Int32], count: Int? = nil) throws(MetadataProblem) {
-        guard !replicas.isEmpty else {
-            throw .init(.invalidReplicaAssignment, "a partition has at least one replica")
-        }
-        guard Set(replicas).count == replicas.count else {
-            throw .init(.invalidReplicaAssignment, "replicas \(replicas) name a broker twice")
-        }
-        if let count, replicas.count != count {
+    /// Checks the replicas named for a new partition, of a topic whose partitions have `count`.
+    private func checkFounders(_ replicas: [Int32], count: Int) throws(MetadataProblem) {
+        try checkReplicas(replicas)
+        guard replicas.count == count else {
             throw .init(
                 .invalidReplicaAssignment,
                 "replicas \(replicas): the topic's other partitions have \(count)"
             )
         }
-        let known = decided.brokers.isEmpty ? [settings.nodeID] : decided.brokers.map(\.id)
-        for replica in replicas where !known.contains(replica) {
+        guard replicas.contains(where: { decided.broker($0)?.isUsable ?? true }) else {
             throw .init(
                 .invalidReplicaAssignment,
-                "replicas \(replicas): no broker \(replica) is registered, only \(known)"
+                "replicas \(replicas): all are down or stopping; name a broker that is up"
             )
+        }
+    }
+
+    /// Checks replicas somebody names.
+    func checkReplicas(_ replicas: [Int32]) throws(MetadataProblem) {
+        guard !replicas.isEmpty else {
+            throw .init(.invalidReplicaAssignment, "a partition has at least one replica")
+        }
+        let known = decided.brokers.isEmpty ? [settings.nodeID] : decided.brokers.map(\.id)
+        // A list longer than `known` fails within that many steps.
+        for (place, replica) in replicas.enumerated() {
+            guard known.contains(replica) else {
+                throw .init(
+                    .invalidReplicaAssignment,
+                    "no broker \(replica) is registered, only \(known)"
+                )
+            }
+            guard !replicas[..<place].contains(replica) else {
+                throw .init(.invalidReplicaAssignment, "the replicas name broker \(replica) twice")
+            }
         }
     }
 }

@@ -135,6 +135,67 @@ import Testing
         }
     }
 
+    @Test func `a value is described as parsed, and a success has no message`() throws {
+        let cluster = try NodeCluster(1, seed: 51)
+        try cluster.createTopic("t", on: [[1]])
+        let key = "min.cleanable.dirty.ratio"
+        let set = try Self.change([key: " 0.250"], of: Self.topic, "t", in: cluster)
+        #expect(set.errorCode == 0 && set.errorMessage == nil)
+        let all = try Self.described(Self.topic, "t", in: cluster)
+        #expect(all.filter { $0.configSource != 5 }.map(\.value) == ["0.25"])
+        #expect(all.allSatisfy { !$0.readOnly && $0.documentation == nil })
+        #expect(try Self.described(Self.broker, "", in: cluster).isEmpty)
+    }
+
+    @Test func `a resource that is named twice is not changed`() throws {
+        let cluster = try NodeCluster(1, seed: 52)
+        try cluster.makeTopics(["t", "u"], on: [[1]])
+        var config = AlterConfigsRequest.AlterableConfig()
+        config.name = "retention.ms"
+        config.value = "5"
+        var request = AlterConfigsRequest()
+        request.resources = ["t", "u", "t", "", "a b"].map { name in
+            var resource = AlterConfigsRequest.AlterConfigsResource()
+            resource.resourceType = Self.topic
+            resource.resourceName = name
+            resource.configs = [config]
+            return resource
+        }
+        let expected: [ErrorCode] = [
+            .invalidRequest, .none, .invalidRequest, .invalidRequest, .invalidTopicException,
+        ]
+        let responses = try cluster.ask(request, version: 2).responses
+        #expect(responses.map(\.errorCode) == expected.map(\.rawValue))
+        #expect(cluster.machine(1).image.sortedTopics.map(\.configs.count) == [0, 1])
+    }
+
+    @Test func `descriptions stop at the response's limit, and the rest is refused`() throws {
+        let cluster = try NodeCluster(1, seed: 53)
+        try cluster.createTopic("t", on: [[1]])
+        let key = "leader.replication.throttled.replicas"
+        let long = (0..<4_000).map { "\($0):1" }.joined(separator: ",")
+        #expect(try Self.change([key: long], of: Self.topic, "t", in: cluster).errorCode == 0)
+        var request = DescribeConfigsRequest()
+        request.includeSynonyms = true
+        // A key list of its own keeps each resource from being a repetition: 1 GB in all.
+        request.resources = (0..<20_000).map {
+            var resource = DescribeConfigsRequest.DescribeConfigsResource()
+            resource.resourceType = Self.topic
+            resource.resourceName = "t"
+            resource.configurationKeys = [key, "\($0)"]
+            return resource
+        }
+        let results = try cluster.ask(request, version: 4).results
+        let described = results.prefix { $0.errorCode == 0 }.count
+        #expect(results.count == 20_000)
+        #expect((7 << 20...8 << 20).contains(described * 2 * long.utf8.count))
+        #expect(results[described].errorMessage?.contains("another request") == true)
+        let excessive = ErrorCode.policyViolation.rawValue
+        #expect(
+            results[described...].allSatisfy { $0.errorCode == excessive && $0.configs.isEmpty }
+        )
+    }
+
     @Test func `AlterConfigs replaces all that was set`() throws {
         let cluster = try NodeCluster(1, seed: 49)
         try cluster.createTopic("t", on: [[1]])

@@ -1,4 +1,4 @@
-"""Every configuration that is accepted has its effect; what would have none is refused."""
+"""Configurations have their effect; what would promise more than the broker does is refused."""
 
 import os
 import socket
@@ -22,26 +22,8 @@ from test_limits import framed, make_topic, produce, read_all
 
 INVALID_CONFIG = 40
 REFUSED = {
-    "cleanup.policy": ("compact", "delete,compact", ""),
-    "compression.type": ("uncompressed", "gzip", "snappy", "lz4", "zstd"),
-    "compression.gzip.level": ("1",),
-    "compression.lz4.level": ("1",),
-    "compression.zstd.level": ("1",),
-    "delete.retention.ms": ("1",),
-    "file.delete.delay.ms": ("1",),
-    "follower.replication.throttled.replicas": ("*",),
-    "leader.replication.throttled.replicas": ("0:1",),
-    "local.retention.bytes": ("1",),
-    "local.retention.ms": ("1",),
-    "max.compaction.lag.ms": ("1",),
-    "min.cleanable.dirty.ratio": ("0.1",),
-    "min.compaction.lag.ms": ("1",),
-    "min.insync.replicas": ("2",),
-    "preallocate": ("true",),
-    "remote.log.copy.disable": ("true",),
-    "remote.log.delete.on.disable": ("true",),
+    "cleanup.policy": ("compact", "delete,compact"),
     "remote.storage.enable": ("true",),
-    "segment.jitter.ms": ("1",),
     "unclean.leader.election.enable": ("true",),
     "no.such.key": ("1",),
 }
@@ -55,7 +37,7 @@ def admin(broker):
 @pytest.mark.parametrize(
     "key,value", [(key, value) for key, values in REFUSED.items() for value in values]
 )
-def test_what_would_have_no_effect_is_refused(admin, topic, key, value):
+def test_what_would_break_a_promise_is_refused(admin, topic, key, value):
     made = admin.create_topics([NewTopic("t" + topic, config={key: value})], validate_only=True)
     with pytest.raises(KafkaException) as refused:
         made["t" + topic].result(30)
@@ -75,17 +57,16 @@ def test_the_refusal_of_compaction_says_what_to_use(admin, broker, topic):
     assert "retention" in refused.value.args[0].str()
 
 
-def test_a_key_that_is_fixed_may_be_given_its_value_and_is_read_only(admin, broker, topic):
+def test_no_key_of_a_topic_is_read_only(admin, broker, topic):
     make_topic(broker, topic, config={"cleanup.policy": "delete", "compression.type": "producer"})
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
     described = admin.describe_configs([resource])[resource].result(30)
-    read_only = {key for key, entry in described.items() if entry.is_read_only}
-    # That one is refused for what the topic is, and may be set where there are replicas.
-    assert read_only == set(REFUSED) - {"no.such.key", "min.insync.replicas"}
+    assert len(described) == 33
+    assert [key for key, entry in described.items() if entry.is_read_only] == []
 
 
 @pytest.mark.parametrize(
-    "setting", ["log.cleanup.policy=compact", "compression.type=zstd", "no.such.setting=1"]
+    "setting", ["log.cleanup.policy=compact", "compression.type=brotli", "no.such.setting=1"]
 )
 def test_a_setting_that_would_have_no_effect_keeps_the_broker_from_starting(tmp_path, setting):
     done = subprocess.run(

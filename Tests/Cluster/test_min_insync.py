@@ -3,7 +3,7 @@
 import pytest
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import (AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource,
-                                   NewTopic, ResourceType)
+                                   ResourceType)
 
 import record_batches
 from cluster import eventually
@@ -59,17 +59,14 @@ def test_a_load_goes_on_when_the_third_is_back(cluster, history, topic, verify):
     verify(cluster, topic, 3)
 
 
-def test_more_than_there_are_is_refused(cluster, history, topic):
+def test_more_than_there_are_asks_for_all(cluster, history, topic):
     create_topic(cluster, history, topic, 1, replicas=2)
-    for value in (0, 3):
-        with pytest.raises(KafkaException, match=KEY):
-            set_least(cluster, topic, value)
-    set_least(cluster, topic, 2)
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
-    name = topic + "-other"
-    new = NewTopic(name, 1, 3, config={KEY: "4"})
-    with pytest.raises(KafkaException, match="expected at most 3"):
-        admin.create_topics([new])[name].result(SECONDS)
+    with pytest.raises(KafkaException, match=KEY):
+        set_least(cluster, topic, 0)
+    set_least(cluster, topic, 3)
+    raw = record_batches.encode(0, [b"x"], key=b"k")
+    with cluster.wait_leader(topic, 0).reader() as reader:
+        eventually(lambda: reader.produce(topic, 0, raw)[0] == 0, "both have it")
 
 
 def test_every_topic_may_ask_for_all(cluster_factory, transport, history, topic):

@@ -50,10 +50,16 @@ import Testing
         #expect(alter([("cleanup.policy", .append("delete"))]) == nil)
         #expect(configs["cleanup.policy"] == "delete")
         #expect(alter([("cleanup.policy", .append("compact"))]) == .invalidConfig)
-        #expect(alter([("cleanup.policy", .subtract("delete"))]) == .invalidConfig)
         #expect(alter([("cleanup.policy", .append("shred"))]) == .invalidConfig)
         #expect(alter([("cleanup.policy", .subtract("shred"))]) == nil)
         #expect(configs["cleanup.policy"] == "delete")
+        #expect(alter([("cleanup.policy", .subtract(" delete"))]) == nil)
+        #expect(configs["cleanup.policy"] == "")
+
+        let throttled = "leader.replication.throttled.replicas"
+        #expect(alter([(throttled, .append("0:1, 1:1"))]) == nil)
+        #expect(alter([(throttled, .append("0:1,2:1,2:1"))]) == nil)
+        #expect(configs[throttled] == "0:1,1:1,2:1")
     }
 
     @Test mutating func `what is no list cannot be added to`() {
@@ -105,31 +111,48 @@ import Testing
         #expect(configs.isEmpty)
     }
 
-    @Test mutating func `no more replicas in sync are asked for than there are`() {
-        #expect(alter([("min.insync.replicas", .set("1"))]) == nil)
-        #expect(alter([("min.insync.replicas", .set("2"))]) == .invalidConfig)
+    @Test mutating func `more replicas in sync may be asked for than there are`() throws {
+        #expect(alter([("min.insync.replicas", .set("2"))]) == nil)
         #expect(alter([("min.insync.replicas", .set("0"))]) == .invalidConfig)
-        #expect(alterBroker([("min.insync.replicas", .set("2"))]) == .invalidConfig)
-        let problem = #expect(throws: MetadataProblem.self) {
-            try controller.createTopic(
-                .init(name: "u", configs: [("min.insync.replicas", "4")]),
-                id: KafkaUUID(high: 1, low: 2)
-            )
-        }
-        #expect(problem?.code == .invalidConfig)
-        #expect(
-            problem?.message
-                == "min.insync.replicas is 4; expected at most 1, the replicas that the topic has"
+        #expect(configs == ["min.insync.replicas": "2"])
+        #expect(alterBroker([("min.insync.replicas", .set("2"))]) == nil)
+        let made = try controller.createTopic(
+            .init(name: "u", configs: [("min.insync.replicas", "4")]),
+            id: KafkaUUID(high: 1, low: 2)
         )
+        #expect(made.answer.configs == ["min.insync.replicas": "4"])
+    }
+
+    @Test mutating func `the compaction lags are checked against each other, over all layers`() {
+        let (least, most) = ("min.compaction.lag.ms", "max.compaction.lag.ms")
+        #expect(alter([(least, .set("9")), (most, .set("8"))]) == .invalidConfig)
+        #expect(alterBroker([("log.cleaner." + most, .set("8"))]) == nil)
+        #expect(alterBroker([("log.cleaner." + least, .set("9"))]) == .invalidRequest)
+        #expect(alter([(least, .set("9"))]) == .invalidConfig)
+        #expect(alter([(least, .set("9")), (most, .set("9"))]) == nil)
+        #expect(alter([(most, .delete)]) == .invalidConfig)
+    }
+
+    @Test mutating func `a new topic stores the last value of each key, in canonical form`() throws
+    {
+        let repeats: [(key: String, value: String?)] = (0..<1_000).map {
+            ("retention.ms", " +\($0)")
+        }
+        let made = try controller.createTopic(
+            .init(name: "u", configs: repeats + [("preallocate", "TRUE")]),
+            id: KafkaUUID(high: 1, low: 2)
+        )
+        #expect(made.answer.configs == ["retention.ms": "999", "preallocate": "true"])
+        #expect(made.records.count == 4)
     }
 
     @Test mutating func `broker-wide values go by the broker's names`() {
         #expect(alterBroker([("log.retention.ms", .set("5"))]) == nil)
         #expect(controller.decided.brokerConfigs == ["log.retention.ms": "5"])
-        #expect(alterBroker([("retention.ms", .set("5"))]) == .invalidConfig)
-        #expect(alterBroker([("broker.id", .set("5"))]) == .invalidConfig)
-        #expect(alterBroker([("log.retention.ms", .set("x"))]) == .invalidConfig)
-        #expect(alterBroker([("log.cleanup.policy", .append("compact"))]) == .invalidConfig)
+        #expect(alterBroker([("retention.ms", .set("5"))]) == .invalidRequest)
+        #expect(alterBroker([("broker.id", .set("5"))]) == .invalidRequest)
+        #expect(alterBroker([("log.retention.ms", .set("x"))]) == .invalidRequest)
+        #expect(alterBroker([("log.cleanup.policy", .append("compact"))]) == .invalidRequest)
         #expect(alterBroker([("log.cleanup.policy", .append("delete"))]) == nil)
         #expect(controller.decided.brokerConfigs["log.cleanup.policy"] == "delete")
         #expect(
@@ -184,33 +207,13 @@ import Testing
         #expect(effective(["message.timestamp.type": "LogAppendTime"]).usesLogAppendTime)
     }
 
-    @Test func `every key is named once, in order, and its default is a value it may have`() {
+    @Test func `every key is named once, in order, and its default is a value it may have`() throws
+    {
         let names = TopicConfigurationKey.all.map(\.name)
         #expect(names == names.sorted() && Set(names).count == names.count)
-        for key in TopicConfigurationKey.all {
-            #expect(key.problem(with: key.defaultValue) == nil, "\(key.name)")
+        for key in TopicConfigurationKey.listed(for: [:]) {
+            #expect(try key.validated(key.defaultValue, at: .initial) == key.defaultValue)
             #expect(!key.documentation.isEmpty)
         }
-    }
-
-    @Test(arguments: [
-        ("retention.ms", "-1", true), ("retention.ms", "-2", false),
-        ("retention.ms", "9223372036854775807", true),
-        ("retention.ms", "9223372036854775808", false), ("retention.ms", "", false),
-        ("retention.ms", "1.5", false), ("segment.bytes", "2147483647", true),
-        ("segment.bytes", "2147483648", false), ("min.cleanable.dirty.ratio", "0.5", true),
-        ("min.cleanable.dirty.ratio", "0.6", false), ("min.cleanable.dirty.ratio", "nan", false),
-        ("preallocate", "true", false), ("preallocate", "false", true),
-        ("preallocate", "yes", false),
-        ("compression.type", "zstd", false), ("compression.type", "producer", true),
-        ("cleanup.policy", "compact,delete", false), ("cleanup.policy", "delete", true),
-        ("remote.storage.enable", "true", false), ("unclean.leader.election.enable", "true", false),
-    ])
-    func `a value is checked against its kind`(
-        _ name: String,
-        _ value: String,
-        _ isGood: Bool
-    ) throws {
-        #expect((try key(name).problem(with: value) == nil) == isGood)
     }
 }

@@ -35,20 +35,12 @@ import Testing
         ).code
     }
 
-    @Test mutating func `a topic keeps as many replicas as it wants in sync`() throws {
-        var controller = MetadataController(
-            settings: .init(nodeID: 1, defaultReplicationFactor: 3),
-            committed: cluster.image
-        )
+    @Test func `a topic may get fewer replicas than it wants in sync`() throws {
+        var controller = MetadataController(settings: .init(nodeID: 1), committed: cluster.image)
         let key = TopicConfigurationKey.minInSyncReplicas
         _ = try controller.alterTopicConfigs("t", [(key, .set("3"))], validateOnly: false)
-        let problem = #expect(throws: MetadataProblem.self) {
-            try controller.reassign("t", 0, to: [1, 2])
-        }
-        #expect(problem?.code == .invalidReplicaAssignment)
-        _ = try controller.reassign("t", 0, to: [4, 5, 6])
-        _ = try controller.alterTopicConfigs("t", [(key, .set("2"))], validateOnly: false)
-        _ = try controller.reassign("t", 0, to: [4, 5])
+        _ = try controller.reassign("t", 0, to: [1, 2])
+        #expect(controller.decided.topic("t")?.partitions[0].assignment.target == [1, 2])
     }
 
     @Test mutating func `a reassignment adds, then takes away, and is done when reported`() {
@@ -119,12 +111,14 @@ import Testing
         #expect(cluster.partition("t")?.assignment.isReassigning == false)
     }
 
-    @Test mutating func `no partitions are added while others move`() {
+    @Test mutating func `a partition added while others move has as many replicas as their target`()
+    {
         #expect(reassign([1, 2, 4]) == ErrorCode.none)
         let answer = cluster.run(
             .createPartitions([.init(topic: "t", count: 2)], validateOnly: false)
         )
-        #expect(answer.code == .reassignmentInProgress)
+        #expect(answer.code == ErrorCode.none)
+        #expect(cluster.image.topic("t")?.partitions.map(\.replicas.count) == [4, 3])
     }
 
     // MARK: How replicas begin

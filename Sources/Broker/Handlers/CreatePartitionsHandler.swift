@@ -12,19 +12,49 @@ struct CreatePartitionsHandler: RequestHandler {
         _ request: CreatePartitionsRequest,
         _ context: RequestContext
     ) async -> CreatePartitionsResponse? {
+        let (topics, outcomes) = await grow(request)
         var response = CreatePartitionsResponse()
-        for topic in request.topics {
+        response.results = zip(topics, outcomes).map { topic, outcome in
             var result = CreatePartitionsResponse.CreatePartitionsTopicResult()
             result.name = topic.name
-            do {
-                try await add(topic, validateOnly: request.validateOnly)
-            } catch {
-                result.errorCode = error.code.rawValue
-                result.errorMessage = error.message
-            }
-            response.results.append(result)
+            result.errorCode = outcome.code.rawValue
+            result.errorMessage = outcome.message
+            return result
         }
         return response
+    }
+
+    /// The distinct topics of the request, and what became of each.
+    private func grow(
+        _ request: CreatePartitionsRequest
+    ) async -> ([CreatePartitionsRequest.CreatePartitionsTopic], [MetadataAnswer.Outcome]) {
+        let topics = request.topics.distinct(by: \.name)
+        if let excess = excess(of: topics) {
+            return (topics, MetadataChanges.refusal(excess, count: topics.count))
+        }
+        let repeated = request.topics.map(\.name).repeated
+        var outcomes: [MetadataAnswer.Outcome] = []
+        for topic in topics {
+            do throws(MetadataProblem) {
+                guard !repeated.contains(topic.name) else {
+                    throw .init(.invalidRequest, "the topic is named twice")
+                }
+                try await add(topic, validateOnly: request.validateOnly)
+                outcomes.append(.done)
+            } catch {
+                outcomes.append(error.outcome)
+            }
+        }
+        return (topics, outcomes)
+    }
+
+    private func excess(
+        of topics: [CreatePartitionsRequest.CreatePartitionsTopic]
+    ) -> MetadataProblem? {
+        let image = broker.image
+        let added = topics.map { Int($0.count) - (image.topic($0.name)?.partitions.count ?? 0) }
+        return MetadataChanges.excess(topics.count, of: "topics")
+            ?? MetadataChanges.excess(partitions: added, limit: broker.settings.maxPartitions)
     }
 
     private func add(

@@ -12,32 +12,60 @@ struct CreateTopicsHandler: RequestHandler {
         _ request: CreateTopicsRequest,
         _ context: RequestContext
     ) async -> CreateTopicsResponse? {
-        var response = CreateTopicsResponse()
-        var counts: [String: Int] = [:]
-        for topic in request.topics { counts[topic.name, default: 0] += 1 }
-        for topic in request.topics {
-            guard counts[topic.name] == 1 else {
-                response.topics.append(
-                    failure(topic.name, .init(.invalidRequest, "the topic is named twice"))
-                )
-                continue
+        let topics = request.topics.distinct(by: \.name)
+        var outcomes: [MetadataAnswer.TopicOutcome] = []
+        if let excess = excess(of: topics) {
+            outcomes = MetadataChanges.refusal(excess, count: topics.count).map { .init($0) }
+        } else {
+            let repeated = request.topics.map(\.name).repeated
+            for topic in topics {
+                do throws(MetadataProblem) {
+                    guard !repeated.contains(topic.name) else {
+                        throw .init(.invalidRequest, "the topic is named twice")
+                    }
+                    outcomes.append(try await create(topic, validateOnly: request.validateOnly))
+                } catch {
+                    outcomes.append(.init(error.outcome))
+                }
             }
-            response.topics.append(await create(topic, validateOnly: request.validateOnly))
+        }
+        // Built after the last suspension: the configurations are the bulk of the response.
+        var response = CreateTopicsResponse()
+        response.topics = zip(topics, outcomes).map { topic, made in
+            var result = CreateTopicsResponse.CreatableTopicResult()
+            result.name = topic.name
+            result.errorCode = made.outcome.code.rawValue
+            result.errorMessage = made.outcome.message
+            result.topicId = made.id
+            result.numPartitions = made.partitions
+            result.replicationFactor = made.replicationFactor
+            if made.outcome.code == .none && context.apiVersion >= 5 {
+                result.configs = configs(of: topic)
+            }
+            return result
         }
         return response
+    }
+
+    private func excess(of topics: [CreateTopicsRequest.CreatableTopic]) -> MetadataProblem? {
+        let counts = topics.map { topic -> Int in
+            guard topic.assignments.isEmpty else { return topic.assignments.count }
+            return Int(
+                topic.numPartitions == -1 ? broker.settings.defaultPartitions : topic.numPartitions
+            )
+        }
+        return MetadataChanges.excess(topics.count, of: "topics")
+            ?? MetadataChanges.excess(partitions: counts, limit: broker.settings.maxPartitions)
     }
 
     private func create(
         _ asked: CreateTopicsRequest.CreatableTopic,
         validateOnly: Bool
-    ) async -> CreateTopicsResponse.CreatableTopicResult {
+    ) async throws(MetadataProblem) -> MetadataAnswer.TopicOutcome {
         let assignments = asked.assignments.sorted { $0.partitionIndex < $1.partitionIndex }
         guard assignments.enumerated().allSatisfy({ Int32($0.offset) == $0.element.partitionIndex })
         else {
-            return failure(
-                asked.name,
-                .init(.invalidReplicaAssignment, "assignments must name partitions 0, 1, 2, …")
-            )
+            throw .init(.invalidReplicaAssignment, "assignments must name partitions 0, 1, 2, …")
         }
         let topic = MetadataController.NewTopic(
             name: asked.name,
@@ -46,32 +74,20 @@ struct CreateTopicsHandler: RequestHandler {
             assignments: assignments.map(\.brokerIds),
             configs: asked.configs.map { ($0.name, $0.value) }
         )
-        do {
-            let made = try await TopicCreation(broker: broker).create(
-                topic,
-                validateOnly: validateOnly
-            )
-            var result = CreateTopicsResponse.CreatableTopicResult()
-            result.name = asked.name
-            result.topicId = made.id
-            result.numPartitions = made.partitions
-            result.replicationFactor = made.replicationFactor
-            result.configs = configs(of: asked)
-            return result
-        } catch {
-            return failure(asked.name, error)
-        }
+        return try await TopicCreation(broker: broker).create(topic, validateOnly: validateOnly)
     }
 
+    /// Like Kafka, gives the topic's own values as the request spelled them.
     private func configs(
         of topic: CreateTopicsRequest.CreatableTopic
     ) -> [CreateTopicsResponse.CreatableTopicConfigs] {
+        let overrides: [String: String] = topic.configs.reduce(into: [:]) { $0[$1.name] = $1.value }
         let lookup = ConfigurationLookup(
-            topic: topic.configs.reduce(into: [:]) { $0[$1.name] = $1.value },
+            topic: overrides,
             dynamicBroker: broker.image.brokerConfigs,
             staticBroker: broker.settings.brokerConfigs
         )
-        return TopicConfigurationKey.all.map { key in
+        return TopicConfigurationKey.listed(for: overrides).map { key in
             let layer = lookup.layers(of: key)[0]
             var entry = CreateTopicsResponse.CreatableTopicConfigs()
             entry.name = key.name
@@ -79,16 +95,5 @@ struct CreateTopicsHandler: RequestHandler {
             entry.configSource = layer.source.rawValue
             return entry
         }
-    }
-
-    private func failure(
-        _ name: String,
-        _ problem: MetadataProblem
-    ) -> CreateTopicsResponse.CreatableTopicResult {
-        var result = CreateTopicsResponse.CreatableTopicResult()
-        result.name = name
-        result.errorCode = problem.code.rawValue
-        result.errorMessage = problem.message
-        return result
     }
 }

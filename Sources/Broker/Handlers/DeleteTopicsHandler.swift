@@ -8,46 +8,96 @@ struct DeleteTopicsHandler: RequestHandler {
 
     let broker: BrokerServices
 
+    /// A topic as the request names it: by one of the two, or it is invalid.
+    private struct Asked: Hashable {
+        let name: String?
+        let id: KafkaUUID
+
+        var isValid: Bool { (name == nil) != (id == .zero) }
+
+        func topic(in image: MetadataImage) -> MetadataImage.Topic? {
+            guard isValid else { return nil }
+            guard let name else { return image.topic(id) }
+            return image.topic(name)
+        }
+
+        var unknown: MetadataProblem {
+            .init(
+                name == nil ? .unknownTopicId : .unknownTopicOrPartition,
+                "there is no such topic"
+            )
+        }
+    }
+
     func handle(
         _ request: DeleteTopicsRequest,
         _ context: RequestContext
     ) async -> DeleteTopicsResponse? {
+        let named =
+            request.topics.map { Asked(name: $0.name, id: $0.topicId) }
+            + request.topicNames.map { Asked(name: $0, id: .zero) }
+        let distinct = named.distinct { $0 }
         var response = DeleteTopicsResponse()
-        if context.apiVersion >= 6 {
-            for topic in request.topics {
-                response.responses.append(await delete(name: topic.name, id: topic.topicId))
+        if let excess = MetadataChanges.excess(distinct.count, of: "topics") {
+            response.responses = zip(
+                distinct,
+                MetadataChanges.refusal(excess, count: distinct.count)
+            )
+            .map { Self.result($0.name, $0.id, $1) }
+            return response
+        }
+        let (image, lookupError) = await imageToLook(for: distinct)
+        let repeated = named.repeated
+        // A topic named by its name and by its id is named twice as well.
+        let repeatedIDs = distinct.compactMap { $0.topic(in: image)?.id }.repeated
+        for asked in distinct {
+            let topic = repeated.contains(asked) ? nil : asked.topic(in: image)
+            var outcome = MetadataAnswer.Outcome.done
+            do throws(MetadataProblem) {
+                guard asked.isValid else {
+                    throw .init(.invalidRequest, "give either the topic's name or its id")
+                }
+                guard !repeated.contains(asked), !repeatedIDs.contains(topic?.id ?? .zero) else {
+                    throw .init(.invalidRequest, "the topic is named twice")
+                }
+                guard let topic else { throw lookupError ?? asked.unknown }
+                try await broker.metadata.write(MetadataCommand(.deleteTopics([topic.id])))
+                    .requireDone()
+            } catch {
+                outcome = (error.code == .unknownTopicId ? asked.unknown : error).outcome
             }
-        } else {
-            for name in request.topicNames {
-                response.responses.append(await delete(name: name, id: .zero))
-            }
+            response.responses.append(
+                Self.result(topic?.name ?? asked.name, topic?.id ?? asked.id, outcome)
+            )
         }
         return response
     }
 
-    private func delete(
-        name: String?,
-        id: KafkaUUID
-    ) async -> DeleteTopicsResponse.DeletableTopicResult {
+    /// The image to look topics up in, and why it may lack one that exists.
+    ///
+    /// A topic that was just created through another node may not be in this node's image yet.
+    private func imageToLook(for topics: [Asked]) async -> (MetadataImage, MetadataProblem?) {
+        let image = broker.image
+        guard topics.contains(where: { $0.isValid && $0.topic(in: image) == nil }) else {
+            return (image, nil)
+        }
+        do {
+            return (try await broker.metadata.linearizableImage(), nil)
+        } catch {
+            return (image, error)
+        }
+    }
+
+    private static func result(
+        _ name: String?,
+        _ id: KafkaUUID,
+        _ outcome: MetadataAnswer.Outcome
+    ) -> DeleteTopicsResponse.DeletableTopicResult {
         var result = DeleteTopicsResponse.DeletableTopicResult()
         result.name = name
         result.topicId = id
-        let image = broker.image
-        guard let topic = name.map({ image.topic($0) }) ?? image.topic(id) else {
-            let code: ErrorCode = name == nil ? .unknownTopicId : .unknownTopicOrPartition
-            result.errorCode = code.rawValue
-            return result
-        }
-        result.name = topic.name
-        result.topicId = topic.id
-        do {
-            try await broker.metadata.write(MetadataCommand(.deleteTopics([topic.id])))
-                .requireDone()
-        } catch {
-            let isUnknown = error.code == .unknownTopicId && name != nil
-            result.errorCode = (isUnknown ? .unknownTopicOrPartition : error.code).rawValue
-            result.errorMessage = error.message
-        }
+        result.errorCode = outcome.code.rawValue
+        result.errorMessage = outcome.message
         return result
     }
 }

@@ -2,11 +2,8 @@ import KafkaMessages
 import KafkaProtocol
 
 /// DescribeAcls: says that there is no access control, as a cluster without an authorizer does.
-///
-/// Tools tell that from a failure by the code; in version 1 alone, as later ones have some clients take
-/// the broker for another release.
 struct DescribeAclsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 1...1
+    static let versions: ClosedRange<Int16> = 1...3
 
     func handle(
         _ request: DescribeAclsRequest,

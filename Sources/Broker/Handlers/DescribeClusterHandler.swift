@@ -5,8 +5,9 @@ import Platform
 
 /// DescribeCluster: the cluster's id and its brokers.
 struct DescribeClusterHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...1
+    static let versions: ClosedRange<Int16> = 0...2
     private static let brokerEndpoints: Int8 = 1
+    private static let controllerEndpoints: Int8 = 2
 
     let broker: BrokerServices
 
@@ -15,21 +16,29 @@ struct DescribeClusterHandler: RequestHandler {
         _ context: RequestContext
     ) async -> DescribeClusterResponse? {
         var response = DescribeClusterResponse()
-        response.endpointType = request.endpointType
         guard request.endpointType == Self.brokerEndpoints else {
-            response.errorCode = ErrorCode.unsupportedEndpointType.rawValue
-            response.errorMessage = "this listener serves brokers' endpoints only"
+            let isKnown = request.endpointType == Self.controllerEndpoints
+            let code: ErrorCode = isKnown ? .mismatchedEndpointType : .unsupportedEndpointType
+            response.errorCode = code.rawValue
+            response.errorMessage =
+                "this listener serves brokers' endpoints only; connect with bootstrap.servers"
             return response
         }
+        let leader = await broker.metadata.leader
+        let brokers = request.includeFencedBrokers ? broker.image.brokers : broker.brokersForClients
         response.clusterId = broker.clusterID
-        response.controllerId = await broker.metadata.leader ?? -1
-        response.brokers = broker.brokersForClients.map { known in
+        response.controllerId = brokers.first { $0.id == leader }?.id ?? -1
+        response.brokers = brokers.map { known in
             var node = DescribeClusterResponse.DescribeClusterBroker()
             node.brokerId = known.id
             node.host = known.host
             node.port = Int32(known.port)
             node.rack = known.rack
+            node.isFenced = known.isFenced
             return node
+        }
+        if request.includeClusterAuthorizedOperations {
+            response.clusterAuthorizedOperations = AuthorizedOperations.cluster
         }
         return response
     }

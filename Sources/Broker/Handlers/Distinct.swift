@@ -5,3 +5,11 @@ extension Sequence {
         return filter { seen.insert(kind($0)).inserted }
     }
 }
+
+extension Sequence where Element: Hashable {
+    /// The elements that occur more than once.
+    var repeated: Set<Element> {
+        var seen: Set<Element> = []
+        return Set(filter { !seen.insert($0).inserted })
+    }
+}

@@ -6,41 +6,100 @@ import Platform
 /// Metadata: brokers, topics, partitions and who leads them; makes a topic that is asked for and
 /// missing, where that is allowed.
 struct MetadataHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...12
+    static let versions: ClosedRange<Int16> = 0...13
 
     let broker: BrokerServices
 
-    private struct Asked: Hashable {
-        let name: String?
-        let id: KafkaUUID
+    private typealias Topic = MetadataResponse.MetadataResponseTopic
+
+    private enum Asked: Hashable {
+        case name(String)
+        case id(KafkaUUID)
+
+        /// An id wins over a name: Java's admin client sends an empty name beside it.
+        init(_ topic: MetadataRequest.MetadataRequestTopic) {
+            if topic.topicId == .zero, let name = topic.name {
+                self = .name(name)
+            } else {
+                self = .id(topic.topicId)
+            }
+        }
     }
 
     func handle(_ request: MetadataRequest, _ context: RequestContext) async -> MetadataResponse? {
+        let version = context.apiVersion
+        let named = request.topics ?? []
+        // Versions 10 and 11 have the field for an id, and Kafka never served it.
+        if version < 12 && named.contains(where: { $0.name == nil || $0.topicId != .zero }) {
+            return Self.refusal(of: named)
+        }
+        let asked = named.map(Asked.init).distinct { $0 }
+        let mayCreate = request.allowAutoTopicCreation && broker.settings.autoCreateTopics
+        let creationErrors = mayCreate ? await createMissing(asked) : [:]
         var response = MetadataResponse()
-        response.brokers = broker.brokersForClients.map(describe)
-        response.clusterId = broker.clusterID
         response.controllerId = await broker.metadata.leader ?? -1
-        let wantsAll = request.topics == nil || (context.apiVersion == 0 && request.topics == [])
-        if wantsAll {
-            response.topics = broker.image.sortedTopics.map(describe)
+        response.brokers = broker.brokersForClients.map(Self.node)
+        response.clusterId = broker.clusterID
+        let image = broker.image
+        if request.topics == nil || (version == 0 && named.isEmpty) {
+            response.topics = image.sortedTopics.map { describe($0, in: image, version) }
         } else {
-            let asked = request.topics ?? []
-            for topic in asked.distinct(by: { Asked(name: $0.name, id: $0.topicId) }) {
-                response.topics.append(
-                    await describe(topic, mayCreate: request.allowAutoTopicCreation)
-                )
+            // A topic may be named both ways.
+            let resolved = asked.map { item -> Asked in
+                guard case .id(let id) = item, let name = image.topicNames[id] else { return item }
+                return .name(name)
+            }
+            response.topics = resolved.distinct { $0 }.map {
+                describe($0, in: image, version, creationErrors)
             }
         }
-        if context.apiVersion < 12 {
-            // Before version 12 a name could not be null; an unknown id has none.
-            for index in response.topics.indices where response.topics[index].name == nil {
-                response.topics[index].name = ""
+        if request.includeClusterAuthorizedOperations {
+            response.clusterAuthorizedOperations = AuthorizedOperations.cluster
+        }
+        if request.includeTopicAuthorizedOperations {
+            for index in response.topics.indices where response.topics[index].name != nil {
+                response.topics[index].topicAuthorizedOperations = AuthorizedOperations.topic
             }
         }
         return response
     }
 
-    private func describe(
+    private static func refusal(
+        of topics: [MetadataRequest.MetadataRequestTopic]
+    ) -> MetadataResponse {
+        var response = MetadataResponse()
+        response.topics = topics.map { asked in
+            var topic = Topic()
+            topic.name = asked.name ?? ""
+            topic.topicId = asked.topicId
+            topic.errorCode = ErrorCode.invalidRequest.rawValue
+            return topic
+        }
+        return response
+    }
+
+    /// Creates missing topics, and returns the error of each that could not be created.
+    ///
+    /// Those beyond the limit stay unknown, which makes a client ask for them again.
+    private func createMissing(_ asked: [Asked]) async -> [String: ErrorCode] {
+        var errors: [String: ErrorCode] = [:]
+        var attempts = 0
+        for case .name(let name) in asked where broker.image.topic(name) == nil {
+            guard PartitionDescription.error(ofMissingTopic: name) == .unknownTopicOrPartition
+            else { continue }
+            guard attempts < MetadataChanges.maxItems else { break }
+            attempts += 1
+            do {
+                try await TopicCreation(broker: broker).createOnDemand(name)
+            } catch {
+                // Another request may have been first: then the topic is there.
+                if error.code != .topicAlreadyExists { errors[name] = error.code }
+            }
+        }
+        return errors
+    }
+
+    private static func node(
         _ known: MetadataImage.Broker
     ) -> MetadataResponse.MetadataResponseBroker {
         var node = MetadataResponse.MetadataResponseBroker()
@@ -51,105 +110,56 @@ struct MetadataHandler: RequestHandler {
         return node
     }
 
+    /// `asked` is an id only where no topic has that id.
     private func describe(
-        _ asked: MetadataRequest.MetadataRequestTopic,
-        mayCreate: Bool
-    ) async -> MetadataResponse.MetadataResponseTopic {
-        guard let name = asked.name else {
-            if let topic = broker.image.topic(asked.topicId) { return describe(topic) }
-            var answer = MetadataResponse.MetadataResponseTopic()
-            answer.name = nil
-            answer.topicId = asked.topicId
-            answer.errorCode = ErrorCode.unknownTopicId.rawValue
-            return answer
+        _ asked: Asked,
+        in image: MetadataImage,
+        _ version: Int16,
+        _ creationErrors: [String: ErrorCode]
+    ) -> Topic {
+        var missing = Topic()
+        switch asked {
+        case .id(let id):
+            missing.name = nil
+            missing.topicId = id
+            missing.errorCode = ErrorCode.unknownTopicId.rawValue
+        case .name(let name):
+            if let topic = image.topic(name) { return describe(topic, in: image, version) }
+            missing.name = name
+            missing.isInternal = InternalTopic(rawValue: name) != nil
+            missing.errorCode =
+                (creationErrors[name] ?? PartitionDescription.error(ofMissingTopic: name)).rawValue
         }
-        if let topic = broker.image.topic(name) { return describe(topic) }
-        var answer = MetadataResponse.MetadataResponseTopic()
-        answer.name = name
-        do {
-            // Clients wait for an unknown topic, in vain if there can be none of the name.
-            try MetadataController.checkName(name)
-            if mayCreate && broker.settings.autoCreateTopics {
-                try await TopicCreation(broker: broker).createOnDemand(name)
-            }
-        } catch {
-            // Another request may have been first: then the topic is there.
-            guard error.code == .topicAlreadyExists else {
-                answer.errorCode = error.code.rawValue
-                return answer
-            }
-        }
-        if let topic = broker.image.topic(name) { return describe(topic) }
-        answer.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
-        return answer
+        return missing
     }
 
-    private func describe(_ topic: MetadataImage.Topic) -> MetadataResponse.MetadataResponseTopic {
-        var answer = MetadataResponse.MetadataResponseTopic()
+    private func describe(
+        _ topic: MetadataImage.Topic,
+        in image: MetadataImage,
+        _ version: Int16
+    ) -> Topic {
+        var answer = Topic()
         answer.name = topic.name
         answer.topicId = topic.id
         answer.isInternal = topic.isInternal
-        let image = broker.image
         answer.partitions = topic.partitions.map { partition in
+            let described = PartitionDescription(partition, in: image, on: broker)
             var entry = MetadataResponse.MetadataResponsePartition()
-            let view = image.clientView(of: partition)
             entry.partitionIndex = partition.index
-            entry.replicaNodes = partition.replicas
-            entry.isrNodes = view.inSync.isEmpty ? partition.replicas : view.inSync
-            entry.offlineReplicas = view.offline
-            if let (leader, epoch) = broker.leadership(of: partition, in: image) {
-                entry.leaderId = leader
-                entry.leaderEpoch = epoch
-            } else {
-                entry.leaderId = -1
-                entry.errorCode = ErrorCode.leaderNotAvailable.rawValue
+            entry.leaderId = described.leader
+            entry.leaderEpoch = described.leaderEpoch
+            entry.replicaNodes = described.replicas
+            entry.isrNodes = described.inSync
+            entry.offlineReplicas = described.offline
+            if version == 0 && !described.offline.isEmpty {
+                // Clients of version 0 expect every replica among the response's brokers.
+                entry.replicaNodes.removeAll { described.offline.contains($0) }
+                entry.isrNodes.removeAll { described.offline.contains($0) }
+                entry.errorCode = ErrorCode.replicaNotAvailable.rawValue
             }
+            if described.leader < 0 { entry.errorCode = ErrorCode.leaderNotAvailable.rawValue }
             return entry
         }
         return answer
-    }
-}
-
-/// Makes a topic and waits until its partitions can be used.
-struct TopicCreation {
-    let broker: BrokerServices
-
-    /// Makes a topic that somebody needs and nobody has described.
-    func createOnDemand(_ name: String) async throws(MetadataProblem) {
-        var topic = MetadataController.NewTopic(name: name)
-        if name == InternalTopic.consumerOffsets.rawValue {
-            topic.partitions = broker.settings.offsetsPartitions
-            topic.configs = [
-                ("retention.bytes", "-1"), ("retention.ms", "-1"),
-                // What a snapshot stands for goes by whole segments.
-                ("segment.bytes", "16777216"),
-            ]
-        }
-        _ = try await create(topic)
-    }
-
-    /// The topic that was made; with `validateOnly`, what would have been.
-    func create(
-        _ topic: MetadataController.NewTopic,
-        validateOnly: Bool = false
-    ) async throws(MetadataProblem) -> MetadataAnswer.TopicOutcome {
-        await broker.metadata.waitForFellowNodes()
-        let asked = MetadataCommand.TopicCreation(
-            id: await broker.metadata.newTopicID(),
-            name: topic.name,
-            partitions: topic.partitions,
-            replicationFactor: topic.replicationFactor,
-            assignments: topic.assignments,
-            configs: topic.configs.map { .init($0.key, $0.value) }
-        )
-        let answer = try await broker.metadata.write(
-            MetadataCommand(.createTopics([asked], validateOnly: validateOnly))
-        )
-        guard case .topics(let made) = answer, made.count == 1 else { throw answer.problem }
-        guard made[0].outcome.code == .none else { throw MetadataProblem(made[0].outcome) }
-        if !validateOnly, let topic = broker.image.topic(topic.name) {
-            await broker.waitForLeaders(of: topic)
-        }
-        return made[0]
     }
 }

@@ -8,7 +8,7 @@ import KafkaProtocol
 /// Answered once the metadata has it; ListPartitionReassignments tells when the replicas have
 /// followed.
 struct AlterPartitionReassignmentsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...0
+    static let versions: ClosedRange<Int16> = 0...1
 
     let broker: BrokerServices
 
@@ -27,13 +27,19 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
         }
         var response = AlterPartitionReassignmentsResponse()
         response.errorMessage = nil
+        response.allowReplicationFactorChange = request.allowReplicationFactorChange
         let outcomes: [MetadataAnswer.Outcome]
-        do {
-            outcomes = asked.isEmpty ? [] : try await reassign(asked)
+        do throws(MetadataProblem) {
+            if let excess = MetadataChanges.excess(asked.count, of: "partitions") { throw excess }
+            if request.allowReplicationFactorChange {
+                outcomes = try await reassign(asked)
+            } else {
+                outcomes = try await reassignKeepingReplicationFactors(asked)
+            }
         } catch {
             response.errorCode = error.code.rawValue
             response.errorMessage = error.message
-            outcomes = asked.map { _ in error.outcome }
+            outcomes = MetadataChanges.refusal(error, count: asked.count)
         }
         var rest = outcomes[...]
         response.responses = request.topics.map { topic in
@@ -52,9 +58,35 @@ struct AlterPartitionReassignmentsHandler: RequestHandler {
         return response
     }
 
+    /// Checks against the metadata as of now, then reassigns what passed.
+    ///
+    /// The check is not part of the command, so that a metadata leader of any release can decide it.
+    private func reassignKeepingReplicationFactors(
+        _ asked: [MetadataCommand.PartitionReassignment]
+    ) async throws(MetadataProblem) -> [MetadataAnswer.Outcome] {
+        let current = MetadataController(
+            settings: .init(nodeID: broker.nodeID),
+            committed: try await broker.metadata.linearizableImage()
+        )
+        var refusals: [MetadataAnswer.Outcome?] = []
+        var passed: [MetadataCommand.PartitionReassignment] = []
+        for reassignment in asked {
+            do {
+                try current.checkKeepsReplicationFactor(reassignment)
+                passed.append(reassignment)
+                refusals.append(nil)
+            } catch {
+                refusals.append(error.outcome)
+            }
+        }
+        var decided = try await reassign(passed)[...]
+        return refusals.compactMap { $0 ?? decided.popFirst() }
+    }
+
     private func reassign(
         _ asked: [MetadataCommand.PartitionReassignment]
     ) async throws(MetadataProblem) -> [MetadataAnswer.Outcome] {
+        guard !asked.isEmpty else { return [] }
         let answer = try await broker.metadata.write(MetadataCommand(.reassign(asked)))
         guard case .outcomes(let outcomes) = answer, outcomes.count == asked.count else {
             throw answer.problem
@@ -84,15 +116,13 @@ struct ListPartitionReassignmentsHandler: RequestHandler {
             return response
         }
         if let asked = request.topics {
+            var seen: Set<TopicPartition> = []
             response.topics = asked.compactMap { wanted in
-                image.topic(wanted.name).flatMap { topic in
-                    Self.answer(
-                        topic,
-                        wanted.partitionIndexes.compactMap { index in
-                            topic.partitions[checked: index]
-                        }
-                    )
+                guard let topic = image.topic(wanted.name) else { return nil }
+                let indexes = wanted.partitionIndexes.filter {
+                    seen.insert(TopicPartition(topic: topic.name, partition: $0)).inserted
                 }
+                return Self.answer(topic, indexes.compactMap { topic.partitions[checked: $0] })
             }
         } else {
             response.topics = image.sortedTopics.compactMap {

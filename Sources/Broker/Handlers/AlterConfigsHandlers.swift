@@ -1,0 +1,79 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+
+/// IncrementalAlterConfigs: changes single keys (KIP-339).
+struct IncrementalAlterConfigsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...1
+    let broker: BrokerServices
+
+    func handle(
+        _ request: IncrementalAlterConfigsRequest,
+        _ context: RequestContext
+    ) async -> IncrementalAlterConfigsResponse? {
+        let outcomes = await ConfigChanges(broker: broker, validateOnly: request.validateOnly)
+            .apply(request.resources.map(Self.change))
+        var response = IncrementalAlterConfigsResponse()
+        response.responses = zip(request.resources, outcomes).map { resource, outcome in
+            var result = IncrementalAlterConfigsResponse.AlterConfigsResourceResponse()
+            result.resourceType = resource.resourceType
+            result.resourceName = resource.resourceName
+            result.errorCode = outcome.code.rawValue
+            result.errorMessage = outcome.message
+            return result
+        }
+        return response
+    }
+
+    private static func change(
+        _ resource: IncrementalAlterConfigsRequest.AlterConfigsResource
+    ) -> ConfigChanges.Change {
+        .init(
+            resource: .init(type: resource.resourceType, name: resource.resourceName),
+            keys: resource.configs.map {
+                .init(name: $0.name, operation: $0.configOperation, value: $0.value)
+            },
+            otherKeys: .kept
+        )
+    }
+}
+
+/// AlterConfigs: what is given takes the place of all that was set.
+struct AlterConfigsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...2
+    let broker: BrokerServices
+
+    func handle(
+        _ request: AlterConfigsRequest,
+        _ context: RequestContext
+    ) async -> AlterConfigsResponse? {
+        let outcomes = await ConfigChanges(broker: broker, validateOnly: request.validateOnly)
+            .apply(request.resources.map(Self.change))
+        var response = AlterConfigsResponse()
+        response.responses = zip(request.resources, outcomes).map { resource, outcome in
+            var result = AlterConfigsResponse.AlterConfigsResourceResponse()
+            result.resourceType = resource.resourceType
+            result.resourceName = resource.resourceName
+            result.errorCode = outcome.code.rawValue
+            result.errorMessage = outcome.message
+            return result
+        }
+        return response
+    }
+
+    private static func change(
+        _ resource: AlterConfigsRequest.AlterConfigsResource
+    ) -> ConfigChanges.Change {
+        .init(
+            resource: .init(type: resource.resourceType, name: resource.resourceName),
+            keys: resource.configs.map {
+                .init(
+                    name: $0.name,
+                    operation: ConfigChanges.Operation.set.rawValue,
+                    value: $0.value
+                )
+            },
+            otherKeys: .deleted
+        )
+    }
+}

@@ -1,0 +1,270 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+
+/// DescribeConfigs: every key of a topic, or of the broker, with its source and synonyms.
+struct DescribeConfigsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...4
+    let broker: BrokerServices
+
+    private typealias Resource = DescribeConfigsRequest.DescribeConfigsResource
+    private typealias ResourceResult = DescribeConfigsResponse.DescribeConfigsResult
+    private typealias Entry = DescribeConfigsResponse.DescribeConfigsResourceResult
+
+    private struct Asked: Hashable {
+        let resource: ConfigResource.Name
+        let keys: [String]?
+    }
+
+    /// A key with the layers that set it, the one that counts first.
+    private struct Described {
+        let name: String
+        let value: String?
+        let source: ConfigurationSource
+        let synonyms: [ConfigurationLookup.Layer]
+        let type: ConfigType
+        let isReadOnly: Bool
+        let documentation: String
+        /// What version 0 says in place of the source.
+        let isDefault: Bool
+    }
+
+    func handle(
+        _ request: DescribeConfigsRequest,
+        _ context: RequestContext
+    ) async -> DescribeConfigsResponse? {
+        let image = broker.image
+        let resources = request.resources.distinct {
+            Asked(resource: Self.name(of: $0), keys: $0.configurationKeys)
+        }
+        // A name of a few bytes asks for kilobytes. The other half of the limit is left for the
+        // refusals, which are about as long as the request's entries.
+        let limit = max(16 << 20, broker.settings.memoryBytes / 8) / 2
+        var bytes = 0
+        var response = DescribeConfigsResponse()
+        for resource in resources {
+            var result = ResourceResult()
+            if bytes <= limit {
+                result = describe(resource, of: request, in: image)
+                bytes += Self.encodedBytes(of: result)
+                if bytes > limit {
+                    result.configs = []
+                    result.errorMessage =
+                        "the response would exceed \(limit) bytes; ask for this resource and those"
+                        + " after it in another request"
+                }
+            }
+            if bytes > limit { result.errorCode = ErrorCode.policyViolation.rawValue }
+            result.resourceType = resource.resourceType
+            result.resourceName = resource.resourceName
+            response.results.append(result)
+        }
+        return response
+    }
+
+    private static func name(of resource: Resource) -> ConfigResource.Name {
+        .init(type: resource.resourceType, name: resource.resourceName)
+    }
+
+    /// An upper bound in every version, without the resource's name.
+    private static func encodedBytes(of result: ResourceResult) -> Int {
+        var bytes = result.errorMessage?.utf8.count ?? 0
+        for entry in result.configs {
+            bytes += 16 + entry.name.utf8.count + (entry.value?.utf8.count ?? 0)
+            bytes += entry.documentation?.utf8.count ?? 0
+            for synonym in entry.synonyms {
+                bytes += 8 + synonym.name.utf8.count + (synonym.value?.utf8.count ?? 0)
+            }
+        }
+        return bytes
+    }
+
+    private func describe(
+        _ resource: Resource,
+        of request: DescribeConfigsRequest,
+        in image: MetadataImage
+    ) -> ResourceResult {
+        var result = ResourceResult()
+        do {
+            let all = try keys(of: try ConfigResource(Self.name(of: resource), in: image), image)
+            // No list asks for every key, and so does an empty one.
+            let wanted = Set(resource.configurationKeys ?? [])
+            result.configs = all.filter { wanted.isEmpty || wanted.contains($0.name) }
+                .map { Self.entry($0, request) }
+        } catch {
+            result.errorCode = error.code.rawValue
+            result.errorMessage = error.message
+        }
+        return result
+    }
+
+    private func keys(
+        of resource: ConfigResource,
+        _ image: MetadataImage
+    ) throws(MetadataProblem) -> [Described] {
+        switch resource {
+        case .topic(let name): return try topicKeys(name, image)
+        case .allBrokers:
+            // As in Kafka, this resource has only what was set for it.
+            return topicDefaults(image, as: .dynamicDefaultBroker)
+                .filter { $0.source == .dynamicDefaultBroker }
+        case .broker(let id):
+            let source: ConfigurationSource =
+                image.brokers.count > 1 ? .dynamicDefaultBroker : .dynamicBroker
+            // The settings of another node are not known here.
+            let settings = id == broker.nodeID ? ownSettings : []
+            let all = topicDefaults(image, as: source) + creationDefaults + settings
+            return all.distinct(by: \.name)
+        }
+    }
+
+    private func topicKeys(
+        _ name: String,
+        _ image: MetadataImage
+    ) throws(MetadataProblem) -> [Described] {
+        try MetadataController.checkName(name)
+        guard let topic = image.topic(name) else {
+            throw .init(.unknownTopicOrPartition, "topic '\(name)' does not exist")
+        }
+        let lookup = ConfigurationLookup(
+            topic: topic.configs,
+            dynamicBroker: image.brokerConfigs,
+            staticBroker: broker.settings.brokerConfigs
+        )
+        return TopicConfigurationKey.listed(for: topic.configs).map { key in
+            let layers = lookup.layers(of: key)
+            return Self.described(key, as: key.name, layers, isDefault: layers[0].source != .topic)
+        }
+    }
+
+    /// The broker-wide defaults of topics; `source` is what dynamic values are called.
+    private func topicDefaults(
+        _ image: MetadataImage,
+        as source: ConfigurationSource
+    ) -> [Described] {
+        let lookup = ConfigurationLookup(
+            topic: [:],
+            dynamicBroker: image.brokerConfigs,
+            dynamicSource: source,
+            staticBroker: broker.settings.brokerConfigs
+        )
+        return TopicConfigurationKey.all.compactMap { key in
+            guard let name = key.brokerKey else { return nil }
+            let layers = lookup.layers(of: key)
+            return Self.described(key, as: name, layers, isDefault: layers[0].source == .builtIn)
+        }
+    }
+
+    /// What a topic gets that names neither number.
+    private var creationDefaults: [Described] {
+        let settings = broker.settings
+        return [
+            Self.described(
+                "num.partitions",
+                "\(settings.defaultPartitions)",
+                .int,
+                in: settings
+            ),
+            Self.described(
+                "default.replication.factor",
+                "\(settings.defaultReplicationFactor)",
+                .int,
+                in: settings
+            ),
+        ]
+    }
+
+    private var ownSettings: [Described] {
+        // The port may have been chosen when the listener was bound.
+        let advertised = "PLAINTEXT://\(broker.advertised)"
+        return [Self.described("advertised.listeners", advertised, .list, in: broker.settings)]
+    }
+
+    /// A setting whose value the node has resolved.
+    private static func described(
+        _ name: String,
+        _ value: String,
+        _ type: ConfigType,
+        in settings: BrokerSettings
+    ) -> Described {
+        described(
+            ReportedSetting(
+                name: name,
+                value: value,
+                type: type,
+                isGiven: false,
+                documentation: ""
+            )
+        )
+    }
+
+    private static func described(_ setting: ReportedSetting) -> Described {
+        let source: ConfigurationSource = setting.isGiven ? .staticBroker : .builtIn
+        let layer = setting.value.map {
+            ConfigurationLookup.Layer(name: setting.name, value: $0, source: source)
+        }
+        return Described(
+            name: setting.name,
+            value: setting.value,
+            source: source,
+            synonyms: layer.map { [$0] } ?? [],
+            type: setting.type,
+            isReadOnly: true,
+            documentation: setting.documentation,
+            isDefault: !setting.isGiven
+        )
+    }
+
+    private static func described(
+        _ key: TopicConfigurationKey,
+        as name: String,
+        _ layers: [ConfigurationLookup.Layer],
+        isDefault: Bool
+    ) -> Described {
+        Described(
+            name: name,
+            value: layers[0].value,
+            source: layers[0].source,
+            // Kafka lists a default as a synonym only under a broker-wide name.
+            synonyms: key.brokerKey == nil ? layers.filter { $0.source == .topic } : layers,
+            type: ConfigType(key.type),
+            isReadOnly: false,
+            documentation: key.documentation,
+            isDefault: isDefault
+        )
+    }
+
+    private static func entry(_ key: Described, _ request: DescribeConfigsRequest) -> Entry {
+        var entry = Entry()
+        entry.name = key.name
+        entry.value = key.value
+        entry.isDefault = key.isDefault
+        entry.configSource = key.source.rawValue
+        entry.configType = key.type.rawValue
+        entry.readOnly = key.isReadOnly
+        entry.documentation = request.includeDocumentation ? key.documentation : nil
+        guard request.includeSynonyms else { return entry }
+        entry.synonyms = key.synonyms.map { layer in
+            var synonym = DescribeConfigsResponse.DescribeConfigsSynonym()
+            synonym.name = layer.name
+            synonym.value = layer.value
+            synonym.source = layer.source.rawValue
+            return synonym
+        }
+        return entry
+    }
+}
+
+extension ConfigType {
+    fileprivate init(_ type: ConfigurationValueType) {
+        self =
+            switch type {
+            case .boolean: .boolean
+            case .choice: .string
+            case .int: .int
+            case .long: .long
+            case .ratio: .double
+            case .list, .replicaList: .list
+            }
+    }
+}

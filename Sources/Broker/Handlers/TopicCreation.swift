@@ -1,0 +1,48 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// Makes a topic and waits until its partitions can be used.
+struct TopicCreation {
+    let broker: BrokerServices
+
+    /// Makes a topic that somebody needs and nobody has described.
+    func createOnDemand(_ name: String) async throws(MetadataProblem) {
+        var topic = MetadataController.NewTopic(name: name)
+        if name == InternalTopic.consumerOffsets.rawValue {
+            topic.partitions = broker.settings.offsetsPartitions
+            topic.configs = [
+                ("retention.bytes", "-1"), ("retention.ms", "-1"),
+                // What a snapshot stands for goes by whole segments.
+                ("segment.bytes", "16777216"),
+            ]
+        }
+        _ = try await create(topic)
+    }
+
+    /// The topic that was made; with `validateOnly`, what would have been.
+    func create(
+        _ topic: MetadataController.NewTopic,
+        validateOnly: Bool = false
+    ) async throws(MetadataProblem) -> MetadataAnswer.TopicOutcome {
+        await broker.metadata.waitForFellowNodes()
+        let asked = MetadataCommand.TopicCreation(
+            id: await broker.metadata.newTopicID(),
+            name: topic.name,
+            partitions: topic.partitions,
+            replicationFactor: topic.replicationFactor,
+            assignments: topic.assignments,
+            configs: topic.configs.map { .init($0.key, $0.value) }
+        )
+        let answer = try await broker.metadata.write(
+            MetadataCommand(.createTopics([asked], validateOnly: validateOnly))
+        )
+        guard case .topics(let made) = answer, made.count == 1 else { throw answer.problem }
+        guard made[0].outcome.code == .none else { throw MetadataProblem(made[0].outcome) }
+        if !validateOnly, let topic = broker.image.topic(topic.name) {
+            await broker.waitForLeaders(of: topic)
+        }
+        return made[0]
+    }
+}

@@ -1,0 +1,82 @@
+/// The codec of a topic's stored batches: `compression.type` with that codec's level.
+package enum TopicCompression: Sendable, Equatable {
+    /// Each batch keeps the codec its producer chose.
+    case producer
+    case uncompressed
+    /// The level -1 is zlib's default.
+    case gzip(level: Int32)
+    case snappy
+    case lz4(level: Int32)
+    case zstd(level: Int32)
+}
+
+/// What applies to a topic once overrides, the broker's settings and the defaults are laid over
+/// one another.
+package struct EffectiveTopicConfiguration: Sendable, Equatable {
+    package var retentionMilliseconds: Int64
+    package var retentionBytes: Int64
+    package var segmentBytes: Int
+    package var segmentMilliseconds: Int64
+    package var indexIntervalBytes: Int
+    package var maxMessageBytes: Int
+    package var usesLogAppendTime: Bool
+    package var timestampBeforeMaxMilliseconds: Int64
+    package var timestampAfterMaxMilliseconds: Int64
+    package var indexBytes: Int
+    package var minInSyncReplicas: Int
+    package var compression: TopicCompression
+
+    package init(_ lookup: (TopicConfigurationKey) -> String) {
+        func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }
+        // A later version may compact instead: nothing of that may go for its age.
+        let deletes = lookup(Keys.cleanupPolicy).split(separator: ",").contains("delete")
+        retentionMilliseconds = deletes ? long(Keys.retentionMilliseconds) : -1
+        retentionBytes = deletes ? long(Keys.retentionBytes) : -1
+        segmentBytes = Int(lookup(Keys.internalSegmentBytes)) ?? Int(long(Keys.segmentBytes))
+        segmentMilliseconds = long(Keys.segmentMilliseconds)
+        indexIntervalBytes = Int(long(Keys.indexIntervalBytes))
+        maxMessageBytes = Int(long(Keys.maxMessageBytes))
+        usesLogAppendTime = lookup(Keys.timestampType) == "LogAppendTime"
+        timestampBeforeMaxMilliseconds = long(Keys.timestampBeforeMax)
+        timestampAfterMaxMilliseconds = long(Keys.timestampAfterMax)
+        indexBytes = Int(long(Keys.indexBytes))
+        minInSyncReplicas = Int(long(Keys.minInSyncReplicas))
+        compression =
+            switch lookup(Keys.compressionType) {
+            case "uncompressed": .uncompressed
+            case "gzip": .gzip(level: Int32(clamping: long(Keys.gzipLevel)))
+            case "snappy": .snappy
+            case "lz4": .lz4(level: Int32(clamping: long(Keys.lz4Level)))
+            case "zstd": .zstd(level: Int32(clamping: long(Keys.zstdLevel)))
+            default: .producer
+            }
+    }
+
+    /// Looked up once: a topic's configuration is worked out whenever one of its keys changes.
+    private enum Keys {
+        static let cleanupPolicy = key("cleanup.policy")
+        static let retentionMilliseconds = key("retention.ms")
+        static let retentionBytes = key("retention.bytes")
+        static let segmentBytes = key("segment.bytes")
+        static let segmentMilliseconds = key("segment.ms")
+        static let indexIntervalBytes = key("index.interval.bytes")
+        static let maxMessageBytes = key("max.message.bytes")
+        static let timestampType = key("message.timestamp.type")
+        static let timestampBeforeMax = key("message.timestamp.before.max.ms")
+        static let timestampAfterMax = key("message.timestamp.after.max.ms")
+        static let indexBytes = key("segment.index.bytes")
+        static let minInSyncReplicas = key(TopicConfigurationKey.minInSyncReplicas)
+        static let internalSegmentBytes = key("internal.segment.bytes")
+        static let compressionType = key("compression.type")
+        static let gzipLevel = key("compression.gzip.level")
+        static let lz4Level = key("compression.lz4.level")
+        static let zstdLevel = key("compression.zstd.level")
+
+        private static func key(_ name: String) -> TopicConfigurationKey {
+            guard let key = TopicConfigurationKey.named(name) else {
+                preconditionFailure("there is no key \(name)")
+            }
+            return key
+        }
+    }
+}
