@@ -60,6 +60,7 @@ class Node:
         self.process = None
         self.is_paused = False
         self.incarnation = 0
+        self.server = SERVER
         self.extra = []
         # What goes before the server on the command line.
         self.wrapper = []
@@ -74,7 +75,7 @@ class Node:
         return [
             *cluster.prefix(self),
             *self.wrapper,
-            SERVER, "cluster",
+            self.server, "cluster",
             "--node-id", str(self.number),
             "--listen-addr", self.address,
             "--raft-addr", self.raft_address,

@@ -184,10 +184,9 @@ class ReplicaReader:
                 return fetched
             pause.wait(0.005)
 
-    def read_all(self, topic, partition):
+    def read_all(self, topic, partition, offset=0):
         """Low and high watermark and every whole batch between them, as raw bytes."""
-        fetched = self.served(topic, partition, 0)
-        offset = 0
+        fetched = self.served(topic, partition, offset)
         # A follower leaves it to the leader to say that an offset is gone.
         if fetched.error in (OFFSET_OUT_OF_RANGE, OFFSET_NOT_AVAILABLE):
             offset = fetched.low

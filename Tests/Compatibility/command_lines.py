@@ -1,0 +1,183 @@
+"""Settings and flags. Each recorded line is a call of a program, which is made again."""
+
+import pathlib
+import re
+import subprocess
+import tempfile
+
+from broker import ENVIRONMENT, SERVER
+from releases import DEBUG_BUILD
+
+# Under what the settings of a cluster are tried; a tried setting replaces its line.
+CLUSTER = {"node.id": "1", "raft.addr": "127.0.0.1:1", "peers": "2@127.0.0.1:2,3@127.0.0.1:3"}
+TLS_FILES = ["raft.tls.cert.file", "raft.tls.key.file", "raft.tls.ca.file"]
+NODES = "".join(
+    f'[[nodes]]\nid = {n}\nkafka_addr = "127.0.0.1:1{n}"\nraft_addr = "127.0.0.1:2{n}"\n'
+    f'advertised_kafka_addr = "127.0.0.1:3{n}"\nadvertised_raft_addr = "127.0.0.1:4{n}"\n'
+    f'rack = "rack{n}"\n'
+    for n in (1, 2, 3)
+)
+# It follows the memory that the process may use.
+DEFAULTS_OF_THE_MACHINE = {"memory.bytes"}
+# By a phrase of the reference's column "allowed", values to try besides its bounds and choices.
+SAMPLES = {
+    "ID@HOST:PORT": ["2@127.0.0.1:4,3@127.0.0.1:5"],
+    "[IPV6]:PORT": ["127.0.0.1:7", "[::1]:7", ":7"],
+    "or none": ["none"],
+    "a directory": ["folder"],
+    "a file": ["file"],
+    "the letters": ["a-name"],
+    "true or false": ["true", "false"],
+    "a whole number": ["2"],
+    "a size": ["128MiB"],
+    "a duration": ["50ms", "2s", "2d", "100"],
+    "no limit": ["-1"],
+}
+NO_FLAG = "--no-such-flag"
+
+
+def run(*command, **options):
+    options.setdefault("env", ENVIRONMENT)
+    return subprocess.run(command, capture_output=True, text=True, timeout=60, **options)
+
+
+# Settings: "COMMAND WAY NAME=VALUE -> KEY = RESULT"
+
+
+def effect(call, key):
+    """What `--config-check` shows for a key after a call; None when the call is refused."""
+    command, way, *given = call.split(" ")
+    name, _, value = "".join(given).partition("=")
+    context = dict(CLUSTER) if command == "cluster" and way != "nodes" else {}
+    if key in TLS_FILES and way != "default":
+        context |= dict.fromkeys(TLS_FILES, "./file")
+    if way != "default":
+        context.pop(key, None)
+    arguments = [word for pair in context.items() for word in ("--set", "=".join(pair))]
+    environment = dict(ENVIRONMENT)
+    with tempfile.TemporaryDirectory() as folder:
+        file = pathlib.Path(folder) / "chronik.toml"
+        (file.parent / "file").write_text("a-token-of-these-tests\n")
+        if way == "set":
+            arguments += ["--set", f"{name}={value}"]
+        elif way == "flag":
+            arguments += [f"{name}={value}"]
+        elif way == "variable":
+            environment[name] = value
+        elif way == "file":
+            file.write_text(f'{name} = "{value}"\n')
+            arguments += ["--config", file.name]
+        elif way == "nodes":
+            file.write_text(NODES)
+            arguments += ["--node-id", "1"]
+            environment["CHRONIK_CONFIG"] = file.name
+        done = run(SERVER, command, "--config-check", *arguments, env=environment, cwd=folder)
+    shown = re.search(rf"^{re.escape(key)} = (.*?)  # ", done.stdout, re.M)
+    return shown.group(1) if done.returncode == 0 and shown else None
+
+
+def values_to_try(allowed):
+    values = [value for phrase, some in SAMPLES.items() if phrase in allowed for value in some]
+    if choices := re.fullmatch(r"(?:one of|only) (.*)|(\w+ or \w+)", allowed):
+        values += re.split(", | or ", choices.group(1) or choices.group(2))
+    if bounds := re.search(r"(\d\w*) (?:to (\d\w*)|or more)(?:,|$)", allowed):
+        values += filter(None, bounds.groups())
+    return list(dict.fromkeys(values))
+
+
+def calls_of_setting(names, allowed):
+    """The default, each value by the setting's key, and one value by each other spelling."""
+    key = names[0]
+    for command in ("standalone", "cluster"):
+        values = [
+            value
+            for value in values_to_try(allowed)
+            if effect(f"{command} set {key}={value}", key) is not None
+        ]
+        if values:
+            break
+    assert values, f"no value of {key} is taken"
+    default = effect(f"{command} default", key)
+    if default is not None and key not in DEFAULTS_OF_THE_MACHINE:
+        yield f"{command} default"
+    yield from (f"{command} set {key}={value}" for value in values)
+    # Not the default, or a spelling that is ignored would pass.
+    value = min(values, key=lambda value: effect(f"{command} set {key}={value}", key) == default)
+    yield f"{command} flag --{key.replace('.', '-')}={value}"
+    yield f"{command} variable CHRONIK_{key.upper().replace('.', '_')}={value}"
+    for name in names:
+        for way in ["flag"] if name.startswith("--") else ["set", "file"]:
+            yield f"{command} {way} {name}={value}"
+
+
+def record_settings():
+    calls = [("cluster variable CHRONIK_USE_METADATA_WAL=true", "metadata.acks")]
+    for key in ("listen.addr", "advertised.addr", "raft.addr", "advertised.raft.addr"):
+        calls.append(("cluster nodes", key))
+    calls += [("start nodes", "broker.rack"), ("start default", "node.id")]
+    for row in run(SERVER, "--config-reference").stdout.splitlines():
+        cells = [cell.strip() for cell in row.split("|")[1:-1]]
+        if len(cells) == 4 and cells[0].startswith("`"):
+            names = re.findall(r"`(.+?)`", cells[0])
+            calls += [(call, names[0]) for call in calls_of_setting(names, cells[2])]
+    results = {(call, key): effect(call, key) for call, key in calls}
+    assert None not in results.values(), [call for call in results if results[call] is None]
+    return {f"{call} -> {key} = {result}" for (call, key), result in results.items()}
+
+
+def broken_settings(recorded):
+    broken = set()
+    for line in recorded:
+        call, key, expected = re.fullmatch(r"(.*) -> (\S+) = (.*)", line).groups()
+        if (result := effect(call, key)) != expected:
+            broken.add(f"{line}, but now: {result or 'refused'}")
+    return broken
+
+
+# Flags: "PROGRAM COMMAND [FLAG]"; those of the server's settings are among the settings.
+
+
+def program(name):
+    return SERVER if name == "chronik-server" else DEBUG_BUILD / name
+
+
+def takes_flag(name, command, flag=None):
+    """Whether a command exists and knows a flag. Every call is a wrong one: nothing is started."""
+    if name == "kafka-codegen":
+        # It takes an unknown flag for a folder; all it can be asked for is its usage.
+        return flag in run(program(name)).stderr.replace("[", " ").split()
+
+    def call(*words):
+        return run(program(name), *words, NO_FLAG, NO_FLAG)
+
+    def refusal(*words, of):
+        """The first complaint about the word "nonesuch", as it would read for another word."""
+        return call(*words).stderr.splitlines()[0].replace("nonesuch", of)
+
+    if refusal("nonesuch", of=command) in call(command).stderr:
+        return False
+    if flag is None:
+        return True
+    unknown = refusal(command, "--nonesuch", of=flag.removeprefix("--"))
+    done = call(command, flag)
+    # One that prints help or a version does so whatever follows it.
+    if done.returncode == 0 or not flag.startswith("--"):
+        return done.returncode == 0
+    return unknown not in done.stderr and f"{flag} is for " not in done.stderr
+
+
+def record_flags():
+    calls = [("kafka-codegen", "-", "--samples")]
+    for name in ("chronik-server", "chronik-bench", "chronik-sim"):
+        text = run(program(name), "--help").stdout
+        commands = re.findall(r"^  ([a-z-]+) ", text.split("Commands:")[1].split("\n\n")[0], re.M)
+        if name == "chronik-server":
+            text = run(SERVER, "standalone", "--help").stdout.split("Each setting")[0] + "  -V "
+        flags = {"--help", "-h", *re.findall(r"^  (--?[\w-]+) ", text, re.M)}
+        calls += [(name, command) for command in commands]
+        calls += [(name, command, flag) for command in commands for flag in flags]
+    return {" ".join(call) for call in calls if takes_flag(*call)}
+
+
+def broken_flags(recorded):
+    return {line for line in recorded if not takes_flag(*line.split())}

@@ -1,0 +1,44 @@
+"""Records what a release promises. Run it once, in the checkout of the release:
+
+    make build build-tests
+    CHRONIK_SERVER=$PWD/.build/release/chronik-server PYTHONPATH=Tests/Clients:Tests/Cluster \
+        .venv/bin/python Tests/Compatibility/record_release.py
+"""
+
+import pathlib
+import tempfile
+
+import command_lines
+import record_data
+import served
+import swift_api
+from broker import SERVER
+from releases import FOLDER
+
+
+def record_interfaces(target):
+    interfaces = {
+        "settings": command_lines.record_settings(),
+        "flags": command_lines.record_flags(),
+        "swift-api": swift_api.observe(),
+    }
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        served.used_cluster(pathlib.Path(folder)) as cluster,
+    ):
+        interfaces |= {name: observe(cluster) for name, observe in served.OBSERVERS.items()}
+    target.mkdir(parents=True)
+    for name, lines in interfaces.items():
+        (target / f"{name}.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
+
+
+def main():
+    release = FOLDER / command_lines.run(SERVER, "--version").stdout.split()[-1]
+    if release.exists():
+        raise SystemExit(f"{release} exists, and is never written again; raise the version first")
+    record_interfaces(release / "interfaces")
+    record_data.record(release / "data")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,150 @@
+"""What each release offered is still offered. Additions pass; removals and changes fail."""
+
+import functools
+import subprocess
+
+import pytest
+
+import command_lines
+import served
+import swift_api
+from releases import FOLDER, RELEASES
+
+each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
+
+
+def recorded(release, name):
+    lines = set((release / f"interfaces/{name}.txt").read_text().splitlines())
+    assert lines
+    return lines
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with served.used_cluster(tmp_path_factory.mktemp("served")) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def declarations():
+    return swift_api.observe()
+
+
+def test_the_first_release_is_recorded():
+    assert FOLDER / "0.1.0" in RELEASES
+
+
+@each_release
+def test_settings(release):
+    assert sorted(command_lines.broken_settings(recorded(release, "settings"))) == []
+
+
+@each_release
+def test_flags(release):
+    assert sorted(command_lines.broken_flags(recorded(release, "flags"))) == []
+
+
+@each_release
+@pytest.mark.parametrize("name", served.OBSERVERS)
+def test_what_nodes_serve(release, name, cluster):
+    assert sorted(recorded(release, name) - served.OBSERVERS[name](cluster)) == []
+
+
+@each_release
+def test_swift_api(release, declarations):
+    assert sorted(swift_api.breaks(recorded(release, "swift-api"), declarations)) == []
+
+
+# Each check can fail
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        'standalone set gone.key=x -> data.dir = "x"',
+        'standalone flag --gone-flag=x -> data.dir = "x"',
+        'standalone variable CHRONIK_GONE=x -> data.dir = "x"',
+        'standalone variable IGNORED=x -> data.dir = "x"',
+        'standalone file gone.key=x -> data.dir = "x"',
+        'standalone set wal.profile=gone -> wal.profile = "gone"',
+        "standalone default -> num.partitions = 2",
+    ],
+)
+def test_a_setting_that_is_gone_or_changed_is_noticed(line):
+    assert len(command_lines.broken_settings({line})) == 1
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "chronik-server standalone --gone",
+        "chronik-server standalone --config-checks",
+        "chronik-server gone --config-check",
+        "chronik-bench produce --gone",
+        "chronik-bench produce --core",
+        "chronik-bench gone --json",
+        "chronik-sim groups --nodes",
+        "chronik-sim gone --help",
+        "chronik-sim gone",
+        "chronik-server standalone -x",
+        "kafka-codegen - --gone",
+    ],
+)
+def test_a_flag_or_command_that_is_gone_is_noticed(line):
+    assert command_lines.broken_flags({line}) == {line}
+
+
+def test_what_a_node_does_not_serve_is_not_observed(cluster):
+    assert not served.is_served(cluster.node(1), "/chronik.raft.RaftService/Gone")
+    apis = served.kafka_apis(cluster)
+    assert "key 18 version 00" in apis and "key 18 version 99" not in apis
+    metrics = served.metrics_of(cluster)
+    assert "chronik_topics gauge" in metrics and "chronik_topics counter" not in metrics
+    assert "chronik_topics by topic" not in metrics
+
+
+@pytest.mark.parametrize("changed", [{"a": [{}]}, {"a": [{"b": "1"}]}, {"a": {"b": 1}}, {"c": 1}])
+def test_a_field_of_a_route_that_is_gone_or_changed_is_noticed(changed):
+    assert served.json_fields({"a": [{"b": 1}]}) - served.json_fields(changed)
+
+
+@pytest.fixture(scope="module")
+def compiled(tmp_path_factory):
+    """The declarations of a module with this source."""
+
+    @functools.cache
+    def compiled(source):
+        folder = tmp_path_factory.mktemp("module")
+        (folder / "Sample.swift").write_text(source)
+        command = ["swiftc", "-emit-module", "-module-name", "Sample", "Sample.swift"]
+        subprocess.run(command, cwd=folder, check=True)
+        return swift_api.declarations("Sample", swift_api.symbol_graphs("Sample", folder, []))
+
+    return compiled
+
+
+SAMPLE = """
+public protocol Machine { func apply() }
+public struct Entry: Equatable { public var term: Int; public func size() -> Int { 0 } }
+"""
+
+
+@pytest.mark.parametrize(
+    "old, new, is_break",
+    [
+        ("public func size", "func size", True),
+        ("-> Int", "throws -> Int", True),
+        ("public var", "public private(set) var", True),
+        (": Equatable", "", True),
+        ("func apply() }", "func apply(); func reset() }", True),
+        (
+            "func apply() }",
+            "func apply(); func f() }\nextension Machine { public func f() {} }",
+            False,
+        ),
+        ("public func size", "public func added() {}; public func size", False),
+    ],
+)
+def test_a_change_of_the_swift_api_is_judged(compiled, old, new, is_break):
+    assert old in SAMPLE
+    assert bool(swift_api.breaks(compiled(SAMPLE), compiled(SAMPLE.replace(old, new)))) == is_break
