@@ -1,7 +1,8 @@
 # Every target installs and builds what it needs; `make help` lists them.
 IMPORT_CHECK := --explicit-target-dependency-import-check error
-# Tests need neither an index nor debug information, which cost much of a build's time.
-DEBUG_FLAGS := $(IMPORT_CHECK) --disable-index-store -debug-info-format none -Xswiftc -use-ld=lld
+# Tests do without debug information, which costs much of a build's time. The index store stays: the
+# package manager discovers tests in it.
+DEBUG_FLAGS := $(IMPORT_CHECK) -debug-info-format none -Xswiftc -use-ld=lld
 RELEASE_FLAGS := $(IMPORT_CHECK) -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
 # Runs are the same, bit by bit, and faster.
 SIMULATION_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/simulation \
