@@ -111,20 +111,11 @@ package struct ScriptCluster {
         let change = try change(directive)
         do throws(RaftProposalError) {
             try replicas[place].node.propose(change)
-        } catch .changePending {
-            refuse(at: place)
-        } catch .mustLeaveJoint {
-            refuse(at: place)
-        } catch .notJoint {
-            refuse(at: place)
+        } catch .notLeader {
+            try? replicas[place].node.forwardProposal(change)
         } catch {
-            // Dropped.
+            replicas[place].refused(error)
         }
-    }
-
-    /// A change refused by a leader leaves an entry without bytes in its place.
-    private mutating func refuse(at place: Int) {
-        _ = try? replicas[place].node.propose(.empty)
     }
 
     private func change(_ directive: Directive) throws(ScriptError) -> ConfigurationChange {

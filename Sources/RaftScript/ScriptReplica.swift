@@ -134,8 +134,13 @@ final class ScriptReplica {
     func deliver(_ message: ScriptMessage) {
         switch message.content {
         case .message(let message):
-            // A refused message changes nothing; scripts do not look at why.
-            try? node.step(message)
+            do throws(RaftStepError) {
+                try node.step(message)
+            } catch .proposal(let error) {
+                refused(error)
+            } catch {
+                // A refused message changes nothing; scripts do not look at why.
+            }
         case .ownVote(let ready, _), .ownAppend(let ready, _):
             node.onPersisted(ready)
         case .written(let ready, let lastIndex, let lastTerm):
@@ -145,6 +150,14 @@ final class ScriptReplica {
             }
         case .applied(let entries):
             if let last = entries.last { node.onApplied(last.index) }
+        }
+    }
+
+    /// A change that its leader refuses as untimely leaves an entry without bytes in its place.
+    func refused(_ error: RaftProposalError) {
+        switch error {
+        case .changePending, .mustLeaveJoint, .notJoint: _ = try? node.propose(.empty)
+        default: break
         }
     }
 

@@ -99,11 +99,22 @@ extension RaftNode {
     public mutating func forwardProposal(
         _ payloads: [RaftPayload]
     ) throws(RaftProposalError) {
+        try forward(payloads.map { Message.Proposal(payload: $0) })
+    }
+
+    /// Passes a change of membership on to the leader, which gives no receipt.
+    ///
+    /// The leader checks it like a change of its own. Like any message it may be lost, delayed or
+    /// repeated, so watch `membership` for the outcome.
+    public mutating func forwardProposal(_ change: ConfigurationChange) throws(RaftProposalError) {
+        try forward([Message.Proposal(kind: .configuration, payload: change.encoded())])
+    }
+
+    private mutating func forward(_ proposals: [Message.Proposal]) throws(RaftProposalError) {
         guard let leader, leader != id, !configuration.disableProposalForwarding else {
             throw .notLeader(leader: leader)
         }
         wake()
-        let proposals = payloads.map { Message.Proposal(payload: $0) }
         send(.propose(proposals), to: leader, term: .zero)
     }
 
