@@ -1,33 +1,30 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import Platform
 
 /// The node's place on disk, and the file that says whose it is.
 ///
-/// `meta.properties` has `version`, `cluster.id`, `node.id` and `directory.id`; a directory of another
-/// node or of a later format is refused. `registered=true` joins them before the node serves anybody:
-/// from then on a directory without a log of the metadata has lost it.
+/// A directory of another node or of a later format is refused; see ``DirectoryProperties``. Once it
+/// is marked as registered, a directory without a log of the metadata has lost it.
 ///
 /// The directory id is drawn when the directory is made. Whoever keeps the cluster's members
 /// registers a node id together with it and refuses the node id with any other: what came back is
 /// then an empty disk, which has forgotten how its replicas voted and what they acknowledged.
 struct DataDirectory {
-    static let formatVersion = 1
     private static let lockName = ".lock"
     private static let metaName = "meta.properties"
     private static let metaLimit = 64 << 10
 
-    let clusterID: String
-    let directoryID: KafkaUUID
+    /// As they were when it was opened.
+    let properties: DirectoryProperties
     /// It was made by this call, so nothing it does not hold was ever promised by it.
     let isNew: Bool
-    /// The cluster has taken the node in with this directory, which has a log since.
-    let isRegistered: Bool
     /// Keeps other processes out for as long as it is held.
     let lock: any AnyObject & Sendable
 
-    private let path: String
-    private let nodeID: Int32
+    var clusterID: String { properties.clusterID }
+    var directoryID: KafkaUUID { properties.directoryID }
 
     /// Takes the directory, making it if it does not exist.
     static func open(
@@ -52,19 +49,16 @@ struct DataDirectory {
         try makeNamesDurable(path, files)
         guard files.exists(path + "/" + metaName) else {
             try expectEmpty(path, files)
-            let new = DataDirectory(
+            let new = DirectoryProperties(
+                path: path + "/" + metaName,
                 clusterID: wanted ?? "\(newID())",
-                directoryID: newID(),
-                isNew: true,
-                isRegistered: false,
-                lock: lock,
-                path: path,
-                nodeID: nodeID
+                nodeID: nodeID,
+                directoryID: newID()
             )
-            try new.write(isRegistered: false, files)
-            return new
+            try new.write(files)
+            return DataDirectory(properties: new, isNew: true, lock: lock)
         }
-        let known = try read(path, lock, files, newID)
+        let known = try read(path, files, newID)
         guard wanted == nil || wanted == known.clusterID else {
             throw DataDirectoryProblem(
                 "the data directory \(path) belongs to cluster \(known.clusterID), not to"
@@ -76,13 +70,14 @@ struct DataDirectory {
                 "the data directory \(path) belongs to node \(known.nodeID), not to node \(nodeID)"
             )
         }
-        return known
+        return DataDirectory(properties: known, isNew: false, lock: lock)
     }
 
-    /// Remembers that the cluster has taken the node in; returns once that is durable.
-    func becomeRegistered(_ files: FileSystem) throws(FileError) {
-        guard !isRegistered else { return }
-        try write(isRegistered: true, files)
+    /// Refuses a directory that may hold formats above the supported level.
+    func checkFeatureLevel(_ supported: FeatureLevel) throws(NodeProblem) {
+        let finalized = properties.featureLevel
+        guard finalized > supported else { return }
+        throw .featureLevel(finalized: finalized, node: properties.nodeID, supports: supported)
     }
 
     /// Apache Kafka names its own file of the directory alike, with the same keys.
@@ -123,30 +118,19 @@ struct DataDirectory {
         return try files.list(path).contains { $0 != "lost+found" }
     }
 
-    private func write(isRegistered: Bool, _ files: FileSystem) throws(FileError) {
-        var text = """
-            version=\(Self.formatVersion)
-            cluster.id=\(clusterID)
-            node.id=\(nodeID)
-            directory.id=\(directoryID)
-
-            """
-        if isRegistered { text += "registered=true\n" }
-        try files.replaceAtomically(path + "/" + Self.metaName, with: ByteSlice(text))
-    }
-
     private static func read(
         _ path: String,
-        _ lock: any AnyObject & Sendable,
         _ files: FileSystem,
         _ newID: () -> KafkaUUID
-    ) throws -> DataDirectory {
+    ) throws -> DirectoryProperties {
         let meta = path + "/" + metaName
-        let properties = try properties(meta, files)
-        guard properties["version"] == String(formatVersion) else {
+        let properties = try entries(meta, files)
+        let versions = DirectoryProperties.formatVersions
+        guard let version = properties["version"].flatMap({ Int($0) }), versions.contains(version)
+        else {
             throw DataDirectoryProblem(
                 "\(meta) has format version \(properties["version"] ?? "none"); this program"
-                    + " knows \(formatVersion)"
+                    + " knows \(versions.lowerBound) to \(versions.upperBound)"
             )
         }
         guard let clusterID = properties["cluster.id"], let owner = properties["node.id"] else {
@@ -159,17 +143,20 @@ struct DataDirectory {
         guard let directoryID = text.map({ KafkaUUID($0) }) ?? newID() else {
             throw DataDirectoryProblem("\(meta): directory.id is '\(text ?? "")'")
         }
-        let known = DataDirectory(
+        let levelText = properties["feature.level"] ?? "\(FeatureLevel.initial)"
+        guard let level = Int16(levelText).flatMap(FeatureLevel.init(rawValue:)) else {
+            throw DataDirectoryProblem("\(meta): feature.level is '\(levelText)'")
+        }
+        let known = DirectoryProperties(
+            path: meta,
             clusterID: clusterID,
+            nodeID: nodeID,
             directoryID: directoryID,
-            isNew: false,
             isRegistered: properties["registered"] == "true",
-            lock: lock,
-            path: path,
-            nodeID: nodeID
+            featureLevel: level
         )
         // Made before directories had ids.
-        if text == nil { try known.write(isRegistered: known.isRegistered, files) }
+        if text == nil { try known.write(files) }
         return known
     }
 
@@ -181,7 +168,7 @@ struct DataDirectory {
         if files.exists(path + "/topics") { try files.syncDirectory(path + "/topics") }
     }
 
-    private static func properties(_ path: String, _ files: FileSystem) throws -> [String: String] {
+    private static func entries(_ path: String, _ files: FileSystem) throws -> [String: String] {
         let bytes = try files.readAll(path, limit: metaLimit)
         guard let text = bytes.withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
             throw DataDirectoryProblem("\(path) is not text")

@@ -26,6 +26,7 @@ struct NodeBoot {
     private let settings: Node.Settings
     private let platform: any HostPlatform
     private let directory: DataDirectory
+    private let incarnation: UInt64
     private let metrics = MetricsRegistry()
     private let wal: GroupCommitWAL
     private let recovered: RecoveredGroups
@@ -45,7 +46,13 @@ struct NodeBoot {
             clusterID: settings.cluster?.clusterID,
             files: platform.files
         ) { KafkaUUID(from: &generator) }
-        let replicaID = ReplicaID(UInt64(settings.broker.nodeID))
+        let supported = settings.broker.maxFeatureLevel
+        try directory.checkFeatureLevel(supported)
+        incarnation = NodeIncarnation.number(
+            startedAt: platform.clock.wallMilliseconds,
+            supports: supported
+        )
+        let replicaID = ReplicaID(node: settings.broker.nodeID)
         let groups = RecoveredGroups(
             replica: replicaID,
             memoryBytes: settings.broker.recoveryBytes ?? settings.broker.memoryBytes / 2
@@ -64,11 +71,12 @@ struct NodeBoot {
         }
         groups.opened(isNew: wal.isNew && !directory.isNew)
         recovered = groups
-        link = settings.cluster.map { [metrics, directory] cluster in
+        link = settings.cluster.map { [metrics, directory, incarnation] cluster in
             ClusterLink(
                 cluster,
                 nodeID: settings.broker.nodeID,
                 directoryID: directory.directoryID,
+                incarnation: incarnation,
                 platform: platform,
                 metrics: metrics
             )
@@ -131,6 +139,7 @@ struct NodeBoot {
                 maxPartitions: settings.broker.maxPartitions,
                 brokerConfigs: settings.broker.brokerConfigs
             ),
+            incarnation: incarnation,
             isNew: !recovered.has(MetadataService.groupID),
             snapshotRecords: settings.broker.metadataSnapshotRecords,
             acknowledgement: settings.cluster?.metadataAcknowledgement ?? .quorum,
@@ -169,6 +178,18 @@ struct NodeBoot {
             isCurrent: { [weak metadata] in await metadata?.isCurrent() ?? true }
         )
         try await join(metadata, follower, shards, advertised: advertised)
+        let admin = NodeAdmin(
+            nodeID: settings.broker.nodeID,
+            clusterID: directory.clusterID,
+            shards: shards,
+            published: published,
+            metadata: metadata,
+            link: link,
+            wal: wal,
+            clock: platform.clock,
+            worker: platform.makeWorker(name: "admin"),
+            metrics: metrics
+        )
         let broker = BrokerServices(
             nodeID: settings.broker.nodeID,
             clusterID: directory.clusterID,
@@ -177,6 +198,7 @@ struct NodeBoot {
             clock: platform.clock,
             shards: shards,
             metadata: metadata,
+            admin: admin,
             groups: groups,
             leaders: environment.leaders,
             sessions: platform.loops.map {
@@ -207,19 +229,8 @@ struct NodeBoot {
             in: metrics,
             budget: environment.budget,
             published: published,
-            leaders: environment.leaders
-        )
-        let admin = NodeAdmin(
-            nodeID: settings.broker.nodeID,
-            clusterID: directory.clusterID,
-            shards: shards,
-            published: published,
-            metadata: metadata,
-            link: link,
-            wal: wal,
-            clock: platform.clock,
-            worker: platform.makeWorker(name: "admin"),
-            metrics: metrics
+            leaders: environment.leaders,
+            supportedLevel: settings.broker.maxFeatureLevel
         )
         link?.serve(admin)
         link?.serve(ForwardedProduces(broker, gate: gate, budget: environment.budget, on: loop))
@@ -260,7 +271,7 @@ struct NodeBoot {
         var votedUpTo = Term.zero
         if remembered == nil {
             if let link { (beginning, votedUpTo) = try await link.introduce() }
-            guard !directory.isRegistered else {
+            guard !directory.properties.isRegistered else {
                 let path = settings.broker.dataDirectory
                 throw link == nil ? NodeProblem.logGone(path) : .logGoneOf(nodeID, path)
             }
@@ -315,11 +326,15 @@ struct NodeBoot {
 
     /// From now on a start that finds nothing of the metadata knows that the log is lost.
     private func rememberRegistration() async throws(FileError) {
-        let (directory, files) = (directory, platform.files)
-        let done = await environment.segmentWriter.run { () -> Result<Void, FileError> in
-            Result { () throws(FileError) in try directory.becomeRegistered(files) }
+        let (files, worker) = (platform.files, environment.segmentWriter)
+        var properties = directory.properties
+        if !properties.isRegistered {
+            properties.isRegistered = true
+            properties.featureLevel = published.current.featureLevel
+            try await properties.write(files, on: worker)
         }
-        try done.get()
+        await FeatureLevelMarker(published: published, files: files, worker: worker)
+            .follow(properties, upTo: settings.broker.maxFeatureLevel, on: platform.loops[0])
     }
 
     private func sweepOnceCurrent(_ metadata: MetadataService, _ follower: TopologyFollower) {
@@ -338,10 +353,6 @@ struct NodeBoot {
         var config = cluster?.raft ?? RaftConfig()
         config.promotesLearners = false
         return config
-    }
-
-    private var incarnation: UInt64 {
-        link?.incarnation ?? UInt64(max(1, platform.clock.wallMilliseconds)) * 1_000_000
     }
 
     private func makeShards() async -> [PartitionShard] {

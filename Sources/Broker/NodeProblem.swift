@@ -8,11 +8,14 @@ package enum NodeProblem: Error, CustomStringConvertible {
     case logGone(String)
     case logGoneOf(Int32, String)
     case belongsToCluster(String)
+    case featureLevel(finalized: FeatureLevel, node: Int32, supports: FeatureLevel)
 
     package var description: String {
         switch self {
         case .notRegistered(let id, let problem):
             "node \(id) was not taken into the cluster: \(problem.message) (\(problem.code))"
+        case .featureLevel(let finalized, let id, let supported):
+            finalized.refusal(of: id, supports: supported)
         case .logLost(let id, let directory):
             """
             node \(id) has no log of the metadata, but the cluster knows it with the data directory \

@@ -50,6 +50,7 @@ extension MetadataController {
                     + " \(broker.incarnation): none of the three may be missing"
             )
         }
+        try checkFeatureLevel(of: broker)
         if let known = decided.broker(broker.id) {
             // The same registration once more, after its outcome was lost.
             if known.registration == broker && !known.isStopping {

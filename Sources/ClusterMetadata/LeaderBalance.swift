@@ -67,7 +67,8 @@ package struct LeaderBalance {
         partition.replicas.first == leader && canLead(leader, partition)
     }
 
-    private static func canLead(_ replica: Int32, _ partition: MetadataImage.Partition) -> Bool {
+    /// Whether a replica is in sync, and neither joins nor leaves.
+    package static func canLead(_ replica: Int32, _ partition: MetadataImage.Partition) -> Bool {
         let assignment = partition.assignment
         return partition.leadership.inSync.contains(replica)
             && !assignment.removing.contains(replica) && !assignment.renewing.contains(replica)

@@ -181,7 +181,7 @@ enum HelpText {
 
         | key of a node | what it says |
         |---|---|
-        | `id` | Its id, 1 or more. |
+        | `id` | Its id, 0 or more. |
         | `kafka_addr` | Where it accepts Kafka clients, and where they reach it. |
         | `raft_addr` | Where it accepts other nodes, and where they reach it. |
         | `advertised_kafka_addr` | Where clients reach it, when that is another address. |

@@ -10,6 +10,7 @@ package struct ServerConfiguration: Sendable {
     package var advertisedAddress: SocketAddress?
     package var dataDirectory = "./data"
     package var nodeID = 1
+    package var maxFeatureLevel: Int?
 
     // The write-ahead log.
     package var walProfile = "medium"

@@ -61,6 +61,12 @@ package enum ServerSettings {
                 aliases: ["broker.id", "node_id", "cluster.node_id"],
                 "Number of this node, kept for the life of the data directory."
             ),
+            Setting(
+                "feature.level.max",
+                optional: \.maxFeatureLevel,
+                .count(1...Int(Int16.max)),
+                "Highest feature level to accept; else the newest. 1 keeps the data readable by release 0.1.0."
+            ),
         ]
     )
 

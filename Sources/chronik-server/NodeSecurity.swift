@@ -1,3 +1,4 @@
+import Broker
 import Configuration
 import Platform
 import Raft
@@ -15,7 +16,7 @@ struct NodeSecurity {
         files = CredentialFiles(tls)
         hosts = Dictionary(
             uniqueKeysWithValues: configuration.nodes.map {
-                (ReplicaID(UInt64($0.id)), $0.raftAddress.host)
+                (ReplicaID(node: Int32($0.id)), $0.raftAddress.host)
             }
         )
     }

@@ -1,4 +1,5 @@
 import Broker
+import ClusterMetadata
 import Configuration
 import Coordinators
 import Platform
@@ -75,6 +76,10 @@ enum NodeSettings {
         broker.advertise = { configuration.advertisedAddress(boundTo: $0) }
         broker.dataDirectory = configuration.dataDirectory
         broker.nodeID = Int32(configuration.nodeID)
+        if let level = configuration.maxFeatureLevel.flatMap({ FeatureLevel(rawValue: Int16($0)) })
+        {
+            broker.maxFeatureLevel = min(level, .newest)
+        }
         broker.autoCreateTopics = configuration.autoCreateTopics
         broker.defaultPartitions = Int32(configuration.numPartitions)
         broker.offsetsPartitions = Int32(configuration.offsetsTopicPartitions)

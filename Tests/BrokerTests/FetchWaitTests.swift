@@ -80,7 +80,7 @@ import Testing
         let cluster = try NodeCluster(1, seed: 43) { $0.broker.maxConnections = Self.places }
         _ = try Self.fill(cluster, requests: 1, hangsUp: true)
         _ = cluster.simulation.run(for: .seconds(1))
-        #expect(try cluster.ask(ApiVersionsRequest(), version: 3).errorCode == 0)
+        #expect(try cluster.ask(ApiVersionsRequest(), version: 2).errorCode == 0)
     }
 
     @Test func `an idle client whose fetches wait makes room for another`() throws {
@@ -91,7 +91,7 @@ import Testing
         }
         let clients = try Self.fill(cluster, requests: 2, hangsUp: false)
         _ = cluster.simulation.run(for: .seconds(30))
-        #expect(try cluster.ask(ApiVersionsRequest(), version: 3).errorCode == 0)
+        #expect(try cluster.ask(ApiVersionsRequest(), version: 2).errorCode == 0)
         withExtendedLifetime(clients) {}
     }
 }

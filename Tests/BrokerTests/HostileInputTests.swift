@@ -61,7 +61,8 @@ import Testing
             AlterConfigsRequest(),
             CreatePartitionsRequest(), DeleteGroupsRequest(), IncrementalAlterConfigsRequest(),
             OffsetDeleteRequest(), DescribeClusterRequest(), AlterPartitionReassignmentsRequest(),
-            ListPartitionReassignmentsRequest(),
+            ListPartitionReassignmentsRequest(), ElectLeadersRequest(), DescribeQuorumRequest(),
+            UpdateFeaturesRequest(),
         ]
     }
 

@@ -257,9 +257,7 @@ private let threeNodes = """
             ]
         )
         #expect(
-            problems("cluster", "--node-id=0", basic, "--raft-addr=a:1") == [
-                "node.id is 0; expected 1 or more in a cluster"
-            ]
+            problems("cluster", "--node-id=0", basic, "--raft-addr=a:1", "--listen-addr=a:2") == []
         )
         #expect(
             problems("cluster", "--node-id=1") == [
@@ -354,7 +352,7 @@ private let threeNodes = """
         let file = """
             node.id = 1
             [[nodes]]
-            id = 0
+            id = -1
             kafka_adr = "a:1"
             raft_addr = "a"
             [[nodes]]
@@ -362,7 +360,7 @@ private let threeNodes = """
             """
         #expect(
             problems("start", file: file) == [
-                "c.toml:3: id is '0'; expected a whole number 1 to 2147483647",
+                "c.toml:3: id is '-1'; expected a whole number 0 to 2147483647",
                 "c.toml:4: unknown key kafka_adr of a node; did you mean kafka_addr?",
                 "c.toml:5: raft_addr is 'a'; expected HOST:PORT, [IPV6]:PORT or :PORT",
             ]

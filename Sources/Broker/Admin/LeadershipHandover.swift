@@ -51,7 +51,7 @@ struct LeadershipHandover {
         let info = replica.info
         if info.leader == target { return .transferred }
         if let leader = info.leader, info.term > term, !info.isLeader {
-            return .failed(reason: "node \(leader) was elected instead")
+            return .failed(reason: "node \(leader.node) was elected instead")
         }
         if partition.hasFailed { return .failed(reason: "the partition's log failed") }
         if now >= deadline { return .timedOut }
@@ -102,7 +102,7 @@ struct LeadershipHandover {
     }
 
     private func doubts(_ status: RaftStatus) -> String {
-        let node = "node \(target.rawValue)"
+        let node = "node \(target.node)"
         let found = status.peers.first { $0.id == target }
         if found?.isSentSnapshot ?? false {
             return "\(node) is too far behind: it is sent a snapshot"

@@ -99,7 +99,7 @@ extension PartitionShard {
         guard let partition = partition(id), !partition.hasFailed, partition.leaderEpoch != nil
         else { return .leaderless }
         let deadline = loop.clock.monotonicNanoseconds + nanoseconds
-        var handover = LeadershipHandover(of: partition, to: ReplicaID(UInt64(node)), by: deadline)
+        var handover = LeadershipHandover(of: partition, to: ReplicaID(node: node), by: deadline)
         if let refusal = handover.refusal { return refusal }
         while true {
             if let outcome = handover.step(at: loop.clock.monotonicNanoseconds) { return outcome }

@@ -25,13 +25,24 @@ enum NodeMetrics {
         in registry: MetricsRegistry,
         budget: MemoryBudget,
         published: PublishedImage,
-        leaders: LeaderTable
+        leaders: LeaderTable,
+        supportedLevel: FeatureLevel
     ) {
         registry.sampled(
             "chronik_memory_held_bytes",
             "Memory of requests in progress and of batches not yet in segments.",
             kind: .gauge
         ) { Double(budget.heldBytes) }
+        registry.sampled(
+            "chronik_feature_level",
+            "The finalized feature level, as this node has applied it.",
+            kind: .gauge
+        ) { Double(published.read { $0.featureLevel.rawValue }) }
+        registry.sampled(
+            "chronik_feature_level_supported",
+            "The highest feature level this node accepts.",
+            kind: .gauge
+        ) { Double(supportedLevel.rawValue) }
         registry.sampled("chronik_topics", "Topics there are.", kind: .gauge) {
             Double(published.current.topicCount)
         }

@@ -10,7 +10,7 @@ import Synchronization
 /// This node's ties to the others: the transport, the beats, and calls in both directions.
 final class ClusterLink: NodeCalls {
     let settings: ClusterSettings
-    let incarnation: UInt64
+    private let incarnation: UInt64
     private let wire: any ClusterWire
     private let calls: PeerCalls
     private let nodeID: Int32
@@ -30,6 +30,7 @@ final class ClusterLink: NodeCalls {
         _ settings: ClusterSettings,
         nodeID: Int32,
         directoryID: KafkaUUID,
+        incarnation: UInt64,
         platform: any HostPlatform,
         metrics: MetricsRegistry
     ) {
@@ -38,11 +39,11 @@ final class ClusterLink: NodeCalls {
         self.directoryID = directoryID
         loops = platform.loops
         loop = platform.loops[0]
-        incarnation = UInt64(max(1, platform.clock.wallMilliseconds)) * 1_000_000
+        self.incarnation = incarnation
         wire = settings.makeWire(
             WireSettings(
                 clusterID: settings.clusterID,
-                node: ReplicaID(UInt64(nodeID)),
+                node: ReplicaID(node: nodeID),
                 incarnation: incarnation,
                 directory: "\(directoryID)",
                 listen: settings.raftListen,
@@ -78,7 +79,7 @@ final class ClusterLink: NodeCalls {
         self.dispatcher.withLock { $0 = dispatcher }
         wire.setPeers(
             Dictionary(
-                uniqueKeysWithValues: others.map { (ReplicaID(UInt64($0.id)), $0.raft) }
+                uniqueKeysWithValues: others.map { (ReplicaID(node: $0.id), $0.raft) }
             )
         )
         let node = ClusterNode(settings, shards: shards, metadata: metadata)
@@ -98,7 +99,7 @@ final class ClusterLink: NodeCalls {
             case .forwardProduce:
                 let produces = self?.produces.withLock { $0 }
                 return await produces?.serve(call.wholePayload)
-            case .forwardWrite, .queryMetadata, .introduce:
+            case .forwardWrite, .queryMetadata, .introduce, .describeQuorum:
                 return await metadata.serve(
                     operation,
                     call.wholePayload,
@@ -108,7 +109,7 @@ final class ClusterLink: NodeCalls {
             }
         }
         await metadata.connect(self, others: others.map(\.id))
-        dispatcher.follow(others.map { ReplicaID(UInt64($0.id)) })
+        dispatcher.follow(others.map { ReplicaID(node: $0.id) })
     }
 
     /// How a node without a log of the metadata begins: its voice must not count twice, so it never
@@ -200,7 +201,7 @@ final class ClusterLink: NodeCalls {
             nodes: settings.nodes.map(\.id),
             peers: { [weak self] in self?.heard ?? [:] },
             isLinked: { [manager = shards[0].manager] node in
-                manager.peers.isLinked(ReplicaID(UInt64(node)))
+                manager.peers.isLinked(ReplicaID(node: node))
             }
         )
         await metadata.onLeading { [loop] leads in
@@ -241,7 +242,7 @@ final class ClusterLink: NodeCalls {
 
     /// Whether another node's beats arrive.
     func hears(_ node: Int32) -> Bool {
-        dispatcher.withLock { $0 }?.hears(ReplicaID(UInt64(node))) ?? false
+        dispatcher.withLock { $0 }?.hears(ReplicaID(node: node)) ?? false
     }
 
     func call(
@@ -251,7 +252,7 @@ final class ClusterLink: NodeCalls {
         within nanoseconds: Int64
     ) async throws(PeerCallError) -> ByteSlice {
         try await calls.call(
-            ReplicaID(UInt64(node)),
+            ReplicaID(node: node),
             operation.rawValue,
             payload,
             within: nanoseconds
@@ -265,7 +266,7 @@ final class ClusterLink: NodeCalls {
             guard let broker = image.broker(node.id), !broker.mayBeReplaced,
                 broker.registration.directoryID != .zero
             else { continue }
-            directories[ReplicaID(UInt64(node.id))] = "\(broker.registration.directoryID)"
+            directories[ReplicaID(node: node.id)] = "\(broker.registration.directoryID)"
         }
         wire.setDirectories(directories)
     }

@@ -16,7 +16,7 @@ package final class ClusterNode: Sendable {
 
     init(_ settings: ClusterSettings, shards: [PartitionShard], metadata: MetadataService) {
         clusterID = settings.clusterID
-        members = Set(settings.nodes.map { ReplicaID(UInt64($0.id)) })
+        members = Set(settings.nodes.map { ReplicaID(node: $0.id) })
         self.shards = shards
         self.metadata = metadata
         managers = shards.map(\.manager)

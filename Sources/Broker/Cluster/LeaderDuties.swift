@@ -101,7 +101,7 @@ actor LeaderDuties: LoopActor {
         guard let partition else { return [] }
         let known = partition.leadership
         return (known.leader < 0 ? partition.replicas : known.inSync).map {
-            ReplicaID(UInt64($0))
+            ReplicaID(node: $0)
         }
     }
 
@@ -241,7 +241,7 @@ actor LeaderDuties: LoopActor {
             )
         case .transferLeadership(let candidates):
             if let first = candidates.first, status.transferee == nil {
-                try? replica.transferLeadership(to: ReplicaID(UInt64(first)))
+                try? replica.transferLeadership(to: ReplicaID(node: first))
             }
         case .report:
             // What is reported, those who left may delete their part on.
@@ -281,7 +281,7 @@ actor LeaderDuties: LoopActor {
             loop.clock.monotonicNanoseconds - known.since >= Self.stay
         else { return false }
         let status = replica.status
-        let id = ReplicaID(UInt64(target))
+        let id = ReplicaID(node: target)
         guard status.transferee == nil, !status.membership.isJoint,
             status.membership.isVoter(id), caughtUp(groupID, status).contains(target)
         else { return false }
@@ -327,7 +327,7 @@ actor LeaderDuties: LoopActor {
             guard let target else { continue }
             underWay += 1
             counts[target, default: 0] += 1
-            try? replica.transferLeadership(to: ReplicaID(UInt64(target)))
+            try? replica.transferLeadership(to: ReplicaID(node: target))
         }
         return (left, counts)
     }
@@ -367,9 +367,9 @@ extension GroupMembers {
 extension ConfigurationChange {
     init(addLearners learners: [Int32], addVoters voters: [Int32], remove leaving: [Int32]) {
         self.init(
-            learners.map { .init(.addLearner, ReplicaID(UInt64($0))) }
-                + voters.map { .init(.addVoter, ReplicaID(UInt64($0))) }
-                + leaving.map { .init(.removeReplica, ReplicaID(UInt64($0))) }
+            learners.map { .init(.addLearner, ReplicaID(node: $0)) }
+                + voters.map { .init(.addVoter, ReplicaID(node: $0)) }
+                + leaving.map { .init(.removeReplica, ReplicaID(node: $0)) }
         )
     }
 }

@@ -1,40 +1,86 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 
-/// ApiVersions: what this broker speaks, which is exactly what works (KIP-35, KIP-511).
+/// ApiVersions: what this broker speaks, which is exactly what works, and the feature level
+/// (KIP-35, KIP-511, KIP-584).
 struct ApiVersionsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...4
+
+    var published = PublishedImage()
+    var supportedLevel = FeatureLevel.newest
 
     func handle(
         _ request: ApiVersionsRequest,
         _ context: RequestContext
     ) async -> ApiVersionsResponse? {
-        Self.answer(.none)
-    }
-
-    private static func answer(_ code: ErrorCode) -> ApiVersionsResponse {
         var response = ApiVersionsResponse()
-        response.errorCode = code.rawValue
+        let software = [request.clientSoftwareName, request.clientSoftwareVersion]
+        guard context.apiVersion < 3 || software.allSatisfy(Self.isSoftwareLabel) else {
+            response.errorCode = ErrorCode.invalidRequest.rawValue
+            return response
+        }
         response.apiKeys = SupportedAPIs.versions.map { api, versions in
-            var entry = ApiVersionsResponse.ApiVersion()
-            entry.apiKey = api.rawValue
             // librdkafka before 2.11.1 does not compress where Produce 0 is not offered
             // (KAFKA-18659); it asks for none below 3 all the same.
-            entry.minVersion = api == .produce ? 0 : versions.lowerBound
-            entry.maxVersion = versions.upperBound
-            return entry
+            Self.entry(api, api == .produce ? 0...versions.upperBound : versions)
         }
+        var supported = ApiVersionsResponse.SupportedFeatureKey()
+        supported.name = FeatureLevel.featureName
+        supported.minVersion = FeatureLevel.initial.rawValue
+        supported.maxVersion = supportedLevel.rawValue
+        response.supportedFeatures = [supported]
+        let level = published.read { $0.featureLevel }
+        var finalized = ApiVersionsResponse.FinalizedFeatureKey()
+        finalized.name = FeatureLevel.featureName
+        finalized.minVersionLevel = level.rawValue
+        finalized.maxVersionLevel = level.rawValue
+        response.finalizedFeatures = [finalized]
+        // The level only rises, so it orders the answers of all nodes.
+        response.finalizedFeaturesEpoch = Int64(level.rawValue - FeatureLevel.initial.rawValue)
         return response
     }
 
-    /// In version 0, which every client can read.
+    /// ASCII letters and digits, with dots and hyphens inside.
+    private static func isSoftwareLabel(_ text: String) -> Bool {
+        func isAlphanumeric(_ byte: UInt8) -> Bool {
+            let character = Character(Unicode.Scalar(byte))
+            return character.isASCII && (character.isLetter || character.isNumber)
+        }
+        guard let first = text.utf8.first, let last = text.utf8.last else { return false }
+        return isAlphanumeric(first) && isAlphanumeric(last)
+            && text.utf8.allSatisfy { isAlphanumeric($0) || ".-".utf8.contains($0) }
+    }
+
+    private static func entry(
+        _ api: APIKey,
+        _ versions: ClosedRange<Int16>
+    ) -> ApiVersionsResponse.ApiVersion {
+        var entry = ApiVersionsResponse.ApiVersion()
+        entry.apiKey = api.rawValue
+        entry.minVersion = versions.lowerBound
+        entry.maxVersion = versions.upperBound
+        return entry
+    }
+
+    /// In version 0, which every client can read, with the versions to ask again in.
     static func unsupportedVersion(correlationID: Int32) -> RequestOutcome {
-        ResponseFrame.encode(
-            answer(.unsupportedVersion),
+        var response = ApiVersionsResponse()
+        response.errorCode = ErrorCode.unsupportedVersion.rawValue
+        response.apiKeys = [entry(.apiVersions, versions)]
+        return ResponseFrame.encode(
+            response,
             version: 0,
             headerVersion: 0,
             correlationID: correlationID
         )
+    }
+}
+
+extension ApiVersionsHandler {
+    init(broker: BrokerServices) {
+        published = broker.admin.published
+        supportedLevel = broker.settings.maxFeatureLevel
     }
 }

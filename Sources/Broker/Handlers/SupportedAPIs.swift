@@ -16,7 +16,7 @@ enum SupportedAPIs {
         API(SyncGroupHandler.init(broker:)),
         API(DescribeGroupsHandler.init(broker:)),
         API(ListGroupsHandler.init(broker:)),
-        API { _ in ApiVersionsHandler() },
+        API(ApiVersionsHandler.init(broker:)),
         API(CreateTopicsHandler.init(broker:)),
         API(DeleteTopicsHandler.init(broker:)),
         API(DeleteRecordsHandler.init(broker:)),
@@ -27,10 +27,13 @@ enum SupportedAPIs {
         API(AlterConfigsHandler.init(broker:)),
         API(CreatePartitionsHandler.init(broker:)),
         API(DeleteGroupsHandler.init(broker:)),
+        API(ElectLeadersHandler.init(broker:)),
         API(IncrementalAlterConfigsHandler.init(broker:)),
         API(AlterPartitionReassignmentsHandler.init(broker:)),
         API(ListPartitionReassignmentsHandler.init(broker:)),
         API(OffsetDeleteHandler.init(broker:)),
+        API(DescribeQuorumHandler.init(broker:)),
+        API(UpdateFeaturesHandler.init(broker:)),
         API(DescribeClusterHandler.init(broker:)),
     ]
 

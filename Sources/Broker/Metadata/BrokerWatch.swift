@@ -101,6 +101,7 @@ actor BrokerWatch: LoopActor {
             }
         }
         await metadata.keepVoters(nodes)
+        await metadata.finalizeFeatureLevel()
         if planned == reign { schedule() }
     }
 
@@ -108,12 +109,5 @@ actor BrokerWatch: LoopActor {
     static func isHeard(_ broker: MetadataImage.Broker, _ heard: [Int32: UInt64]) -> Bool {
         guard let life = heard[broker.id] else { return false }
         return broker.registration.incarnation == NodeIncarnation.id(of: life)
-    }
-}
-
-/// The run of a process, as the nodes' beats count it and as registrations name it.
-enum NodeIncarnation {
-    static func id(of nanoseconds: UInt64) -> KafkaUUID {
-        KafkaUUID(high: 0x6368_726f_6e69_6b00, low: nanoseconds)
     }
 }

@@ -34,6 +34,7 @@ extension MetadataService {
             } catch {
                 return MetadataAttempt.notLeading(error).encoded()
             }
+        case .describeQuorum: return await describeLedQuorum()?.encoded() ?? ByteSlice()
         case .nodeStatus, .transferLeadership, .forwardProduce: return nil
         }
     }

@@ -26,6 +26,8 @@ actor MetadataService: LoopActor, MetadataStore {
     private let shard: PartitionShard
     private let wal: GroupCommitWAL
     let nodeID: Int32
+    /// Of this process; see `NodeIncarnation`.
+    let incarnation: UInt64
     private let published: PublishedImage
     let clock: any Clock
     private var generator: SeededGenerator
@@ -71,6 +73,7 @@ actor MetadataService: LoopActor, MetadataStore {
         shard: PartitionShard,
         wal: GroupCommitWAL,
         settings: MetadataController.Settings,
+        incarnation: UInt64,
         isNew: Bool,
         snapshotRecords: Int64,
         acknowledgement: MetadataAcknowledgement,
@@ -82,6 +85,7 @@ actor MetadataService: LoopActor, MetadataStore {
         self.loop = loop
         self.shard = shard
         self.wal = wal
+        self.incarnation = incarnation
         self.isNew = isNew
         self.snapshotRecords = snapshotRecords
         self.acknowledgement = acknowledgement
@@ -171,7 +175,9 @@ actor MetadataService: LoopActor, MetadataStore {
             untold = pipeline.committed
             loop.execute { [weak self] in self?.onLoop { $0.tellApplied() } }
         }
+        let level = pipeline.committed.featureLevel
         pipeline.replay(Self.records(of: batch))
+        checkFeatureLevel(since: level)
         reportLost(early.committed(batch))
         if isSnapshotDue {
             Task.immediate(executorPreference: loop) { await self.writeSnapshot() }
@@ -183,11 +189,14 @@ actor MetadataService: LoopActor, MetadataStore {
         if pipeline.isLeading { leadershipChanged(nil) }
         tellApplied()
         let before = pipeline.committed
-        do {
+        do throws(MetadataSnapshotError) {
             pipeline.restore(try MetadataImage(log: batches.lazy.flatMap(Self.records)))
+        } catch .malformed(.unsupportedVersion) {
+            fatalError("the snapshot of the metadata is of a later version; upgrade this node")
         } catch {
             fatalError("the snapshot the metadata's log begins with: \(error)")
         }
+        checkFeatureLevel(since: before.featureLevel)
         reportLost(early.replaced(below: appliedEnd))
         tell(changesSince: before)
         resumeWaiting(end: appliedEnd)
@@ -365,11 +374,12 @@ actor MetadataService: LoopActor, MetadataStore {
             return .refused(.init(.kafkaStorageError, "the disk is full"))
         }
         let isEarly = acknowledgement == .leader && command.mayBeAcknowledgedEarly
-        return await decide(until: isEarly ? .written : .committed) { [calls] controller in
-            let ended = controller.endPredecessor(of: command, heard: calls?.heard ?? [:])
-            var decision = controller.handle(command)
-            decision.records.insert(contentsOf: ended, at: 0)
-            return decision
+        let running = runningNodes
+        return await decide(until: isEarly ? .written : .committed) { controller in
+            guard case .registerBroker(let broker, _) = command.request else {
+                return controller.handle(command)
+            }
+            return controller.handleRegistration(command, of: broker, running: running)
         }
     }
 

@@ -11,6 +11,9 @@ enum NodeOperation: UInt8, Sendable {
     case queryMetadata = 2
     /// What the cluster knows of the asking node: nothing, answered by an ``Introduction``.
     case introduce = 3
+    /// The state of the metadata's group: nothing, answered by a ``QuorumDescription``, or by
+    /// nothing if the node does not lead. Release 0.1.0 refuses it.
+    case describeQuorum = 4
     /// How the node is; nothing, answered by a ``NodeStatus``.
     case nodeStatus = 8
     /// Hand a leadership over: a ``TransferRequest``, answered by what became of it.

@@ -80,12 +80,11 @@ extension MetadataController {
     /// A node that registers under another address finds its former life gone, unless that is heard:
     /// after a crash of the whole cluster nobody was there to say so.
     mutating func endPredecessor(
-        of command: MetadataCommand,
-        heard: @autoclosure () -> [Int32: UInt64]
+        of new: BrokerRegistration,
+        heard: [Int32: UInt64]
     ) -> [MetadataRecord] {
-        guard case .registerBroker(let new, _) = command.request,
-            let known = decided.broker(new.id), known.registration.raft != new.raft,
-            !BrokerWatch.isHeard(known, heard())
+        guard let known = decided.broker(new.id), known.registration.raft != new.raft,
+            !BrokerWatch.isHeard(known, heard)
         else { return [] }
         return brokerIsSilent(new.id).records
     }

@@ -329,7 +329,7 @@ actor TopologyFollower: LoopActor {
         guard mayBeLost || recovered.has(group) else { return nil }
         return try recovered.storage(
             of: group,
-            membership: Membership(voters: voters.map { ReplicaID(UInt64($0)) }),
+            membership: Membership(voters: voters.map { ReplicaID(node: $0) }),
             isNew: false
         )
     }

@@ -78,7 +78,7 @@ extension PartitionShard {
         let own = manager.replicaID
         switch start.beginning {
         case .founder(let voters):
-            let membership = Membership(voters: voters.map { ReplicaID(UInt64($0)) })
+            let membership = Membership(voters: voters.map { ReplicaID(node: $0) })
             if log.appliedRaftIndex == 0 {
                 let storage = WALRaftStorage.bootstrapped(
                     group: group,

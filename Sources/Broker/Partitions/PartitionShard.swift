@@ -285,7 +285,7 @@ actor PartitionShard: LoopActor {
         guard start.recovered == nil, case .founder(let voters) = start.beginning else {
             return false
         }
-        return voters.first.map { ReplicaID(UInt64($0)) } == environment.replicaID
+        return voters.first.map { ReplicaID(node: $0) } == environment.replicaID
     }
 
     /// Everything that is in the log's segments; for those that follow a log from its start.

@@ -1,5 +1,5 @@
 import Bytes
-import ClusterMetadata
+package import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 package import Platform
@@ -15,6 +15,7 @@ final class BrokerServices: Sendable {
     let clock: any Clock
     let shards: [PartitionShard]
     let metadata: MetadataService
+    let admin: NodeAdmin
     let groups: GroupService
     let leaders: LeaderTable
     let sessions: [FetchSessions]
@@ -32,6 +33,7 @@ final class BrokerServices: Sendable {
         clock: any Clock,
         shards: [PartitionShard],
         metadata: MetadataService,
+        admin: NodeAdmin,
         groups: GroupService,
         leaders: LeaderTable,
         sessions: [FetchSessions],
@@ -46,6 +48,7 @@ final class BrokerServices: Sendable {
         self.clock = clock
         self.shards = shards
         self.metadata = metadata
+        self.admin = admin
         self.groups = groups
         self.leaders = leaders
         self.sessions = sessions
@@ -188,6 +191,8 @@ package struct BrokerSettings: Sendable {
     package var advertise: @Sendable (_ bound: SocketAddress) -> SocketAddress = { $0 }
     package var dataDirectory = "./data"
     package var nodeID: Int32 = 1
+    /// The highest feature level this node accepts; below the newest it holds the cluster back.
+    package var maxFeatureLevel = FeatureLevel.newest
     package var autoCreateTopics = true
     package var defaultPartitions: Int32 = 1
     /// Set by a node that belongs to a cluster.

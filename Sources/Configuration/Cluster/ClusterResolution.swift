@@ -21,10 +21,6 @@ struct ClusterResolution {
             )
             return nil
         }
-        guard ClusterPeer.ids.contains(configuration.nodeID) else {
-            problems.append("node.id is \(configuration.nodeID); expected 1 or more in a cluster")
-            return nil
-        }
         gatherNodes()
         guard problems.isEmpty else { return nil }
         checkNodes()

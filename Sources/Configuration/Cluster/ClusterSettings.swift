@@ -55,8 +55,7 @@ package struct ClusterPeer: Sendable, Equatable, CustomStringConvertible {
         self.init(id: id, address: address)
     }
 
-    /// 0 stands for "none" in many places, and no node has it.
-    static let ids = 1...Int(Int32.max)
+    static let ids = 0...Int(Int32.max)
 
     package var description: String { "\(id)@\(address)" }
 }

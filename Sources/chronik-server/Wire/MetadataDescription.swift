@@ -7,13 +7,19 @@ import Raft
 import RaftGRPC
 import RaftRuntime
 
+/// How the service names a node; 0 for none.
+private func raftID(_ node: Int32?) -> UInt64 {
+    guard let node, node >= 0 else { return 0 }
+    return ReplicaID(node: node).rawValue
+}
+
 extension QueryMetadataResponse {
     /// Describes the metadata, or those of its topics that are named.
     init(_ view: ClusterNode.View, clusterID: String, topics names: [String]) {
         self.init()
         index = view.group?.applied.rawValue ?? 0
         self.clusterID = clusterID
-        leader = UInt64(clamping: view.leader ?? 0)
+        leader = raftID(view.leader)
         brokers = view.image.brokers.map(BrokerState.init)
         let wanted = Set(names)
         let isWanted = { (name: String) in wanted.isEmpty || wanted.contains(name) }
@@ -27,7 +33,7 @@ extension QueryMetadataResponse {
 extension BrokerState {
     init(_ broker: MetadataImage.Broker) {
         self.init()
-        node = UInt64(clamping: broker.id)
+        node = raftID(broker.id)
         host = broker.host
         port = UInt32(broker.port)
         rack = broker.rack ?? ""
@@ -50,7 +56,7 @@ extension TopicState {
         name = ClusterNode.metadataPartition.topic
         id = Self.bytes(.zero)
         var partition = PartitionState()
-        partition.leader = UInt64(clamping: view.leader ?? 0)
+        partition.leader = raftID(view.leader)
         partition.leaderEpoch = Int32(truncatingIfNeeded: group.term.rawValue)
         partition.replicas = group.membership.voters.map(\.rawValue)
         partitions = [partition]
@@ -69,9 +75,9 @@ extension PartitionState {
         self.init()
         self.partition = partition.index
         group = partition.groupID
-        leader = UInt64(clamping: max(0, partition.leadership.leader))
+        leader = raftID(partition.leadership.leader)
         leaderEpoch = partition.leadership.epoch
-        replicas = partition.assignment.replicas.map { UInt64(clamping: $0) }
-        inSync = partition.leadership.inSync.map { UInt64(clamping: $0) }
+        replicas = partition.assignment.replicas.map(raftID)
+        inSync = partition.leadership.inSync.map(raftID)
     }
 }

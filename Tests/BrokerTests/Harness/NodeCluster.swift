@@ -377,6 +377,9 @@ final class Machine: @unchecked Sendable {
     /// From its next start on it is configured with so many nodes.
     func configure(nodes count: Int) { settings.cluster?.nodes = Self.nodes(count) }
 
+    /// From its next start on it accepts feature levels up to this one.
+    func support(_ level: FeatureLevel) { settings.broker.maxFeatureLevel = level }
+
     /// From its next start on one of the nodes, it or another, is at a new Raft address.
     func move(_ node: Int32, to raft: SocketAddress) {
         guard var cluster = settings.cluster else { return }

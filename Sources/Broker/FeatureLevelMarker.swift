@@ -1,0 +1,46 @@
+import ClusterMetadata
+import Platform
+
+/// Copies the finalized feature level into `meta.properties`.
+///
+/// A release that cannot read the directory then refuses it before it opens a log. The metadata
+/// log has the level too, so a failed write loses nothing; the next start repeats it.
+struct FeatureLevelMarker: Sendable {
+    private static let checkInterval = Int64.seconds(600)
+
+    let published: PublishedImage
+    let files: FileSystem
+    let worker: Worker
+
+    /// Stores the level of now, then each later one in the background, up to `supported`.
+    func follow(
+        _ stored: DirectoryProperties,
+        upTo supported: FeatureLevel,
+        on loop: EventLoop
+    ) async {
+        guard let current = await update(stored), current.featureLevel < supported else { return }
+        Task.immediate(executorPreference: loop) {
+            await published.wait(on: loop, nanoseconds: Self.checkInterval) {
+                $0.featureLevel > current.featureLevel
+            }
+            await follow(current, upTo: supported, on: loop)
+        }
+    }
+
+    /// What the file holds afterwards; `nil` if it cannot be written.
+    private func update(_ stored: DirectoryProperties) async -> DirectoryProperties? {
+        var changed = stored
+        changed.featureLevel = max(stored.featureLevel, published.current.featureLevel)
+        guard changed != stored else { return stored }
+        do {
+            try await changed.write(files, on: worker)
+            return changed
+        } catch {
+            Logger("broker").warning(
+                "the feature level cannot be stored in meta.properties; the next start tries again",
+                ["error": "\(error)"]
+            )
+            return nil
+        }
+    }
+}

@@ -1,0 +1,174 @@
+import Admin
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// ElectLeaders: transfers leadership to preferred replicas (KIP-183, KIP-460).
+///
+/// An unclean election never happens: Raft elects only a replica that has every committed record,
+/// and does so by itself as soon as it can.
+struct ElectLeadersHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...2
+    private static let concurrentTransfers = 32
+    /// How long a response waits for a new leader to show in this node's metadata.
+    private static let reportTimeout = Int64.seconds(2)
+
+    private typealias Outcome = MetadataAnswer.Outcome
+
+    private enum ElectionType: Int8 {
+        case preferred = 0
+        case unclean = 1
+    }
+
+    private enum Plan {
+        case answer(Outcome)
+        case transfer(to: Int32)
+    }
+
+    let broker: BrokerServices
+
+    func handle(
+        _ request: ElectLeadersRequest,
+        _ context: RequestContext
+    ) async -> ElectLeadersResponse? {
+        if request.topicPartitions?.isEmpty == true { return ElectLeadersResponse() }
+        guard let type = ElectionType(rawValue: request.electionType) else {
+            let refusal = Outcome(.invalidRequest, "unknown election type \(request.electionType)")
+            var response = Self.response(request.topicPartitions ?? []) { _ in refusal }
+            response.errorCode = refusal.code.rawValue
+            return response
+        }
+        let deadline = broker.clock.monotonicNanoseconds + .milliseconds(Int64(request.timeoutMs))
+        // A transfer needs no metadata leader.
+        let image = (try? await broker.metadata.linearizableImage()) ?? broker.image
+        let topics = request.topicPartitions ?? Self.allPartitions(of: image)
+        var outcomes: [TopicPartition: Outcome] = [:]
+        var transfers: [(id: TopicPartition, node: Int32)] = []
+        for topic in topics {
+            guard let known = image.topic(topic.topic) else { continue }
+            for index in topic.partitions {
+                let id = TopicPartition(topic: topic.topic, partition: index)
+                guard let partition = known.partitions[checked: index], outcomes[id] == nil else {
+                    continue
+                }
+                switch plan(type, for: partition, in: image) {
+                case .answer(let outcome): outcomes[id] = outcome
+                case .transfer(let node):
+                    outcomes[id] = Outcome(.requestTimedOut, "the transfer was not started in time")
+                    transfers.append((id, node))
+                }
+            }
+        }
+        let done = await run(transfers, until: deadline, on: context.client.loop)
+        outcomes.merge(done) { _, outcome in outcome }
+        let isForAll = request.topicPartitions == nil
+        return Self.response(topics) { id in
+            // An overlong name would be hashed once per partition.
+            let found = id.topic.utf8.count < 256 ? outcomes[id] : nil
+            let outcome = found ?? Outcome(.unknownTopicOrPartition)
+            return isForAll && outcome.code == .electionNotNeeded ? nil : outcome
+        }
+    }
+
+    private func plan(
+        _ type: ElectionType,
+        for partition: MetadataImage.Partition,
+        in image: MetadataImage
+    ) -> Plan {
+        let leader = broker.leadership(of: partition, in: image)?.leader
+        switch type {
+        case .unclean:
+            guard leader == nil else { return .answer(Outcome(.electionNotNeeded)) }
+            let reason = "a leader is elected once a majority of the replicas is up"
+            return .answer(Outcome(.eligibleLeadersNotAvailable, reason))
+        case .preferred:
+            let preferred = partition.replicas.first
+            if leader != nil && leader == preferred { return .answer(Outcome(.electionNotNeeded)) }
+            guard leader != nil else { return .answer(Self.unavailable(Self.noLeader)) }
+            guard let preferred, image.broker(preferred)?.isUsable == true,
+                LeaderBalance.canLead(preferred, partition)
+            else { return .answer(Self.unavailable("the preferred replica is not in sync")) }
+            return .transfer(to: preferred)
+        }
+    }
+
+    /// The outcomes of the transfers that were started before the deadline.
+    private func run(
+        _ transfers: [(id: TopicPartition, node: Int32)],
+        until deadline: Int64,
+        on loop: EventLoop
+    ) async -> [TopicPartition: Outcome] {
+        await withTaskGroup(of: (TopicPartition, Outcome).self) { group in
+            var outcomes: [TopicPartition: Outcome] = [:]
+            for (number, wanted) in transfers.enumerated() {
+                if number >= Self.concurrentTransfers, let (id, outcome) = await group.next() {
+                    outcomes[id] = outcome
+                }
+                guard broker.clock.monotonicNanoseconds < deadline else { break }
+                group.addTask { (wanted.id, await transfer(wanted.id, to: wanted.node, on: loop)) }
+            }
+            for await (id, outcome) in group { outcomes[id] = outcome }
+            return outcomes
+        }
+    }
+
+    private func transfer(_ id: TopicPartition, to node: Int32, on loop: EventLoop) async -> Outcome
+    {
+        let admin = broker.admin
+        switch await admin.transferLeadership(topic: id.topic, partition: id.partition, to: node) {
+        case .transferred:
+            await admin.published.wait(on: loop, nanoseconds: Self.reportTimeout) {
+                $0.topic(id.topic)?.partitions[checked: id.partition]?.leadership.leader == node
+            }
+            return .done
+        case .alreadyLeader: return Outcome(.electionNotNeeded)
+        case .unknownPartition: return Outcome(.unknownTopicOrPartition)
+        case .timedOut: return Outcome(.requestTimedOut, "the transfer did not finish in time")
+        case .notAReplica: return Self.unavailable("the preferred replica is not a voter yet")
+        case .leaderless: return Self.unavailable(Self.noLeader)
+        case .busy: return Self.unavailable("another change of the partition is in progress")
+        case .targetUnavailable(let reason), .failed(let reason): return Self.unavailable(reason)
+        }
+    }
+
+    private static let noLeader = "the partition has no leader"
+
+    private static func unavailable(_ reason: String) -> Outcome {
+        Outcome(.preferredLeaderNotAvailable, reason)
+    }
+
+    private static func allPartitions(
+        of image: MetadataImage
+    ) -> [ElectLeadersRequest.TopicPartitions] {
+        image.sortedTopics.map { known in
+            var topic = ElectLeadersRequest.TopicPartitions()
+            topic.topic = known.name
+            topic.partitions = known.partitions.map(\.index)
+            return topic
+        }
+    }
+
+    /// Leaves out the partitions whose outcome is `nil`.
+    private static func response(
+        _ topics: [ElectLeadersRequest.TopicPartitions],
+        _ outcome: (TopicPartition) -> Outcome?
+    ) -> ElectLeadersResponse {
+        var response = ElectLeadersResponse()
+        response.replicaElectionResults = topics.map { asked in
+            var topic = ElectLeadersResponse.ReplicaElectionResult()
+            topic.topic = asked.topic
+            topic.partitionResult = asked.partitions.distinct { $0 }.compactMap { index in
+                guard let outcome = outcome(TopicPartition(topic: asked.topic, partition: index))
+                else { return nil }
+                var result = ElectLeadersResponse.PartitionResult()
+                result.partitionId = index
+                result.errorCode = outcome.code.rawValue
+                result.errorMessage = outcome.message
+                return result
+            }
+            return topic
+        }
+        return response
+    }
+}

@@ -1,0 +1,96 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// UpdateFeatures: succeeds once the requested level is finalized, or says what prevents that
+/// (KIP-584, KIP-778).
+///
+/// It writes nothing: the metadata leader finalizes every level that all nodes support.
+struct UpdateFeaturesHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...2
+    private static let upgrade: Int8 = 1
+    private static let upgradeTypes: ClosedRange<Int8> = 1...3
+    private static let longestWaitMilliseconds: Int32 = 30_000
+
+    let broker: BrokerServices
+
+    func handle(
+        _ request: UpdateFeaturesRequest,
+        _ context: RequestContext
+    ) async -> UpdateFeaturesResponse? {
+        var response = UpdateFeaturesResponse()
+        response.errorMessage = nil
+        // Of two updates of one feature the last counts.
+        let updates = request.featureUpdates.reversed().distinct(by: \.feature)
+        do throws(MetadataProblem) {
+            let image = try await broker.metadata.linearizableImage()
+            var wanted = image.featureLevel
+            for update in updates { wanted = try Self.level(of: update, in: image) }
+            if !request.validateOnly {
+                try await wait(for: wanted, request.timeoutMs, on: context.client.loop)
+            }
+        } catch {
+            response.errorCode = error.code.rawValue
+            response.errorMessage = error.message
+            return response
+        }
+        response.results = updates.map { update in
+            var result = UpdateFeaturesResponse.UpdatableFeatureResult()
+            result.feature = update.feature
+            result.errorMessage = nil
+            return result
+        }
+        return response
+    }
+
+    private static func level(
+        of update: UpdateFeaturesRequest.FeatureUpdateKey,
+        in image: MetadataImage
+    ) throws(MetadataProblem) -> FeatureLevel {
+        func invalid(_ reason: String) -> MetadataProblem {
+            let name = String(update.feature.unicodeScalars.prefix(100))
+            return MetadataProblem(
+                .invalidUpdateVersion,
+                "feature '\(name)' cannot be set to level \(update.maxVersionLevel): \(reason)"
+            )
+        }
+        guard upgradeTypes.contains(update.upgradeType) else {
+            throw invalid("upgrade type \(update.upgradeType) is unknown")
+        }
+        guard update.feature == FeatureLevel.featureName else {
+            throw invalid("the only feature is '\(FeatureLevel.featureName)'")
+        }
+        guard let level = FeatureLevel(rawValue: update.maxVersionLevel),
+            level >= image.featureLevel
+        else { throw invalid("level \(image.featureLevel) is finalized and cannot be lowered") }
+        if level == image.featureLevel { return level }
+        if let node = image.brokers.first(where: { $0.registration.supportedLevel < level }) {
+            throw invalid(
+                "node \(node.id) supports only level \(node.registration.supportedLevel); upgrade"
+                    + " it, or raise its feature.level.max"
+            )
+        }
+        guard update.upgradeType == upgrade else { throw invalid("that is not a downgrade") }
+        if let node = image.brokers.first(where: \.isFenced) {
+            throw invalid("node \(node.id) is down; start it, or remove it from the cluster")
+        }
+        return level
+    }
+
+    private func wait(
+        for level: FeatureLevel,
+        _ timeoutMilliseconds: Int32,
+        on loop: EventLoop
+    ) async throws(MetadataProblem) {
+        let milliseconds = min(max(1, timeoutMilliseconds), Self.longestWaitMilliseconds)
+        await broker.admin.published.wait(on: loop, nanoseconds: .milliseconds(Int64(milliseconds)))
+        { $0.featureLevel >= level }
+        guard broker.image.featureLevel >= level else {
+            throw .init(
+                .requestTimedOut,
+                "level \(level) is not finalized yet: every node must be running and support it"
+            )
+        }
+    }
+}

@@ -1,0 +1,53 @@
+import ClusterMetadata
+import KafkaMessages
+import Platform
+
+/// The metadata leader raises the feature level once every node supports a higher one.
+extension MetadataService {
+    /// The incarnations of this node and of those whose heartbeats arrive.
+    var runningNodes: [Int32: UInt64] {
+        var running = calls?.heard ?? [:]
+        running[nodeID] = incarnation
+        return running
+    }
+
+    /// Checked periodically: a heartbeat can complete the condition, not only a registration.
+    func finalizeFeatureLevel() async {
+        guard pipeline.isLeading, pipeline.decided.featureLevel < .newest else { return }
+        let running = runningNodes
+        guard pipeline.decided.dueFeatureLevel(running: running) != nil else { return }
+        _ = await decide { controller in
+            let records = controller.finalizeFeatureLevel(running: running).records
+            return Decision(records: records, answer: .outcomes([]))
+        }
+    }
+
+    /// Ends the process at a level this release cannot read: what follows would be misread.
+    func checkFeatureLevel(since before: FeatureLevel) {
+        let level = pipeline.committed.featureLevel
+        guard level != before else { return }
+        guard level <= .newest else { fatalError(level.refusal(of: nodeID, supports: .newest)) }
+        log.info("the feature level is finalized", ["level": "\(level)"])
+    }
+}
+
+extension MetadataController {
+    /// Registers a node and, in the same batch, finalizes the level that this makes possible.
+    ///
+    /// So a new cluster and a standalone node are at the newest level before they serve clients.
+    mutating func handleRegistration(
+        _ command: MetadataCommand,
+        of broker: BrokerRegistration,
+        running: [Int32: UInt64]
+    ) -> Decision<MetadataAnswer> {
+        var running = running
+        // The first node of a cluster may register before its first heartbeat arrives.
+        if decided.brokers.isEmpty, running[broker.id] == nil {
+            running[broker.id] = broker.incarnation.low
+        }
+        let ended = endPredecessor(of: broker, heard: running)
+        var decision = handle(command)
+        decision.records = ended + decision.records + finalizeFeatureLevel(running: running).records
+        return decision
+    }
+}

@@ -1,0 +1,126 @@
+import Bytes
+import ClusterMetadata
+import Platform
+import Raft
+import RaftRuntime
+
+/// The state of the metadata's Raft group; positions are Raft indexes.
+///
+/// Layout: version u8 (0), leader i32, epoch i32, commit i64, then a list of
+///
+///     node i32, is voter u8, log end i64, last contact i64, last caught up i64
+struct QuorumDescription: Sendable, Equatable {
+    struct Replica: Sendable, Equatable {
+        let node: Int32
+        let isVoter: Bool
+        /// -1 if unknown, like the two times, which are milliseconds since 1970.
+        var logEnd: Int64 = -1
+        var lastContact: Int64 = -1
+        var lastCaughtUp: Int64 = -1
+    }
+
+    let leader: Int32
+    let epoch: Int32
+    let commit: Int64
+    /// Sorted by node.
+    let replicas: [Replica]
+
+    /// What a replica knows; only the leader knows how far the others are.
+    init(_ status: RaftStatus, leader: Int32, linked peers: PeerView, now: Int64) {
+        self.leader = leader
+        epoch = Int32(truncatingIfNeeded: status.term.rawValue)
+        commit = Int64(clamping: status.commit.rawValue)
+        replicas = status.membership.members.map { id in
+            var replica = Replica(node: id.node, isVoter: status.membership.isVoter(id))
+            let isOwn = id == status.id
+            let match = isOwn ? status.lastIndex : status.peers.first { $0.id == id }?.match
+            guard let match, match > .zero else {
+                // The leader has at least what it has committed.
+                if id.node == leader { replica.logEnd = Int64(clamping: status.commit.rawValue) }
+                return replica
+            }
+            replica.logEnd = Int64(clamping: match.rawValue)
+            guard isOwn || peers.isLinked(id) else { return replica }
+            replica.lastContact = now
+            if match >= status.commit { replica.lastCaughtUp = now }
+            return replica
+        }.sorted { $0.node < $1.node }
+    }
+
+    func encoded() -> ByteSlice {
+        var writer = ByteWriter(capacity: 256)
+        writer.write(UInt8(0))
+        writer.write(leader)
+        writer.write(epoch)
+        writer.write(commit)
+        writer.write(list: replicas) { writer, replica in
+            writer.write(replica.node)
+            writer.write(flag: replica.isVoter)
+            writer.write(replica.logEnd)
+            writer.write(replica.lastContact)
+            writer.write(replica.lastCaughtUp)
+        }
+        return writer.finishContiguous()
+    }
+
+    init(decoding slice: ByteSlice) throws(MalformedBytes) {
+        var reader = ByteReader(slice)
+        let version: UInt8 = try reader.read()
+        guard version == 0 else { throw .unsupportedVersion(Int16(version)) }
+        leader = try reader.read()
+        epoch = try reader.read()
+        commit = try reader.read()
+        replicas = try reader.readList(elementBytes: 29) { (reader) throws(MalformedBytes) in
+            Replica(
+                node: try reader.read(),
+                isVoter: try reader.readFlag(),
+                logEnd: try reader.read(),
+                lastContact: try reader.read(),
+                lastCaughtUp: try reader.read()
+            )
+        }
+    }
+}
+
+extension MetadataService {
+    private static let quorumTimeout = Int64.seconds(5)
+
+    /// The quorum as its confirmed leader sees it; `nil` if there is no such leader in time.
+    func describeQuorum() async -> QuorumDescription? {
+        let deadline = clock.monotonicNanoseconds + Self.quorumTimeout
+        while clock.monotonicNanoseconds < deadline {
+            if let description = await askLeaderForQuorum(until: deadline) { return description }
+            await loop.sleep(nanoseconds: Self.pause)
+        }
+        return nil
+    }
+
+    private func askLeaderForQuorum(until deadline: Int64) async -> QuorumDescription? {
+        guard let calls, let leader, leader != nodeID else { return await describeLedQuorum() }
+        let left = max(1, deadline - clock.monotonicNanoseconds)
+        do {
+            let answer = try await calls.call(leader, .describeQuorum, ByteSlice(), within: left)
+            return try? QuorumDescription(decoding: answer)
+        } catch {
+            // A leader of release 0.1.0 refuses the call, but can confirm what this node knows.
+            guard case .refused = error, await isCurrent() else { return nil }
+            return localQuorum
+        }
+    }
+
+    /// `nil` unless a majority confirms that this node leads.
+    func describeLedQuorum() async -> QuorumDescription? {
+        guard (try? await confirmLeading()) != nil else { return nil }
+        return localQuorum
+    }
+
+    private var localQuorum: QuorumDescription? {
+        guard let replica = partition?.replica, let leader else { return nil }
+        return QuorumDescription(
+            replica.status,
+            leader: leader,
+            linked: replica.manager.peers,
+            now: clock.wallMilliseconds
+        )
+    }
+}

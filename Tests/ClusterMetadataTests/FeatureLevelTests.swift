@@ -1,0 +1,120 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import Testing
+
+@testable import ClusterMetadata
+
+/// When the feature level rises, and whom it keeps out.
+@Suite struct FeatureLevelTests {
+    private struct Cluster {
+        var controller = MetadataController(settings: .init(nodeID: 1), committed: MetadataImage())
+        var running: [Int32: UInt64] = [:]
+        private var milliseconds: Int64 = 1_750_000_000_000
+
+        mutating func start(_ id: Int32, _ level: FeatureLevel) {
+            milliseconds += 1
+            running[id] = NodeIncarnation.number(startedAt: milliseconds, supports: level)
+        }
+
+        mutating func register(_ id: Int32, _ level: FeatureLevel) throws(MetadataProblem) {
+            start(id, level)
+            let registration = BrokerRegistration(
+                id: id,
+                directoryID: KafkaUUID(high: 1, low: UInt64(id)),
+                incarnation: NodeIncarnation.id(of: running[id] ?? 0),
+                kafka: BrokerEndpoint(host: "node\(id)", port: 9092),
+                raft: BrokerEndpoint(host: "node\(id)", port: 5001)
+            )
+            _ = try controller.register(registration, clusterID: "")
+        }
+
+        mutating func finalize() -> [MetadataRecord] {
+            controller.finalizeFeatureLevel(running: running).records
+        }
+    }
+
+    @Test func `the incarnations of release 0_1_0 declare the initial level`() {
+        for milliseconds: Int64 in [1, 999, 1_750_000_000_123] {
+            let old = UInt64(milliseconds) * 1_000_000
+            #expect(NodeIncarnation.number(startedAt: milliseconds, supports: .initial) == old)
+            #expect(NodeIncarnation.supportedLevel(of: old) == .initial)
+            #expect(NodeIncarnation.supportedLevel(of: old + 1) == .level2)
+        }
+        #expect(NodeIncarnation.supportedLevel(of: .max).rawValue == .max)
+    }
+
+    @Test func `the level rises with the last node, and once`() throws {
+        var cluster = Cluster()
+        for id: Int32 in 1...3 { try cluster.register(id, .initial) }
+        for id: Int32 in 1...3 {
+            #expect(cluster.finalize() == [])
+            try cluster.register(id, .level2)
+        }
+        #expect(cluster.finalize() == [.featureLevel(.level2)])
+        #expect(cluster.finalize() == [])
+    }
+
+    @Test func `a node that is down, went back or is not registered yet holds the level`() throws {
+        var upgraded = Cluster()
+        for id: Int32 in 1...3 { try upgraded.register(id, .level2) }
+        var (down, wentBack, joining) = (upgraded, upgraded, upgraded)
+        down.running[2] = nil
+        wentBack.start(2, .initial)
+        joining.start(4, .initial)
+        #expect(down.finalize() == [])
+        #expect(wentBack.finalize() == [])
+        #expect(joining.finalize() == [])
+        #expect(upgraded.finalize() == [.featureLevel(.level2)])
+    }
+
+    @Test func `nodes of a later release finalize what the oldest supports`() throws {
+        var cluster = Cluster()
+        try cluster.register(1, .level2)
+        try cluster.register(2, try #require(FeatureLevel(rawValue: 7)))
+        #expect(cluster.finalize() == [.featureLevel(.level2)])
+    }
+
+    @Test func `a node below the finalized level is refused for good`() throws {
+        var cluster = Cluster()
+        try cluster.register(1, .level2)
+        _ = cluster.finalize()
+        for id: Int32 in [1, 2] {
+            let refusal = #expect(throws: MetadataProblem.self) {
+                try cluster.register(id, .initial)
+            }
+            #expect(refusal?.rejectsRegistration == true)
+            #expect(refusal?.message.hasPrefix("feature level 2 is finalized") == true)
+        }
+    }
+
+    @Test func `node 0 does not join nodes that may be of release 0_1_0`() throws {
+        var cluster = Cluster()
+        try cluster.register(1, .initial)
+        #expect(throws: MetadataProblem.self) { try cluster.register(0, .level2) }
+        try cluster.register(1, .level2)
+        #expect(throws: MetadataProblem.self) { try cluster.register(0, .initial) }
+        try cluster.register(0, .level2)
+        #expect(cluster.controller.decided.brokers.map(\.id) == [0, 1])
+    }
+
+    @Test func `a snapshot keeps the level, and has no new record at the initial one`() throws {
+        let position = MetadataSnapshot.Position(index: 1, term: 1)
+        var image = MetadataImage()
+        var writer = MetadataSnapshotWriter(image, at: position)
+        let piece = writer.next()
+        // The number of records follows 29 bytes of header: the counters alone.
+        #expect(piece?.loadBigEndian(at: 29, as: UInt32.self) == 1)
+        image.replay(.featureLevel(.level2))
+        image.replay(.featureLevel(.initial))
+        let restored = try MetadataImage(log: MetadataRecord.snapshot(of: image, at: position))
+        #expect(restored.featureLevel == .level2)
+    }
+
+    @Test func `the record has a fixed layout, and no level below 1`() {
+        #expect(MetadataRecord.featureLevel(.level2).encoded().array == [19, 0, 0, 2])
+        #expect(throws: MalformedBytes.self) {
+            try MetadataRecord(decoding: ByteSlice([19, 0, 0, 0] as [UInt8]))
+        }
+    }
+}
