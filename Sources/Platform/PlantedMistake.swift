@@ -32,6 +32,8 @@ package enum PlantedMistake: Sendable {
     case groupsNotAwaited
     /// Decisions on metadata are answered when the node that makes them has written them.
     case decisionNotAwaited
+    /// A feature level is finalized as soon as one node supports it.
+    case levelFinalizedEarly
 
     // Set once, before the first node is made.
     nonisolated(unsafe) package static var inForce: PlantedMistake?

@@ -2,6 +2,7 @@ import Broker
 import Bytes
 import ClusterMetadata
 import Coordinators
+import KafkaProtocol
 import Platform
 import RaftRuntime
 import Simulator
@@ -35,6 +36,10 @@ final class SimulatedNode: @unchecked Sendable {
     var mayBeReplaced = false
     /// Called if it refuses to start because its log is gone; forgotten once it has started.
     var onLogGone: (() -> Void)?
+    /// The highest feature level it accepts from its next start on.
+    var maxFeatureLevel = FeatureLevel.newest
+    /// The same of the process that was started last.
+    private(set) var runningLevel = FeatureLevel.newest
     /// Told what happens to it.
     var tell: (String) -> Void = { _ in }
 
@@ -66,8 +71,10 @@ final class SimulatedNode: @unchecked Sendable {
             loopCount: 2
         )
         self.platform = platform
-        let settings = settings
-        Task(executorPreference: platform.loops[0]) { [self] in
+        var settings = settings
+        settings.broker.maxFeatureLevel = maxFeatureLevel
+        runningLevel = maxFeatureLevel
+        Task(executorPreference: platform.loops[0]) { [self, settings] in
             do {
                 let started = try await Node.start(settings, on: platform)
                 guard incarnation == life else { return }
@@ -77,9 +84,23 @@ final class SimulatedNode: @unchecked Sendable {
             } catch {
                 guard incarnation == life, platform.isOn else { return }
                 end("did not start: \(error)")
+                if isRefusalOfLevel(error) {
+                    maxFeatureLevel = .newest
+                    return
+                }
                 problem = "\(error)"
                 if case NodeProblem.logGoneOf = error { onLogGone.take()?() }
             }
+        }
+    }
+
+    /// Whether it went back to a lower level too late; its operator then upgrades it again.
+    private func isRefusalOfLevel(_ error: any Error) -> Bool {
+        guard runningLevel < .newest else { return false }
+        switch error as? NodeProblem {
+        case .featureLevel: return true
+        case .notRegistered(_, let problem): return problem.code == .invalidRegistration
+        default: return false
         }
     }
 

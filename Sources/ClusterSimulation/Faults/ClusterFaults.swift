@@ -42,10 +42,13 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let drift = ClusterFaults(rawValue: 1 << 16)
     /// Files that cannot be read, for a while.
     package static let readErrors = ClusterFaults(rawValue: 1 << 17)
+    /// Nodes that begin at the initial feature level and restart with another.
+    package static let upgrades = ClusterFaults(rawValue: 1 << 18)
 
     package static let all: ClusterFaults = [
         .clogs, .resets, .partitions, .oneWay, .pauses, .kills, .powerCuts, .blackouts, .restarts,
         .syncErrors, .fullDisks, .damage, .wipes, .clocks, .upsets, .losses, .drift, .readErrors,
+        .upgrades,
     ]
 
     package static let names: [(name: String, fault: ClusterFaults)] = [
@@ -55,6 +58,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("sync-errors", .syncErrors), ("full-disks", .fullDisks), ("damage", .damage),
         ("wipes", .wipes), ("clocks", .clocks), ("upsets", .upsets),
         ("losses", .losses), ("drift", .drift), ("read-errors", .readErrors),
+        ("upgrades", .upgrades),
     ]
 
     /// Parses `all`, `none`, or names with commas between them.

@@ -25,6 +25,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case followersDoNotReplay = "followers-do-not-replay"
     case groupsNotAwaited = "groups-not-awaited"
     case decisionNotAwaited = "decision-not-awaited"
+    case levelFinalizedEarly = "level-finalized-early"
 
     /// Whether this build has it.
     package var isAvailable: Bool {
@@ -69,6 +70,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .followersDoNotReplay: .followersDoNotReplay
         case .groupsNotAwaited: .groupsNotAwaited
         case .decisionNotAwaited: .decisionNotAwaited
+        case .levelFinalizedEarly: .levelFinalizedEarly
         default: nil
         }
     }

@@ -1,5 +1,6 @@
 import Admin
 import Broker
+import ClusterMetadata
 import KafkaHistory
 import Platform
 import Simulator
@@ -17,6 +18,7 @@ final class Troubles {
     /// Nodes of which it was said that they do not start.
     private var complaints: Set<Int32> = []
     private lazy var upsets = Upsets(world) { [unowned self] in self.tell($0) }
+    private lazy var upgrades = Upgrades(world) { [unowned self] in self.tell($0) }
     /// Nodes whose disk could not be written or read, and the life that met it.
     private var failed: [Int32: Int] = [:]
 
@@ -37,6 +39,7 @@ final class Troubles {
     func begin() {
         watchNodes()
         if !faults.isEmpty { planNext() }
+        if faults.contains(.upgrades) { upgrades.watch() }
         let troubles = Handed(self)
         CoverageMark.watch { troubles.value.met($0, $1, $2) }
     }
@@ -113,6 +116,7 @@ final class Troubles {
         case .clogs, .losses, .resets, .partitions, .oneWay: troubleNetwork(fault)
         case .syncErrors, .readErrors, .fullDisks, .damage, .wipes: troubleDisk(fault)
         case .upsets: upsets.begin()
+        case .upgrades: upgrades.begin()
         default: troubleProcess(fault)
         }
     }
@@ -368,7 +372,7 @@ final class Troubles {
 
     /// Whether its disk has failed it in this life.
     func mustRestart(_ node: SimulatedNode) -> Bool {
-        node.isRunning && failed[node.id] == node.incarnation
+        node.isRunning && (failed[node.id] == node.incarnation || node.runningLevel < .newest)
     }
 
     /// Everything works again from now on.
@@ -376,6 +380,7 @@ final class Troubles {
         isOn = false
         world.isMended = true
         upsets.end()
+        if faults.contains(.upgrades) { upgrades.end() }
         for a in hosts {
             for b in hosts where a != b {
                 network.heal(a, b)

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaHistory
 import KafkaProtocol
 import Platform
@@ -156,7 +157,7 @@ package final class ClusterRun {
     private func heal() {
         let mended = world.simulation.clock.monotonicNanoseconds
         troubles.mend()
-        guard bringUp() else { return }
+        guard bringUp(), waitForNewestLevel() else { return }
         world.areProducersEnding = true
         guard
             wait(
@@ -200,6 +201,14 @@ package final class ClusterRun {
         _ = perform("everything is read", seconds: 120) { await finale.readEverything() }
         for node in world.nodes where node.isWiped && node.isUp {
             world.report(.wrongAnswer, "node \(node.id) was wiped, and taken in all the same")
+        }
+    }
+
+    /// A node that is lost and not replaced may hold the level back for good.
+    private func waitForNewestLevel() -> Bool {
+        wait("the newest feature level is finalized", seconds: 60) {
+            world.nodes.contains(where: \.isWiped)
+                || world.nodes.allSatisfy { $0.image.featureLevel == .newest }
         }
     }
 

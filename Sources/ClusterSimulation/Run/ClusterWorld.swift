@@ -105,6 +105,7 @@ final class ClusterWorld: @unchecked Sendable {
         }
         for node in nodes {
             node.tell = { [unowned self] in self.tell($0) }
+            if faults.contains(.upgrades) { node.maxFeatureLevel = .initial }
             node.disk.lies.aboutSync = plan.plant == .lyingSync
         }
         drawTopics()

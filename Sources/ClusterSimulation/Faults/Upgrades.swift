@@ -1,0 +1,57 @@
+import ClusterMetadata
+import KafkaHistory
+import Platform
+import Simulator
+
+/// Restarts nodes with another supported feature level, as upgrades and rollbacks do.
+///
+/// Invariant: once any node has a level finalized, no node that supports less is serving.
+final class Upgrades {
+    private static let checkInterval = Int64.milliseconds(100)
+
+    private unowned let world: ClusterWorld
+    private var generator: ClusterGenerator
+    private let tell: (String) -> Void
+
+    init(_ world: ClusterWorld, tell: @escaping (String) -> Void) {
+        self.world = world
+        self.tell = tell
+        generator = world.simulation.makeGenerator()
+    }
+
+    /// Checks the invariant for as long as a node could break it.
+    func watch() {
+        let finalized = world.nodes.map(\.image.featureLevel).max() ?? .initial
+        if let node = world.nodes.first(where: { $0.isUp && $0.runningLevel < finalized }) {
+            return world.report(
+                .wrongAnswer,
+                "feature level \(finalized) is finalized while node \(node.id) serves with"
+                    + " level \(node.runningLevel)"
+            )
+        }
+        guard !world.isMended else { return }
+        let now = world.simulation.clock.monotonicNanoseconds
+        world.simulation.after(world.course.calm(at: now) ?? Self.checkInterval) { [self] in
+            if !world.isOver { watch() }
+        }
+    }
+
+    /// Upgrades some nodes, at different times, and now and then takes one back.
+    func begin() {
+        for node in world.nodes where generator.chance(2, in: 3) {
+            let level: FeatureLevel = generator.chance(1, in: 5) ? .initial : .newest
+            let isClean = generator.chance(1, in: 2)
+            world.simulation.after(.milliseconds(Int64(generator.below(3_000)))) { [self] in
+                guard !world.isMended, node.isUp, node.runningLevel != level else { return }
+                tell("node \(node.id) restarts with feature level \(level)")
+                node.maxFeatureLevel = level
+                if isClean { node.stop() } else { node.kill() }
+            }
+        }
+    }
+
+    /// Every node supports the newest level from its next start on.
+    func end() {
+        for node in world.nodes { node.maxFeatureLevel = .newest }
+    }
+}
