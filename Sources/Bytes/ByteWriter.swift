@@ -8,10 +8,24 @@ public struct ByteWriter: ~Copyable {
     @usableFromInline var pieceStart = 0
     @usableFromInline var end = 0
     @usableFromInline var finished = ByteRope()
+    private var limit = Int.max
+    private var discarded = 0
 
     public init(capacity: Int = 256) {
         storage = ByteStorage(capacity: max(capacity, 64))
     }
+
+    /// A writer that takes no more memory once it has `limit` bytes.
+    ///
+    /// Writing cannot fail, so what goes past the limit is discarded: check ``exceedsLimit`` before
+    /// finishing.
+    package init(capacity: Int, limit: Int) {
+        self.init(capacity: capacity)
+        self.limit = limit
+    }
+
+    /// Whether more than the limit was written; the bytes are then incomplete.
+    package var exceedsLimit: Bool { count + discarded > limit }
 
     /// Bytes written so far.
     @inlinable public var count: Int { finished.count + (end - pieceStart) }
@@ -128,11 +142,21 @@ public struct ByteWriter: ~Copyable {
 
     @usableFromInline
     mutating func grow(by extra: Int) {
+        guard count + discarded + extra <= limit else { return discard(before: extra) }
         let pending = end - pieceStart
-        let larger = ByteStorage(capacity: max(storage.capacity * 2, pending + extra, 256))
+        let doubled = min(storage.capacity * 2, limit)
+        let larger = ByteStorage(capacity: max(doubled, pending + extra, 256))
         larger.start.copyMemory(from: storage.start + pieceStart, byteCount: pending)
         storage = larger
         pieceStart = 0
         end = pending
+    }
+
+    private mutating func discard(before extra: Int) {
+        discarded += count
+        finished = ByteRope()
+        storage = ByteStorage(capacity: max(extra, 64 << 10))
+        pieceStart = 0
+        end = 0
     }
 }

@@ -41,6 +41,14 @@ open class Socket: @unchecked Sendable {
 
     /// Ends both directions; a suspended reader or writer gets ``NetworkError/closed``.
     open func close() { preconditionFailure("a socket without an implementation") }
+
+    /// Like ``close()``, but what the system has not sent yet is dropped and its memory freed.
+    open func abort() { close() }
+
+    /// Makes writes wait while the system holds about so many bytes that it could not send yet.
+    ///
+    /// Bytes that are sent and not yet acknowledged do not count. Does nothing by default.
+    open func limitUnsentBytes(to count: Int) {}
 }
 
 /// A connection no loop owns yet.

@@ -258,6 +258,25 @@ final class RealSocket: Socket, @unchecked Sendable {
         resume(&writer)
     }
 
+    override func abort() {
+        guard !isClosed else { return }
+        var reset = linger(l_onoff: 1, l_linger: 0)
+        setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &reset, socklen_t(MemoryLayout<linger>.size))
+        close()
+    }
+
+    override func limitUnsentBytes(to count: Int) {
+        guard !isClosed else { return }
+        var limit = Int32(clamping: count)
+        setsockopt(
+            descriptor,
+            Int32(IPPROTO_TCP),
+            TCP_NOTSENT_LOWAT,
+            &limit,
+            socklen_t(MemoryLayout<Int32>.size)
+        )
+    }
+
     override func detach() -> AcceptedConnection {
         precondition(loop.isCurrent, "a socket given away outside its loop")
         precondition(!isClosed && reader == nil && writer == nil, "a socket in use given away")
