@@ -205,6 +205,7 @@ struct NodeBoot {
                 FetchSessions(
                     loop: $0,
                     capacity: settings.broker.fetchSessionSlots,
+                    memoryBytes: settings.broker.memoryBytes / 8 / platform.loops.count,
                     generator: platform.makeGenerator()
                 )
             },

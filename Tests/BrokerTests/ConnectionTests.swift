@@ -58,17 +58,47 @@ private final class Gate: Sendable {
 }
 
 /// Answers with the generation it was asked about, once the gate lets it.
-private struct GatedHeartbeat: RequestHandler {
-    static let versions: ClosedRange<Int16> = 1...3
+private struct GatedCommit: RequestHandler {
+    static let versions: ClosedRange<Int16> = 3...5
     let gate: Gate
 
     func handle(
-        _ request: HeartbeatRequest,
+        _ request: OffsetCommitRequest,
         _ context: RequestContext
-    ) async -> HeartbeatResponse? {
-        await gate.pass(request.generationId)
-        var response = HeartbeatResponse()
-        response.throttleTimeMs = request.generationId
+    ) async -> OffsetCommitResponse? {
+        await gate.pass(request.generationIdOrMemberEpoch)
+        var response = OffsetCommitResponse()
+        response.throttleTimeMs = request.generationIdOrMemberEpoch
+        return response
+    }
+}
+
+/// Answers once the gate lets the number that is its timeout pass.
+private struct GatedProduce: RequestHandler {
+    static let versions: ClosedRange<Int16> = 3...3
+    let gate: Gate
+
+    func handle(_ request: ProduceRequest, _ context: RequestContext) async -> ProduceResponse? {
+        await gate.pass(request.timeoutMs)
+        return ProduceResponse()
+    }
+}
+
+/// Answers with the same 4 KiB of metadata as often as the request has partitions.
+private struct Multiplier: RequestHandler {
+    static let versions: ClosedRange<Int16> = 1...1
+
+    func handle(
+        _ request: OffsetFetchRequest,
+        _ context: RequestContext
+    ) async -> OffsetFetchResponse? {
+        var partition = OffsetFetchResponse.OffsetFetchResponsePartition()
+        partition.metadata = .init(String(repeating: "m", count: 4_096))
+        var topic = OffsetFetchResponse.OffsetFetchResponseTopic()
+        let count = request.topics?.first?.partitionIndexes.count ?? 0
+        topic.partitions = Array(repeating: partition, count: count)
+        var response = OffsetFetchResponse()
+        response.topics = [topic]
         return response
     }
 }
@@ -85,6 +115,7 @@ private struct Silence: RequestHandler {
 @Suite(.timeLimit(.minutes(10))) struct ConnectionTests {
     private let gate = Gate()
     private let metrics = MetricsRegistry()
+    private let budget = MemoryBudget(limit: 256 << 20)
 
     /// Runs `body` with a connection to a server of the handlers above.
     private func withClient<T: Sendable>(
@@ -96,10 +127,11 @@ private struct Silence: RequestHandler {
         let loops = TestNode.platform.loops
         let router = RequestRouter(
             handlers: [
-                AnyRequestHandler(GatedHeartbeat(gate: gate)), AnyRequestHandler(Silence()),
+                AnyRequestHandler(GatedCommit(gate: gate)), AnyRequestHandler(Multiplier()),
+                AnyRequestHandler(GatedProduce(gate: gate)), AnyRequestHandler(Silence()),
                 AnyRequestHandler(ApiVersionsHandler()),
             ],
-            budget: MemoryBudget(limit: 1 << 30),
+            budget: budget,
             metrics: metrics
         )
         let server = KafkaServer(
@@ -119,9 +151,9 @@ private struct Silence: RequestHandler {
         return result
     }
 
-    private static func heartbeat(_ number: Int32, version: Int16 = 3) throws -> ByteSlice {
-        var request = HeartbeatRequest()
-        request.generationId = number
+    private static func commit(_ number: Int32, version: Int16 = 3) throws -> ByteSlice {
+        var request = OffsetCommitRequest()
+        request.generationIdOrMemberEpoch = number
         return try TestClient.frame(request, version: version, correlationID: number)
     }
 
@@ -138,7 +170,7 @@ private struct Silence: RequestHandler {
     {
         let gate = gate
         let ids = try await withClient { client in
-            for number: Int32 in 1...5 { try await client.send(Self.heartbeat(number)) }
+            for number: Int32 in 1...5 { try await client.send(Self.commit(number)) }
             await gate.arrivals(5)
             for number: Int32 in [3, 5, 2, 4, 1] { gate.release(number) }
             var ids: [Int32] = []
@@ -151,6 +183,27 @@ private struct Silence: RequestHandler {
         }
         #expect(ids == [1, 2, 3, 4, 5])
         #expect(gate.arrived == [1, 2, 3, 4, 5])
+    }
+
+    @Test func `produces overlap, and a request of another API waits for all of them`() async throws
+    {
+        let gate = gate
+        try await withClient { client in
+            for number: Int32 in [1, 2, 3, 4, 5] {
+                var produce = ProduceRequest()
+                produce.timeoutMs = number
+                let frame = try TestClient.frame(produce, version: 3, correlationID: number)
+                try await client.send(number == 4 ? Self.commit(number) : frame)
+            }
+            await gate.arrivals(3)
+            for number: Int32 in 1...5 {
+                await gate.arrivals(Int(number))
+                #expect(gate.arrived == Array(1...max(3, number)))
+                gate.release(number)
+                let id = try Self.open(try await client.receive()).id
+                #expect(id == number)
+            }
+        }
     }
 
     @Test func `one who sends without a pause leaves the others their turns`() async throws {
@@ -192,7 +245,7 @@ private struct Silence: RequestHandler {
         let id = try await withClient { client in
             let silent = try TestClient.frame(LeaveGroupRequest(), version: 0, correlationID: 1)
             try await client.send(silent)
-            try await client.send(Self.heartbeat(2))
+            try await client.send(Self.commit(2))
             return try Self.open(try await client.receive()).id
         }
         #expect(id == 2)
@@ -203,7 +256,7 @@ private struct Silence: RequestHandler {
         try await withClient {
             $0.connection.maxInFlightRequests = 3
         } _: { client in
-            for number: Int32 in 1...20 { try await client.send(Self.heartbeat(number)) }
+            for number: Int32 in 1...20 { try await client.send(Self.commit(number)) }
             await gate.arrivals(3)
             #expect(gate.arrived == [1, 2, 3])
             for number: Int32 in 1...20 {
@@ -219,7 +272,7 @@ private struct Silence: RequestHandler {
         let gate = gate
         for number: Int32 in 1...3 { gate.release(number) }
         let ids = try await withClient { client in
-            for number: Int32 in 1...3 { try await client.send(Self.heartbeat(number)) }
+            for number: Int32 in 1...3 { try await client.send(Self.commit(number)) }
             // A frame that is none: the connection ends behind what came before it.
             try await client.socket.write(ByteRope(ByteSlice([0xff, 0xff, 0xff, 0xff])))
             var ids: [Int32] = []
@@ -231,13 +284,15 @@ private struct Silence: RequestHandler {
 
     // MARK: Versions
 
-    @Test(arguments: [0, 4, 99, -1, Int16.max, Int16.min])
-    func `a version that does not work is told so, in its place`(_ version: Int16) async throws {
+    @Test(arguments: [2, 6, 99, -1, Int16.max, Int16.min])
+    func `a version that cannot be answered ends the connection, in its place`(
+        _ version: Int16
+    ) async throws {
         let gate = gate
         try await withClient { client in
-            try await client.send(Self.heartbeat(1))
+            try await client.send(Self.commit(1))
             var writer = ByteWriter(capacity: 16)
-            writer.write(APIKey.heartbeat.rawValue)
+            writer.write(APIKey.offsetCommit.rawValue)
             writer.write(version)
             writer.write(Int32(77))
             writer.write(Int16(-1))
@@ -245,38 +300,75 @@ private struct Silence: RequestHandler {
             await gate.arrivals(1)
             gate.release(1)
             let first = try Self.open(try await client.receive())
-            #expect(first.id == 1)
-            let second = try Self.open(try await client.receive())
-            #expect(second.id == 77)
-            #expect(
-                second.body.loadBigEndian(at: 0) as Int16 == ErrorCode.unsupportedVersion.rawValue
-            )
+            let second = try await client.receive()
+            #expect(first.id == 1 && second == nil)
         }
     }
 
-    @Test func `ApiVersions of a later version is answered in version 0`() async throws {
+    // MARK: Limits
+
+    /// The length of the response to an OffsetFetch of so many partitions; `nil` if it is refused.
+    private func responseBytes(partitions: Int, padding: Int = 0) async throws -> Int? {
+        var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
+        topic.partitionIndexes = Array(repeating: 0, count: partitions)
+        var request = OffsetFetchRequest()
+        request.topics = [topic]
+        var rope = ByteRope(try TestClient.frame(request, version: 1, correlationID: 1))
+        rope.append(ByteSlice([UInt8](repeating: 0, count: padding)))
+        let frame = try #require(rope.joined())
+        return try await withClient { client in
+            try await client.send(frame)
+            return try await client.receive()?.count
+        }
+    }
+
+    @Test func `a response past the limit ends the connection, whichever handler made it`()
+        async throws
+    {
+        #expect(budget.messages.maxResponseBytes == 32 << 20)
+        #expect(try await responseBytes(partitions: 8_000) == 14 + 8_000 * 4_112)
+        #expect(try await responseBytes(partitions: 8_200) == nil)
+        #expect(try await responseBytes(partitions: 130_000) == nil)
+    }
+
+    @Test func `a request past the limit ends the connection`() async throws {
+        let limit = budget.messages.maxRequestBytes
+        #expect(try await responseBytes(partitions: 1, padding: limit - 100) == 14 + 4_112)
+        #expect(try await responseBytes(partitions: 1, padding: limit) == nil)
+    }
+
+    @Test func `while responses overdraw their memory, only small ones are sent`() async throws {
+        budget.addResponses(96 << 20)
+        #expect(try await responseBytes(partitions: 15) == 14 + 15 * 4_112)
+        #expect(try await responseBytes(partitions: 16) == nil)
+        budget.addResponses(-1 << 20)
+        #expect(try await responseBytes(partitions: 16) == 14 + 16 * 4_112)
+    }
+
+    @Test func `a request in progress counts by its list elements`() async throws {
+        let (gate, budget) = (gate, budget)
+        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+        topic.partitions = Array(repeating: .init(), count: 999)
+        var request = OffsetCommitRequest()
+        request.generationIdOrMemberEpoch = 1
+        request.topics = [topic]
+        let frame = try TestClient.frame(request, version: 3, correlationID: 1)
+        let next = try Self.commit(2)
         try await withClient { client in
-            var writer = ByteWriter(capacity: 16)
-            writer.write(APIKey.apiVersions.rawValue)
-            writer.write(Int16(99))
-            writer.write(Int32(5))
-            writer.write(UInt8(0))
-            try await client.send(writer.finishContiguous())
-            let (id, body) = try Self.open(try await client.receive())
-            var reader = ByteReader(body)
-            let response = try ApiVersionsResponse(from: &reader, version: 0)
-            #expect(id == 5 && reader.remaining == 0)
-            #expect(response.errorCode == ErrorCode.unsupportedVersion.rawValue)
-            #expect(response.apiKeys.contains { $0.apiKey == APIKey.produce.rawValue })
-            let again = try await client.call(ApiVersionsRequest(), version: 3)
-            #expect(again.errorCode == 0 && again.apiKeys == response.apiKeys)
+            try await client.send(frame)
+            try await client.send(next)
+            await gate.arrivals(2)
+            #expect(budget.heldBytes == frame.count + next.count + 1_000 * 512)
+            for number: Int32 in 1...2 { gate.release(number) }
+            for _ in 1...2 { _ = try await client.receive() }
+            #expect(budget.heldBytes == 0)
         }
     }
 
     // MARK: Bad input
 
     @Test func `what cannot be read ends the connection`() async throws {
-        let cut = try Self.heartbeat(1)
+        let cut = try Self.commit(1)
         let frames: [ByteSlice] = [
             ByteSlice([0x7f, 0xff, 0, 0, 0, 0, 0, 1]),
             ByteSlice([0xff, 0xff, 0, 0, 0, 0, 0, 1]),
@@ -296,7 +388,7 @@ private struct Silence: RequestHandler {
         let answer = try await withClient {
             $0.maxConnections = 0
         } _: { client in
-            try? await client.send(Self.heartbeat(1))
+            try? await client.send(Self.commit(1))
             return try? await client.receive()
         }
         #expect(answer == .some(nil) || answer == nil)

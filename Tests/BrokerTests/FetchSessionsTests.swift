@@ -183,6 +183,50 @@ import Testing
         #expect(names(again) == ["t-1@0", "u-7@2", "t-0@4"])
     }
 
+    @Test func `a partition that is named twice keeps its place and takes its last offset`()
+        async throws
+    {
+        for epoch: Int32 in [-1, 0] {
+            let plan = try await open(
+                request(epoch: epoch, [("t", 0, 1), ("u", 0, 2), ("t", 0, 3)])
+            )
+            #expect(names(plan) == ["t-0@3", "u-0@2"])
+        }
+    }
+
+    @Test func `a partition that is both named and forgotten is forgotten`() async throws {
+        let id = try await open(request(epoch: 0, [("t", 0, 0), ("t", 1, 0)])).sessionID
+        let plan = try await open(
+            request(session: id, epoch: 1, [("t", 0, 5)], forgetting: [("t", 0)])
+        )
+        #expect(names(plan) == ["t-1@0"])
+    }
+
+    @Test func `a session ends with its last partition`() async throws {
+        let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
+        let plan = try await open(request(session: id, epoch: 1, forgetting: [("t", 0)]))
+        #expect(await sessions.close(plan, []).sessionId == 0)
+        #expect(await rejection(request(session: id, epoch: 2)) == .fetchSessionIdNotFound)
+    }
+
+    @Test func `a session by names cannot go on by topic ids`() async throws {
+        let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
+        let opening = await sessions.open(request(session: id, epoch: 1), usesTopicIDs: true)
+        var code = ErrorCode.none
+        if case .rejected(let found) = opening { code = found }
+        #expect(code == .fetchSessionTopicIdError)
+        #expect(await rejection(request(session: id, epoch: 1)) == nil)
+    }
+
+    @Test func `a session keeps no name that a topic cannot have`() async throws {
+        let long = String(repeating: "n", count: 250)
+        #expect(try await open(request(epoch: 0, [(long, 0, 0)])).sessionID == 0)
+        let id = try await open(request(epoch: 0, [(String(long.dropLast()), 0, 0)])).sessionID
+        #expect(id != 0)
+        let code = await rejection(request(session: id, epoch: 1, [(long, 0, 0)]))
+        #expect(code == .fetchSessionIdNotFound)
+    }
+
     @Test func `epochs count up by one`() async throws {
         let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
         for wrong: Int32 in [2, 3, .max, -2] {

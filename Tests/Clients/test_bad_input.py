@@ -65,10 +65,8 @@ def test_bytes_after_the_last_field_are_passed_over(broker):
     assert struct.unpack(">i", answer[4:8]) == (7,)
 
 
-def test_an_unknown_version_is_answered_with_its_correlation_id(broker):
-    answer = exchange(broker, request(3, 99, 4711))
-    length, correlation, code = struct.unpack(">iih", answer[:10])
-    assert (correlation, code) == (4711, 35)
+def test_an_unknown_version_closes_the_connection(broker):
+    assert exchange(broker, request(3, 99, 4711), half_close=False) == b""
 
 
 def test_an_unknown_version_of_api_versions_is_answered_in_version_0(broker):

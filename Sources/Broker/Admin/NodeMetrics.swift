@@ -30,7 +30,7 @@ enum NodeMetrics {
     ) {
         registry.sampled(
             "chronik_memory_held_bytes",
-            "Memory of requests in progress and of batches not yet in segments.",
+            "Memory of requests in progress, batches not yet in segments, and unsent responses.",
             kind: .gauge
         ) { Double(budget.heldBytes) }
         registry.sampled(

@@ -32,31 +32,90 @@ struct ReadOutcome: Sendable {
     var leader: KnownLeader?
     /// Where the client should rather read; then there are no records.
     var preferredReplica: Int32?
+    /// Why nothing was read although there are records.
+    var omission: Omission?
+
+    enum Omission {
+        /// How much to read depends on the partitions before it, which are on other loops.
+        case deferred
+        case noMemory
+    }
 
     init(error: ErrorCode) { self.error = error }
 }
 
+/// What is left of a fetch response as its partitions are served in order (KIP-74).
+struct ResponseSpace: Sendable {
+    private(set) var bytes: Int
+    /// The first partition with records gets one batch whatever the limits.
+    private(set) var mustReturnOne: Bool
+
+    init(bytes: Int, mustReturnOne: Bool = true) {
+        self.bytes = bytes
+        self.mustReturnOne = mustReturnOne
+    }
+
+    var isUsedUp: Bool { bytes <= 0 && !mustReturnOne }
+
+    mutating func take(_ outcome: ReadOutcome, of item: ReadItem) {
+        if !outcome.records.isEmpty {
+            bytes = max(0, bytes - outcome.records.count)
+            mustReturnOne = false
+        } else if outcome.isFinal && bytes < item.maxBytes {
+            // A batch did not fit. Looking for smaller ones would cost a read per partition.
+            bytes = 0
+        }
+    }
+}
+
 extension PartitionShard {
+    private enum ReadMode {
+        case inOrder(ResponseSpace)
+        /// Before the partitions of other loops are known: only from memory, and only if all that
+        /// the partition's own limit allows fits into so many bytes.
+        case ahead(bytes: Int)
+    }
+
     /// Reads partitions in their order until `maxBytes` are found.
     func read(
         _ items: [ReadItem],
         maxBytes: Int,
-        mustReturnOne: Bool
+        mustReturnOne: Bool,
+        charging charge: RecordsCharge? = nil
     ) async -> [ReadOutcome] {
         var outcomes: [ReadOutcome] = []
         outcomes.reserveCapacity(items.count)
-        var left = maxBytes
-        var mustReturnOne = mustReturnOne
+        var space = ResponseSpace(bytes: maxBytes, mustReturnOne: mustReturnOne)
         for item in items {
-            let outcome = await read(item, maxBytes: left, mustReturnOne: mustReturnOne)
-            left -= outcome.records.count
-            if !outcome.records.isEmpty { mustReturnOne = false }
+            let outcome = await read(item, .inOrder(space), charge)
+            space.take(outcome, of: item)
             outcomes.append(outcome)
         }
         return outcomes
     }
 
-    private func read(_ item: ReadItem, maxBytes: Int, mustReturnOne: Bool) async -> ReadOutcome {
+    /// Reads, within `maxBytes`, the partitions that cost no disk read; the others are deferred.
+    func readAhead(
+        _ items: [ReadItem],
+        maxBytes: Int,
+        charging charge: RecordsCharge
+    ) async -> [ReadOutcome] {
+        var outcomes: [ReadOutcome] = []
+        outcomes.reserveCapacity(items.count)
+        var left = maxBytes
+        for item in items {
+            let outcome = await read(item, .ahead(bytes: left), charge)
+            left -= outcome.records.count
+            outcomes.append(outcome)
+        }
+        return outcomes
+    }
+
+    private func read(
+        _ item: ReadItem,
+        _ mode: ReadMode,
+        _ charge: RecordsCharge?
+    ) async -> ReadOutcome {
         guard let partition = partition(item.partition, of: item.groupID) else {
             return ReadOutcome(error: .notLeaderOrFollower)
         }
@@ -81,7 +140,8 @@ extension PartitionShard {
             outcome.preferredReplica = near
             return outcome
         }
-        if item.lastFetchedEpoch >= 0,
+        let isEpochUnknown = item.lastFetchedEpoch > partition.leaderEpoch ?? .max
+        if item.lastFetchedEpoch >= 0, item.offset >= outcome.logStartOffset,
             let diverging = partition.log.divergence(
                 offset: Offset(item.offset),
                 epoch: LeaderEpoch(item.lastFetchedEpoch),
@@ -91,9 +151,7 @@ extension PartitionShard {
             outcome.diverging = (diverging.epoch.rawValue, diverging.endOffset.rawValue)
             return outcome
         }
-        let limit = min(maxBytes, item.maxBytes)
-        guard limit > 0 || mustReturnOne else { return outcome }
-        if partition.leaderEpoch != nil, item.offset > partition.log.logEndOffset.rawValue {
+        if partition.leaderEpoch != nil, item.offset > outcome.highWatermark || isEpochUnknown {
             // Whoever asks may have read more than is here: from another that leads by now, of which
             // this one has not heard. To be told that the offset is out of range would cost that
             // consumer its place.
@@ -102,30 +160,64 @@ extension PartitionShard {
             }
             outcome.highWatermark = partition.log.logEndOffset.rawValue
         }
-        switch partition.log.read(
-            from: Offset(item.offset),
-            maxBytes: max(0, limit),
-            minOneBatch: mustReturnOne
-        )
+        if isEpochUnknown || item.offset < outcome.logStartOffset
+            || item.offset > outcome.highWatermark
         {
-        case .bytes(let rope):
-            outcome.records = rope
-            outcome.isFinal = partition.log.bytesInMemory(from: Offset(item.offset)) > rope.count
-        case .offsetOutOfRange: outcome.error = partition.outOfRange
-        case .cold(let cold):
+            outcome.error = partition.outOfRange
+        } else if item.offset < outcome.highWatermark,
+            let cold = readFromMemory(partition, item, mode, charge, into: &outcome)
+        {
+            // Counted ahead, or all reads that wait for the disk would find the same memory free.
+            let expected = ConnectionLimits.socketQueueBytes
+            charge?.add(bytes: expected)
             let buffers = environment.readBuffers
             let found = await environment.coldReader.run {
                 Result { try cold.perform(with: buffers) }
             }
             switch found {
-            case .success(let rope):
-                outcome.records = rope
-                outcome.isFinal = true
+            case .success(let rope): (outcome.records, outcome.isFinal) = (rope, true)
             case .failure(let error):
                 outcome.error = cannotRead(partition, from: Offset(item.offset), error)
             }
+            charge?.add(bytes: outcome.records.residentBytes - expected)
         }
         return outcome
+    }
+
+    /// Checks for memory, reads and counts without a suspension, so that no other read comes between.
+    ///
+    /// - Returns: The read to perform if the records are in segments.
+    private func readFromMemory(
+        _ partition: Partition,
+        _ item: ReadItem,
+        _ mode: ReadMode,
+        _ charge: RecordsCharge?,
+        into outcome: inout ReadOutcome
+    ) -> ColdRead? {
+        let offset = Offset(item.offset)
+        let inMemory = partition.log.bytesInMemory(from: offset)
+        var limit = min(item.maxBytes, charge?.pool.share ?? .max)
+        var mustReturnOne = false
+        switch mode {
+        case .inOrder(let space):
+            guard !space.isUsedUp else { return nil }
+            (limit, mustReturnOne) = (min(limit, space.bytes), space.mustReturnOne)
+        case .ahead(let bytes):
+            if min(limit, inMemory) > bytes { outcome.omission = .deferred }
+        }
+        if charge?.pool.isFull == true { outcome.omission = .noMemory }
+        guard outcome.omission == nil else { return nil }
+        switch partition.log.read(from: offset, maxBytes: limit, minOneBatch: mustReturnOne) {
+        case .bytes(let rope):
+            outcome.records = rope
+            outcome.isFinal = inMemory > rope.count
+            charge?.add(bytes: rope.residentBytes)
+        case .offsetOutOfRange: outcome.error = partition.outOfRange
+        case .cold(let cold):
+            if case .inOrder = mode { return cold }
+            outcome.omission = .deferred
+        }
+        return nil
     }
 
     /// Why segments could not be read; what cannot be read here another replica may have, and it is to

@@ -76,12 +76,27 @@ final class ClientConnection: Sendable {
         forget(watch)
     }
 
-    /// One line for what a peer got wrong, rate-limited over all connections.
-    func reportBadInput(_ problem: String) {
+    /// Logs why the connection is closed, rate-limited over all connections.
+    func reportBadInput(_ problem: String, in request: RequestOrigin? = nil) {
+        report("closing a connection: \(problem)", in: request)
+    }
+
+    /// Logs a warning that names the client, rate-limited over all connections.
+    func report(_ message: String, in request: RequestOrigin?) {
         limiter.limited { suppressed in
+            guard let request else {
+                return log.warning(
+                    message,
+                    suppressed == 0
+                        ? ["peer": peer] : ["peer": peer, "suppressed": "\(suppressed)"]
+                )
+            }
             log.warning(
-                "closing a connection: \(problem)",
-                suppressed == 0 ? ["peer": peer] : ["peer": peer, "suppressed": "\(suppressed)"]
+                message,
+                [
+                    "peer": peer, "api": request.apiName, "version": "\(request.version)",
+                    "suppressed": "\(suppressed)", "client": request.quotedClientID,
+                ]
             )
         }
     }

@@ -1,12 +1,14 @@
 import Bytes
+import KafkaMessages
 import KafkaProtocol
 import Platform
 
 /// One client connection, pinned to an event loop.
 ///
-/// Requests are started in the order they arrive and each runs to its ordering point (for a
-/// produce: the append) before the next is started. They may finish in any order; responses leave
-/// in the order of the requests.
+/// A request starts when those before it have ended, so it sees their effects. Requests of a pipelined
+/// API (``RequestRouter/isPipelined(_:)``) overlap with one another: each runs to its ordering point
+/// (for a produce: the append) before the next is started. They may finish in any order; responses
+/// leave in the order of the requests.
 actor Connection: LoopActor, ResponseOwner {
     nonisolated let loop: EventLoop
 
@@ -20,11 +22,29 @@ actor Connection: LoopActor, ResponseOwner {
     private var slots: [PendingResponse] = []
     private var firstSlot = 0
     private var inFlightBytes = 0
-    private var output = ByteRope()
+    /// The API of the requests in progress.
+    private var activeAPI: Int16 = -1
+    /// The latest request, by which a stalled reader is named.
+    private var lastOrigin: RequestOrigin?
+    private var output: OutputQueue
     private var isEnding = false
     private static let requestsPerTurn = 16
     private var waitingWriter: UnsafeContinuation<Void, Never>?
-    private var waitingReader: UnsafeContinuation<Void, Never>?
+    /// With the API of the request that is read and waits for its turn, if there is one.
+    private var waitingReader: (continuation: UnsafeContinuation<Void, Never>, api: Int16?)?
+    private var stallTimer: LoopTimer?
+    /// How often the timer has found the writer in the same chunk.
+    private var stalledChecks = 0
+
+    /// Checks come once a second, so a stall has lasted two seconds at least.
+    private static let checksOfAStall = 3
+    /// Fewer list elements than this are not worth counting as memory.
+    private static let leastCountedElements = 64
+    /// A request up to this length starts even while the node's memory is exhausted.
+    private static let smallRequestBytes = 1 << 10
+    /// While memory for responses is short: the unsent bytes at which no request is started, and the
+    /// largest response that is never refused.
+    private static let smallOutputBytes = 64 << 10
 
     init(
         socket: Socket,
@@ -38,6 +58,7 @@ actor Connection: LoopActor, ResponseOwner {
         self.router = router
         self.limits = limits
         self.client = client
+        output = OutputQueue(countedBy: router.budget)
         frames = FrameReader(
             limit: limits.maxRequestBytes,
             countedBy: .init(budget: router.budget, loop: loop)
@@ -49,25 +70,31 @@ actor Connection: LoopActor, ResponseOwner {
 
     /// Serves the connection until either side ends it.
     func serve() async {
+        socket.limitUnsentBytes(to: ConnectionLimits.socketQueueBytes)
         let writer = Task.immediate(executorPreference: loop) { await self.writeResponses() }
         var requestCount = 0
         do {
             while let frame = try await frames.next(from: socket) {
+                let api: Int16 = frame.loadBigEndian(at: 0)
+                if !mayStart(api) { await waitForTurn(of: frame, api) }
                 if router.mustWaitForLog(frame) { await waitForLog(with: frame) }
-                guard start(frame) else { break }
+                while mustWaitToDecode(frame, api) { await router.budget.waitForRoom() }
+                guard !isEnding, start(frame, api) else { break }
                 if !hasRoom || router.budget.isExhausted { await waitForRoom() }
                 requestCount &+= 1
                 // However fast requests come, the others on the loop and its timers have their turn.
                 if requestCount % Self.requestsPerTurn == 0 { await loop.sleep(nanoseconds: 0) }
             }
         } catch {
-            client.reportBadInput("\(error)")
+            // Where this side has closed the socket, the reason is logged already.
+            if !isEnding { client.reportBadInput("\(error)") }
         }
         isEnding = true
         // Requests that came are answered all the same, but without waiting for what may come.
         client.end()
         resumeWriter()
         await writer.value
+        stallTimer?.cancel()
         socket.close()
     }
 
@@ -82,7 +109,7 @@ actor Connection: LoopActor, ResponseOwner {
     // MARK: Requests
 
     /// Starts one request; false when the connection must be closed.
-    private func start(_ frame: ByteSlice) -> Bool {
+    private func start(_ frame: ByteSlice, _ api: Int16) -> Bool {
         let now = loop.clock.monotonicNanoseconds
         client.touch(at: now)
         let response = PendingResponse(
@@ -91,19 +118,30 @@ actor Connection: LoopActor, ResponseOwner {
             owner: self
         )
         slots.append(response)
+        activeAPI = api
         inFlightBytes += frame.count
         router.budget.add(frame.count)
         router.traffic.received.increment(by: frame.count + 4)
         do {
             try router.begin(frame, from: client, response)
+            if response.elements >= Self.leastCountedElements { countElements(of: response) }
             return true
         } catch {
             slots.removeLast()
             inFlightBytes -= frame.count
             router.budget.add(-frame.count)
-            client.reportBadInput("\(error)")
+            client.reportBadInput("\(error)", in: response.origin)
             return false
         }
+    }
+
+    /// A decoded request takes more memory than its bytes for as long as it is in progress.
+    private func countElements(of response: PendingResponse) {
+        guard response.outcome == nil else { return }
+        let bytes = response.elements * MessageLimits.bytesPerElement
+        response.requestBytes += bytes
+        inFlightBytes += bytes
+        router.budget.add(bytes)
     }
 
     nonisolated func ended(_ response: PendingResponse) {
@@ -113,6 +151,7 @@ actor Connection: LoopActor, ResponseOwner {
     private func finish(_ response: PendingResponse) {
         router.budget.add(-response.requestBytes)
         response.latency?.record(loop.clock.monotonicNanoseconds - response.arrived)
+        admit(response)
         while firstSlot < slots.count, let done = slots[firstSlot].outcome {
             inFlightBytes -= slots[firstSlot].requestBytes
             firstSlot += 1
@@ -120,10 +159,10 @@ actor Connection: LoopActor, ResponseOwner {
             case .response(let rope): output.append(rope)
             case .silence: break
             case .close(let reason):
-                client.reportBadInput(reason)
+                client.reportBadInput(reason, in: slots[firstSlot - 1].origin)
                 isEnding = true
                 resumeWriter()
-                // Wakes the reader, which ends the connection once the responses so far are out.
+                // Wakes the reader, which ends the connection.
                 socket.close()
             }
         }
@@ -135,21 +174,58 @@ actor Connection: LoopActor, ResponseOwner {
             firstSlot = 0
         }
         if slots.isEmpty { writeNow() }
+        output.updateBudget()
+        if output.isCharged { watchForStall(after: response) }
         if !output.isEmpty || isEnding { resumeWriter() }
         resumeReader()
+    }
+
+    /// Counts a response, or withdraws a large one for which there is no memory.
+    ///
+    /// Its request cannot wait for memory as a fetch does: the size shows only once it has had its effect.
+    private func admit(_ response: PendingResponse) {
+        guard case .response(let rope) = response.outcome else { return }
+        let uncounted = rope.count - response.recordBytes
+        guard uncounted <= Self.smallOutputBytes || !router.budget.responses.isOverdrawn else {
+            return response.withdraw(
+                because:
+                    "no memory for a response of \(uncounted) bytes; retry, or raise memory.bytes"
+            )
+        }
+        output.reserve(rope)
     }
 
     // MARK: Back-pressure
 
     private var hasRoom: Bool {
         slots.count - firstSlot < limits.maxInFlightRequests
-            && inFlightBytes < limits.maxInFlightBytes && output.count < limits.maxOutputBytes
+            && inFlightBytes < limits.maxInFlightBytes && output.bytes < limits.maxOutputBytes
+            && (output.bytes < Self.smallOutputBytes || !router.budget.responses.isShort)
+    }
+
+    private func mayStart(_ api: Int16) -> Bool {
+        (firstSlot == slots.count || api == activeAPI && RequestRouter.isPipelined(api)) && hasRoom
+    }
+
+    /// Many connections may have completed a request at once, and decoding multiplies each. A produce
+    /// is mostly records, which stay where they are.
+    private func mustWaitToDecode(_ frame: ByteSlice, _ api: Int16) -> Bool {
+        frame.count > Self.smallRequestBytes && api != APIKey.produce.rawValue
+            && router.budget.isExhausted
+    }
+
+    private func waitForTurn(of frame: ByteSlice, _ api: Int16) async {
+        router.budget.add(frame.count)
+        while !mayStart(api) && !isEnding {
+            await withUnsafeContinuation { waitingReader = ($0, api) }
+        }
+        router.budget.add(-frame.count)
     }
 
     /// Reads no further while too much is in progress or unsent, or the node is short of memory.
     private func waitForRoom() async {
         while !hasRoom && !isEnding {
-            await withUnsafeContinuation { waitingReader = $0 }
+            await withUnsafeContinuation { waitingReader = ($0, nil) }
         }
         await router.budget.waitForRoom()
     }
@@ -169,9 +245,42 @@ actor Connection: LoopActor, ResponseOwner {
     }
 
     private func resumeReader() {
-        guard let waiting = waitingReader, hasRoom || isEnding else { return }
+        guard let waiting = waitingReader else { return }
+        guard isEnding || (waiting.api.map { mayStart($0) } ?? hasRoom) else { return }
         waitingReader = nil
-        waiting.resume()
+        waiting.continuation.resume()
+    }
+
+    // MARK: Stalled readers
+
+    private func watchForStall(after response: PendingResponse) {
+        lastOrigin = response.origin
+        if stallTimer == nil { scheduleStallCheck() }
+    }
+
+    private func scheduleStallCheck() {
+        stallTimer = loop.schedule(after: .seconds(1)) { [weak self] in
+            self?.onLoop { $0.checkForStall() }
+        }
+    }
+
+    /// Closes the connection if its client has stopped reading and others need the memory.
+    private func checkForStall() {
+        stallTimer = nil
+        guard output.isCharged else { return }
+        if output.isBeingWritten { stalledChecks += 1 }
+        let holdsRequest = waitingReader?.api != nil
+        guard stalledChecks >= Self.checksOfAStall,
+            router.budget.responses.isShort || holdsRequest && router.budget.isExhausted
+        else { return scheduleStallCheck() }
+        client.reportBadInput(
+            "the client does not read \(output.bytes) bytes of responses while memory is short",
+            in: lastOrigin
+        )
+        router.stalledReaders.increment()
+        socket.abort()
+        // At once, so that the next check on this loop does not close more than is needed.
+        dropOutput()
     }
 
     // MARK: Responses
@@ -182,7 +291,7 @@ actor Connection: LoopActor, ResponseOwner {
         guard waitingWriter != nil, let bytes = output.contiguous, !bytes.isEmpty else { return }
         let written = socket.writeNow(bytes)
         router.traffic.sent.increment(by: written)
-        output = written == bytes.count ? ByteRope() : ByteRope(bytes.dropFirst(written))
+        output.wrote(written, of: bytes)
     }
 
     private func writeResponses() async {
@@ -192,19 +301,28 @@ actor Connection: LoopActor, ResponseOwner {
                 await withUnsafeContinuation { waitingWriter = $0 }
                 continue
             }
-            let rope = output
-            output = ByteRope()
-            resumeReader()
             do {
-                try await socket.write(rope)
-                router.traffic.sent.increment(by: rope.count)
+                for chunk in output.take() {
+                    try await socket.write(chunk)
+                    router.traffic.sent.increment(by: chunk.count)
+                    stalledChecks = 0
+                }
             } catch {
-                isEnding = true
                 socket.close()
-                resumeReader()
-                return
+                return dropOutput()
             }
+            output.releaseTaken()
+            output.updateBudget()
+            resumeReader()
         }
+    }
+
+    /// The socket is closed: no response can leave any more.
+    private func dropOutput() {
+        isEnding = true
+        output.discard()
+        output.updateBudget()
+        resumeReader()
     }
 
     /// The writer runs after what else is ready this turn, so that one write takes many responses.
@@ -223,6 +341,8 @@ package struct ConnectionLimits: Sendable {
     package var maxInFlightBytes = 64 << 20
     /// Responses waiting for a slow reader, in bytes.
     package var maxOutputBytes = 64 << 20
+    /// What the kernel holds of them that it cannot send yet; by itself it takes megabytes.
+    static let socketQueueBytes = 128 << 10
 
     package init() {}
 }

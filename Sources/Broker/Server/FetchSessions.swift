@@ -21,7 +21,13 @@ struct FetchPlan: Sendable {
     var sessionID: Int32
     /// Answer only what is new.
     var isIncremental: Bool
+    var isReadCommitted: Bool
     var usesTopicIDs: Bool
+}
+
+extension FetchRequest {
+    /// Epoch 0 opens a session and -1 wants none; any other continues one.
+    var isIncremental: Bool { sessionEpoch != 0 && sessionEpoch != -1 }
 }
 
 /// What was found for one partition of a plan.
@@ -33,7 +39,7 @@ struct FetchResult: Sendable {
 
 /// The incremental fetch sessions of one event loop (KIP-227).
 ///
-/// A session belongs to the loop its connection was on; a client that comes back over another is
+/// A session belongs to the connection that opened it; a client that comes back over another is
 /// told that the session is gone and opens a new one, as the protocol provides.
 actor FetchSessions: LoopActor {
     nonisolated let loop: EventLoop
@@ -55,6 +61,7 @@ actor FetchSessions: LoopActor {
         var order: [Key] = []
         var entries: [Key: Entry] = [:]
         var lastUsed: Int64
+        let usesTopicIDs: Bool
     }
 
     enum Opening {
@@ -68,61 +75,70 @@ actor FetchSessions: LoopActor {
     /// A session unused for so long gives way to a new one when there is no room.
     private static let evictableAfter = Int64.seconds(120)
     /// Of all sessions; whoever comes then names all it reads in each request.
-    private static let maxPartitions = 500_000
+    private let maxPartitions: Int
+    private static let bytesPerPartition = 256
+    /// No topic has a longer name; a session does not keep one.
+    private static let longestName = 249
     private var partitionCount = 0
 
-    init(loop: EventLoop, capacity: Int, generator: SeededGenerator) {
+    /// The sessions take about `memoryBytes` at most.
+    init(loop: EventLoop, capacity: Int, memoryBytes: Int = .max, generator: SeededGenerator) {
         self.loop = loop
         self.capacity = capacity
+        maxPartitions = min(500_000, memoryBytes / Self.bytesPerPartition)
         self.generator = generator
     }
 
     func open(_ request: FetchRequest, usesTopicIDs: Bool) -> Opening {
-        let asked = Self.partitions(of: request, usesTopicIDs: usesTopicIDs)
-        if request.sessionEpoch == 0 || request.sessionEpoch == -1 {
+        var plan = FetchPlan(
+            partitions: Self.partitions(of: request, usesTopicIDs: usesTopicIDs),
+            sessionID: 0,
+            isIncremental: false,
+            isReadCommitted: request.isolationLevel == 1,
+            usesTopicIDs: usesTopicIDs
+        )
+        guard request.isIncremental else {
             if request.sessionId != 0 { _ = take(request.sessionId) }
-            let id = request.sessionEpoch == 0 ? makeSession(asked) : 0
-            return .plan(
-                FetchPlan(
-                    partitions: asked,
-                    sessionID: id,
-                    isIncremental: false,
-                    usesTopicIDs: usesTopicIDs
-                )
-            )
+            if request.sessionEpoch == 0 { plan.sessionID = makeSession(for: plan) }
+            return .plan(plan)
         }
         guard var session = take(request.sessionId) else {
             return .rejected(.fetchSessionIdNotFound)
         }
-        guard session.epoch == request.sessionEpoch else {
+        guard session.epoch == request.sessionEpoch, session.usesTopicIDs == usesTopicIDs else {
             keep(session, as: request.sessionId)
-            return .rejected(.invalidFetchSessionEpoch)
+            let isInStep = session.epoch == request.sessionEpoch
+            return .rejected(isInStep ? .fetchSessionTopicIdError : .invalidFetchSessionEpoch)
         }
         session.epoch = session.epoch == Int32.max ? 1 : session.epoch + 1
         session.lastUsed = loop.clock.monotonicNanoseconds
-        for forgotten in request.forgottenTopicsData {
-            for index in forgotten.partitions {
-                let key = Key(topic: forgotten.topic, topicID: forgotten.topicId, index: index)
-                session.entries[key] = nil
-            }
-        }
-        if !request.forgottenTopicsData.isEmpty {
-            session.order.removeAll { session.entries[$0] == nil }
-        }
-        for partition in asked { Self.put(partition, into: &session) }
-        guard partitionCount + session.entries.count <= Self.maxPartitions else {
+        for partition in plan.partitions { Self.put(partition, into: &session) }
+        Self.forget(request.forgottenTopicsData, in: &session)
+        // A session ends with its last partition.
+        guard !session.entries.isEmpty else { return .plan(plan) }
+        guard canKeep(session.entries.count, adding: plan.partitions) else {
             return .rejected(.fetchSessionIdNotFound)
         }
-        let partitions = session.order.compactMap { session.entries[$0]?.partition }
+        plan.partitions = session.order.compactMap { session.entries[$0]?.partition }
+        plan.sessionID = request.sessionId
+        plan.isIncremental = true
         keep(session, as: request.sessionId)
-        return .plan(
-            FetchPlan(
-                partitions: partitions,
-                sessionID: request.sessionId,
-                isIncremental: true,
-                usesTopicIDs: usesTopicIDs
-            )
-        )
+        return .plan(plan)
+    }
+
+    private func canKeep(_ count: Int, adding added: [FetchPlan.Partition]) -> Bool {
+        partitionCount + count <= maxPartitions
+            && added.allSatisfy { $0.topic.utf8.count <= Self.longestName }
+    }
+
+    private static func forget(_ topics: [FetchRequest.ForgottenTopic], in session: inout Session) {
+        guard !topics.isEmpty else { return }
+        for topic in topics {
+            for index in topic.partitions {
+                session.entries[Key(topic: topic.topic, topicID: topic.topicId, index: index)] = nil
+            }
+        }
+        session.order = session.order.filter { session.entries[$0] != nil }
     }
 
     /// Has the session end with the connection: a client that comes back opens another.
@@ -152,8 +168,8 @@ actor FetchSessions: LoopActor {
     }
 
     /// The new session's id, or 0 when there is no room for one.
-    private func makeSession(_ partitions: [FetchPlan.Partition]) -> Int32 {
-        guard partitionCount + partitions.count <= Self.maxPartitions else { return 0 }
+    private func makeSession(for plan: FetchPlan) -> Int32 {
+        guard canKeep(plan.partitions.count, adding: plan.partitions) else { return 0 }
         let now = loop.clock.monotonicNanoseconds
         if sessions.count >= capacity {
             guard
@@ -168,8 +184,8 @@ actor FetchSessions: LoopActor {
         repeat {
             id = Int32(truncatingIfNeeded: generator.next() & 0x7fff_ffff)
         } while id == 0 || sessions[id] != nil
-        var session = Session(epoch: 1, lastUsed: now)
-        for partition in partitions { Self.put(partition, into: &session) }
+        var session = Session(epoch: 1, lastUsed: now, usesTopicIDs: plan.usesTopicIDs)
+        for partition in plan.partitions { Self.put(partition, into: &session) }
         keep(session, as: id)
         return id
     }
@@ -189,13 +205,14 @@ actor FetchSessions: LoopActor {
     func close(_ plan: FetchPlan, _ results: [FetchResult]) -> FetchResponse {
         var response = FetchResponse()
         response.sessionId = plan.sessionID
-        // A session lent to two requests at once is the client's mistake; the last one counts.
-        var session = sessions[plan.sessionID]
+        // Taken out, so that its tables are changed in place; gone if its connection has ended.
+        var session = take(plan.sessionID)
         var served: Set<Key> = []
-        for (partition, result) in zip(plan.partitions, results) {
-            let outcome = result.outcome
+        var unknown: [Int] = []
+        for (place, partition) in plan.partitions.enumerated() {
+            let outcome = results[place].outcome
             let key = Self.key(partition)
-            if !outcome.records.isEmpty { served.insert(key) }
+            if plan.isIncremental && !outcome.records.isEmpty { served.insert(key) }
             if plan.isIncremental, outcome.records.isEmpty, !outcome.mustBeTold,
                 let told = session?.entries[key]?.told,
                 told == (outcome.highWatermark, outcome.logStartOffset)
@@ -204,21 +221,29 @@ actor FetchSessions: LoopActor {
             }
             session?.entries[key]?.told =
                 outcome.error == .none ? (outcome.highWatermark, outcome.logStartOffset) : nil
-            append(partition, outcome, to: &response, usesTopicIDs: plan.usesTopicIDs)
+            if outcome.isOfUnknownPartition {
+                unknown.append(place)
+            } else {
+                append(partition, outcome, of: plan, to: &response)
+            }
+        }
+        // Kafka lists them last.
+        for place in unknown {
+            append(plan.partitions[place], results[place].outcome, of: plan, to: &response)
         }
         // Whoever had its turn is read last the next time, so that none waits for good.
         if served.count < plan.partitions.count, let order = session?.order, !served.isEmpty {
             session?.order = order.filter { !served.contains($0) } + order.filter(served.contains)
         }
-        if let session { sessions[plan.sessionID] = session }
+        if let session { keep(session, as: plan.sessionID) }
         return response
     }
 
     private func append(
         _ partition: FetchPlan.Partition,
         _ outcome: ReadOutcome,
-        to response: inout FetchResponse,
-        usesTopicIDs: Bool
+        of plan: FetchPlan,
+        to response: inout FetchResponse
     ) {
         var data = FetchResponse.PartitionData()
         data.partitionIndex = partition.index
@@ -227,6 +252,9 @@ actor FetchSessions: LoopActor {
         data.lastStableOffset = outcome.highWatermark
         data.logStartOffset = outcome.logStartOffset
         data.records = outcome.records
+        // Null where Kafka does not look for aborted transactions.
+        let hasList = outcome.isOfUnknownPartition || plan.isReadCommitted && !outcome.mustBeTold
+        if !hasList { data.abortedTransactions = nil }
         if let diverging = outcome.diverging {
             data.divergingEpoch.epoch = diverging.epoch
             data.divergingEpoch.endOffset = diverging.endOffset
@@ -250,6 +278,7 @@ actor FetchSessions: LoopActor {
         response.responses.append(topic)
     }
 
+    /// Each once: a partition that is named again keeps its first place and takes its last values.
     private static func partitions(
         of request: FetchRequest,
         usesTopicIDs: Bool
@@ -270,6 +299,21 @@ actor FetchSessions: LoopActor {
                 )
             }
         }
+        guard partitions.count > 1 else { return partitions }
+        var places = [Key: Int](minimumCapacity: partitions.count)
+        for index in partitions.indices {
+            let partition = partitions[index]
+            let place = places[key(partition)] ?? places.count
+            places[key(partition)] = place
+            partitions[place] = partition
+        }
+        partitions.removeLast(partitions.count - places.count)
         return partitions
+    }
+}
+
+extension ReadOutcome {
+    fileprivate var isOfUnknownPartition: Bool {
+        error == .unknownTopicOrPartition || error == .unknownTopicId
     }
 }

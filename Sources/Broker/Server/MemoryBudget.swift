@@ -1,7 +1,8 @@
 import Platform
 import Synchronization
 
-/// One limit on the bytes a node holds: requests in progress and batches not yet in segments.
+/// One limit on the bytes a node holds: requests in progress, batches not yet in segments, and
+/// responses not yet sent.
 ///
 /// At the limit connections stop reading, so that clients feel back-pressure and nothing is dropped.
 ///
@@ -9,11 +10,15 @@ import Synchronization
 /// |---|---|---|
 /// | held | whole requests until they are answered, batches until they are in segments | no connection reads a further request |
 /// | batches | of what is held, the batches | followers take no entries |
+/// | responses | of what is held, the responses | fetches wait, stalled readers are closed: ``ResponsePool`` |
 /// | arriving | what has arrived of requests too large for a connection's buffer | one goes on at a time: ``ArrivalPool`` |
 ///
 /// A quarter of the memory is for what arrives, half of that for requests beyond a 32nd of all, so
-/// that slow senders of large requests leave the rest to others.
+/// that slow senders of large requests leave the rest to others. Another quarter, within what is held, is
+/// for responses; they count as no more than that, so readers cannot stop producers.
 final class MemoryBudget: Sendable {
+    let messages: MessageLimits
+    let responses: ResponsePool
     private let heldLimit: Int
     private let batchesLimit: Int
     private let ordinaryLength: Int
@@ -28,6 +33,8 @@ final class MemoryBudget: Sendable {
 
     init(limit: Int) {
         precondition(limit > 0, "a budget of \(limit) bytes")
+        messages = MessageLimits(memoryBytes: limit)
+        responses = ResponsePool(limit: max(1, limit / 4))
         heldLimit = max(1, limit * 3 / 4)
         batchesLimit = max(1, limit * 7 / 8)
         ordinary = ArrivalPool(limit: max(1, limit / 8))
@@ -37,7 +44,9 @@ final class MemoryBudget: Sendable {
 
     // MARK: What is held
 
-    var heldBytes: Int { held.load(ordering: .relaxed) }
+    var heldBytes: Int {
+        held.load(ordering: .relaxed) + max(0, responses.bytes - responses.limit)
+    }
 
     /// Counts `bytes` more, or fewer when negative.
     func add(_ bytes: Int) {
@@ -51,6 +60,9 @@ final class MemoryBudget: Sendable {
         batches.add(bytes, ordering: .relaxed)
         add(bytes)
     }
+
+    /// Like ``add(_:)``, of responses.
+    func addResponses(_ bytes: Int) { add(responses.add(bytes)) }
 
     /// Requests do not count: they may wait for other nodes, whose requests wait for this one.
     var isFullOfBatches: Bool { batches.load(ordering: .relaxed) >= batchesLimit }

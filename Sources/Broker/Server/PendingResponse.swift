@@ -8,7 +8,14 @@ import Platform
 /// Confined to the loop of its connection.
 final class PendingResponse: @unchecked Sendable {
     // Unchecked: confined to its loop.
-    let requestBytes: Int
+    /// The memory that the request is counted as.
+    var requestBytes: Int
+    /// The list elements that were decoded.
+    var elements = 0
+    /// Known once the header is read.
+    var origin: RequestOrigin?
+    /// Of the response, the bytes that are fetched records: they are counted already.
+    var recordBytes = 0
     /// Nanoseconds of the loop's monotonic clock.
     let arrived: Int64
     /// Where the time it takes is counted.
@@ -26,6 +33,23 @@ final class PendingResponse: @unchecked Sendable {
         precondition(self.outcome == nil, "a request is answered twice")
         self.outcome = outcome
         owner.ended(self)
+    }
+
+    /// Drops the response; the connection is closed in its place.
+    func withdraw(because reason: String) { outcome = .close(reason) }
+}
+
+/// Who sent which request, for log lines.
+struct RequestOrigin: Sendable {
+    let apiKey: Int16
+    let version: Int16
+    var clientID = ""
+
+    var apiName: String { APIKey(rawValue: apiKey).map { "\($0)" } ?? "\(apiKey)" }
+
+    /// Shortened, and quoted so that it cannot pass for other fields of the line.
+    var quotedClientID: String {
+        JSONText.quoted(String(decoding: clientID.utf8.prefix(200), as: UTF8.self))
     }
 }
 
@@ -49,6 +73,7 @@ struct Answer<Request: KafkaRequest>: Sendable {
     let pending: PendingResponse
     let version: Int16
     let correlationID: Int32
+    let maxResponseBytes: Int
 
     /// `nil` when nothing is to be answered.
     func give(_ response: Request.Response?) {
@@ -58,7 +83,8 @@ struct Answer<Request: KafkaRequest>: Sendable {
                 response,
                 version: version,
                 headerVersion: Request.apiKey.responseHeaderVersion(for: version),
-                correlationID: correlationID
+                correlationID: correlationID,
+                limit: maxResponseBytes + pending.recordBytes
             )
         )
     }

@@ -3,7 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// The work of one API; one file each under `Handlers/`.
+/// The work of one API; the handlers are under `Handlers/`.
 protocol RequestHandler: Sendable {
     associatedtype Request: KafkaRequest
     /// The versions that work, which is what ApiVersions advertises.
@@ -17,7 +17,7 @@ protocol RequestHandler: Sendable {
     ) async throws(ConnectionEnd) -> Request.Response?
 }
 
-/// The work of an API that is asked for so often that a task for each request would be felt.
+/// The work of an API that gives its answer itself: to spare a task per request, or to act after it.
 protocol CallbackHandler: Sendable {
     associatedtype Request: KafkaRequest
     /// The versions that work, which is what ApiVersions advertises.
@@ -37,6 +37,9 @@ struct RequestContext: Sendable {
     let clientID: String
     let apiVersion: Int16
     let correlationID: Int32
+    let budget: MemoryBudget
+
+    var limits: MessageLimits { budget.messages }
 }
 
 /// A handler without its types: decodes a body and begins the work on it.
@@ -78,7 +81,8 @@ struct AnyRequestHandler: Sendable {
             let answer = Answer<R>(
                 pending: pending,
                 version: context.apiVersion,
-                correlationID: context.correlationID
+                correlationID: context.correlationID,
+                maxResponseBytes: context.limits.maxResponseBytes
             )
             begin(try R(from: &reader, version: context.apiVersion), context, answer)
         }
@@ -87,13 +91,16 @@ struct AnyRequestHandler: Sendable {
 
 /// The bytes of a response: length, header, body.
 enum ResponseFrame {
+    /// Encoding takes no more memory than `limit`, whatever the message would become.
     static func encode<M: KafkaMessage>(
         _ message: M,
         version: Int16,
         headerVersion: Int16,
-        correlationID: Int32
+        correlationID: Int32,
+        limit: Int = .max
     ) -> RequestOutcome {
-        var writer = begin(correlationID: correlationID, capacity: 256)
+        let limit = min(limit, Int(Int32.max))
+        var writer = begin(correlationID: correlationID, limit: limit)
         // Response header v1 ends in an empty set of tagged fields.
         if headerVersion >= 1 { writer.writeUnsignedVarint(0) }
         do {
@@ -101,32 +108,23 @@ enum ResponseFrame {
         } catch {
             return .close("\(M.name) v\(version) cannot be encoded: \(error)")
         }
-        guard writer.count - 4 <= Int(Int32.max) else {
-            return .close("a response of \(writer.count) bytes; ask for less at a time")
-        }
-        return .response(writer.finishLengthPrefixed())
+        return finish(writer, limit: limit)
     }
 
-    /// A frame up to its header, to be ended by `finishLengthPrefixed`.
-    static func begin(correlationID: Int32, capacity: Int) -> ByteWriter {
-        var writer = ByteWriter(capacity: capacity)
+    /// A frame up to its header, to be ended by ``finish(_:limit:)``.
+    static func begin(correlationID: Int32, limit: Int) -> ByteWriter {
+        var writer = ByteWriter(capacity: 256, limit: limit)
         writer.write(Int32(0))
         writer.write(correlationID)
         return writer
     }
-}
 
-extension ResponseFrame {
-    /// What a request of a version the broker does not have is answered.
-    ///
-    /// ApiVersions is answered in version 0, from which the client learns what to ask (KIP-511);
-    /// every other API with the error code alone, which is where most responses have theirs.
-    static func unsupportedVersion(of api: APIKey, correlationID: Int32) -> RequestOutcome {
-        if api == .apiVersions {
-            return ApiVersionsHandler.unsupportedVersion(correlationID: correlationID)
+    static func finish(_ writer: consuming ByteWriter, limit: Int) -> RequestOutcome {
+        guard !writer.exceedsLimit else {
+            return .close(
+                "a response of more than \(limit) bytes; ask for less at a time, or raise memory.bytes"
+            )
         }
-        var writer = begin(correlationID: correlationID, capacity: 16)
-        writer.write(ErrorCode.unsupportedVersion.rawValue)
         return .response(writer.finishLengthPrefixed())
     }
 }

@@ -8,6 +8,7 @@ final class RequestRouter: Sendable {
     private let handlers: [AnyRequestHandler?]
     let budget: MemoryBudget
     let traffic: TrafficMetrics
+    let stalledReaders: Counter
     private let gate: ProduceGate?
     private let latencies: [LatencyHistogram?]
 
@@ -36,18 +37,30 @@ final class RequestRouter: Sendable {
         self.latencies = latencies
         self.budget = budget
         traffic = TrafficMetrics(in: metrics)
+        stalledReaders = metrics.counter(
+            "chronik_stalled_readers_closed_total",
+            "Connections closed because they did not read their responses while memory was short."
+        )
+        metrics.sampled(
+            "chronik_memory_response_bytes",
+            "Memory of responses that are not sent yet; part of chronik_memory_held_bytes.",
+            kind: .gauge
+        ) { Double(budget.responses.bytes) }
         self.gate = gate
     }
 
-    /// Of all lists of a request, as each element takes more memory than it had bytes.
+    /// Whether a request may start while earlier ones of the same API are in progress.
     ///
-    /// Enough to move a hundred thousand partitions at once.
-    private static let maxElements = 1 << 19
+    /// These hand their writes to the log in the order they start, before they first wait, so each
+    /// sees the effect of those before it all the same.
+    static func isPipelined(_ apiKey: Int16) -> Bool {
+        apiKey == APIKey.produce.rawValue || apiKey == APIKey.offsetCommit.rawValue
+    }
 
     /// Begins the request in a frame, up to its ordering point.
     ///
     /// - Throws: What closes the connection, with nothing begun: a header or body that cannot be
-    ///   read, or an API that the broker does not have.
+    ///   read or is too large, or an API or version that the broker cannot answer.
     func begin(
         _ frame: ByteSlice,
         from client: ClientConnection,
@@ -57,16 +70,22 @@ final class RequestRouter: Sendable {
         let key: Int16 = try reader.read()
         let version: Int16 = try reader.read()
         let correlationID: Int32 = try reader.read()
-        guard key >= 0, Int(key) < handlers.count, let handler = handlers[Int(key)] else {
-            throw RequestProblem.unknownAPI(key)
-        }
-        guard handler.versions.contains(version) else {
-            return pending.end(
-                ResponseFrame.unsupportedVersion(of: handler.api, correlationID: correlationID)
-            )
-        }
+        let limits = budget.messages
         reader = ByteReader(frame)
-        reader.elementsLeft = Self.maxElements
+        reader.elementsLeft = limits.maxElements
+        let handler = key >= 0 && Int(key) < handlers.count ? handlers[Int(key)] : nil
+        guard let handler, handler.versions.contains(version) else {
+            // Every header that has a client id has it in the same place.
+            let header = try? RequestHeader(from: &reader, version: 1)
+            let origin = RequestOrigin(
+                apiKey: key,
+                version: version,
+                clientID: header?.clientId ?? ""
+            )
+            pending.origin = origin
+            guard let handler else { throw RequestProblem.unknownAPI(key) }
+            return pending.end(try refuse(origin, correlationID, &reader, handler, from: client))
+        }
         let header = try RequestHeader(
             from: &reader,
             version: handler.api.requestHeaderVersion(for: version)
@@ -75,12 +94,46 @@ final class RequestRouter: Sendable {
             client: client,
             clientID: header.clientId ?? "",
             apiVersion: version,
-            correlationID: correlationID
+            correlationID: correlationID,
+            budget: budget
         )
+        pending.origin = RequestOrigin(apiKey: key, version: version, clientID: context.clientID)
         pending.latency = latencies[Int(key)]
-        // Bytes after the body are passed over, as Kafka does: librdkafka asks for all topics with
-        // a Metadata request that is three bytes too long.
-        try handler.begin(&reader, context, pending)
+        guard frame.count <= limits.maxRequestBytes || handler.api == .produce else {
+            throw RequestProblem.tooLarge(frame.count, limit: limits.maxRequestBytes)
+        }
+        do throws(MalformedBytes) {
+            // Bytes after the body are passed over, as Kafka does: librdkafka asks for all topics
+            // with a Metadata request that is three bytes too long.
+            try handler.begin(&reader, context, pending)
+        } catch {
+            guard case .invalidLength(let count) = error, count > reader.elementsLeft,
+                count <= reader.remaining
+            else { throw error }
+            throw RequestProblem.tooManyElements(limit: limits.maxElements)
+        }
+        pending.elements = limits.maxElements - reader.elementsLeft
+    }
+
+    /// The response to a version that the broker does not serve, where its client can decode one.
+    private func refuse(
+        _ request: RequestOrigin,
+        _ correlationID: Int32,
+        _ body: inout ByteReader,
+        _ handler: AnyRequestHandler,
+        from client: ClientConnection
+    ) throws -> RequestOutcome {
+        // Clients open with their newest version and learn from the response what to ask (KIP-511).
+        if handler.api == .apiVersions {
+            return ApiVersionsHandler.unsupportedVersion(correlationID: correlationID)
+        }
+        let problem = RequestProblem.unsupportedVersion(served: handler.versions)
+        guard let retired = RetiredVersion(of: handler.api, request.version) else { throw problem }
+        let limit = budget.messages.maxResponseBytes
+        var writer = ResponseFrame.begin(correlationID: correlationID, limit: limit)
+        guard (try? retired.refuse(&body, into: &writer)) == true else { throw problem }
+        client.report("refusing a request: \(problem)", in: request)
+        return ResponseFrame.finish(writer, limit: limit)
     }
 
     /// Whether the write-ahead log has no room for a request now.
@@ -97,10 +150,20 @@ final class RequestRouter: Sendable {
 /// Why a request could not be routed.
 enum RequestProblem: Error, CustomStringConvertible {
     case unknownAPI(Int16)
+    case unsupportedVersion(served: ClosedRange<Int16>)
+    case tooLarge(Int, limit: Int)
+    case tooManyElements(limit: Int)
 
     var description: String {
         switch self {
         case .unknownAPI(let key): "unknown API key \(key)"
+        case .unsupportedVersion(let served):
+            "unsupported version; upgrade the client or configure it for versions"
+                + " \(served.lowerBound) to \(served.upperBound) of this API"
+        case .tooLarge(let bytes, let limit):
+            "a request of \(bytes) bytes; the limit is \(limit): split it, or raise memory.bytes"
+        case .tooManyElements(let limit):
+            "a request with more than \(limit) list elements; split it"
         }
     }
 }

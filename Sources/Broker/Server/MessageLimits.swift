@@ -1,0 +1,21 @@
+/// How large a request and its response may be, in every API; past a limit the connection is closed.
+struct MessageLimits: Sendable {
+    /// What a list element is taken to cost while its request is in progress: the decoded value, the
+    /// handler's state for it, and its part of the response.
+    static let bytesPerElement = 512
+
+    /// Of a request other than Produce, whose strings are copied when it is decoded.
+    let maxRequestBytes: Int
+    /// Of all lists of a request together; always enough to name every partition of a cluster.
+    let maxElements: Int
+    /// Of a response, not counting the records of a fetch.
+    let maxResponseBytes: Int
+
+    init(memoryBytes: Int) {
+        let share = memoryBytes / 8
+        maxRequestBytes = max(16 << 20, share)
+        maxElements = min(max(1 << 17, memoryBytes / 4 / Self.bytesPerElement), 1 << 19)
+        // A frame's length is an Int32.
+        maxResponseBytes = min(max(16 << 20, share), 1 << 30)
+    }
+}

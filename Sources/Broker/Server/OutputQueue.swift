@@ -1,0 +1,126 @@
+import Bytes
+
+/// The responses of one connection that its socket has not taken yet, and the memory they keep.
+///
+/// The writer takes everything that is queued and sends it in chunks, so that progress shows. The
+/// memory of what it took is released only after the last chunk: pieces share their blocks.
+struct OutputQueue {
+    /// A reader that takes less than one chunk in ``Connection``'s stall timeout has stalled.
+    static let chunkBytes = 256 << 10
+    /// The block and the bookkeeping of a response, however short it is.
+    private static let overheadBytes = 320
+    /// Less is not counted in the budget, which spares small responses a counter that all loops share.
+    private static let leastCharge = 4 << 10
+
+    private let budget: MemoryBudget
+    private var queued = ByteRope()
+    private var queuedBytes = 0
+    private var takenBytes = 0
+    private var charged = 0
+    private var isDiscarding = false
+    /// The memory of all responses: waiting for their turn, queued, or being written.
+    private(set) var bytes = 0
+
+    init(countedBy budget: MemoryBudget) { self.budget = budget }
+
+    var isEmpty: Bool { queued.isEmpty }
+    var isCharged: Bool { charged > 0 }
+    var isBeingWritten: Bool { takenBytes > 0 }
+
+    /// What is queued, if it is one piece of memory.
+    var contiguous: ByteSlice? { queued.contiguous }
+
+    /// Counts a response that is complete; ``append(_:)`` follows when those before it are.
+    mutating func reserve(_ response: ByteRope) { bytes += Self.memory(of: response) }
+
+    mutating func append(_ response: ByteRope) {
+        guard !isDiscarding else {
+            bytes -= Self.memory(of: response)
+            return
+        }
+        queuedBytes += Self.memory(of: response)
+        queued.append(response)
+    }
+
+    /// The socket has taken the first `count` bytes of ``contiguous``.
+    mutating func wrote(_ count: Int, of slice: ByteSlice) {
+        queued = ByteRope(slice.dropFirst(count))
+        guard queued.isEmpty else { return }
+        bytes -= queuedBytes
+        queuedBytes = 0
+    }
+
+    /// Everything queued, for the writer, which calls ``releaseTaken()`` when it is done.
+    mutating func take() -> RopeChunks {
+        defer { (queued, queuedBytes) = (ByteRope(), 0) }
+        takenBytes += queuedBytes
+        return RopeChunks(queued, size: Self.chunkBytes)
+    }
+
+    mutating func releaseTaken() {
+        bytes -= takenBytes
+        takenBytes = 0
+    }
+
+    /// The socket is closed: drops what is queued and what is appended later.
+    mutating func discard() {
+        isDiscarding = true
+        _ = take()
+        releaseTaken()
+    }
+
+    /// Brings the node's budget up to date with the changes since the last call.
+    mutating func updateBudget() {
+        let due = bytes < Self.leastCharge ? 0 : bytes
+        guard due != charged else { return }
+        budget.addResponses(due - charged)
+        charged = due
+    }
+
+    private static func memory(of response: ByteRope) -> Int {
+        response.residentBytes + overheadBytes
+    }
+}
+
+/// A rope cut into ropes of at most `size` bytes, without a copy.
+struct RopeChunks: Sequence, IteratorProtocol {
+    private let rope: ByteRope
+    private let size: Int
+    private var index = 0
+    /// Bytes of the piece at `index` that earlier chunks have.
+    private var offset = 0
+
+    init(_ rope: ByteRope, size: Int) {
+        self.rope = rope
+        self.size = size
+    }
+
+    mutating func next() -> ByteRope? {
+        guard index < rope.pieces.count else { return nil }
+        guard rope.count > size else {
+            index = rope.pieces.count
+            return rope
+        }
+        var chunk = ByteRope()
+        while chunk.count < size, index < rope.pieces.count {
+            let most = offset + size - chunk.count
+            let length: Int
+            switch rope.pieces[index] {
+            case .bytes(let slice):
+                length = slice.count
+                chunk.append(slice[offset..<Swift.min(length, most)])
+            case .file(let region):
+                length = region.count
+                chunk.append(
+                    ByteRope.FileRegion(
+                        file: region.file,
+                        offset: region.offset + offset,
+                        count: Swift.min(length, most) - offset
+                    )
+                )
+            }
+            (index, offset) = length <= most ? (index + 1, 0) : (index, most)
+        }
+        return chunk
+    }
+}

@@ -1,0 +1,93 @@
+import Bytes
+import Synchronization
+
+/// Counts the memory of responses over all connections, from the read of their records until the
+/// socket has taken their last byte.
+///
+/// | in use | effect |
+/// |---|---|
+/// | any | a fetch reads at most half of what is free |
+/// | three quarters: short | connections that have stopped reading are closed |
+/// | all: full | fetches read no records |
+/// | one and a half times: overdrawn | a large response of another kind closes its connection |
+///
+/// A response is counted once it exists, so each event loop can pass a threshold by one response.
+final class ResponsePool: Sendable {
+    private static let leastShare = 64 << 10
+    /// What a woken fetch is expected to take: one batch of the default largest size.
+    private static let bytesPerWaiter = 1 << 20
+
+    let limit: Int
+    private let used = Atomic<Int>(0)
+    private let waiting = Mutex<[FetchSignal]>([])
+
+    init(limit: Int) { self.limit = limit }
+
+    var bytes: Int { used.load(ordering: .sequentiallyConsistent) }
+    var isShort: Bool { bytes >= limit - limit / 4 }
+    var isFull: Bool { bytes >= limit }
+    var isOverdrawn: Bool { bytes >= limit + limit / 2 }
+
+    /// The bytes of records that a fetch may read now.
+    var share: Int { max(Self.leastShare, (limit - bytes) / 2) }
+
+    /// Counts `count` bytes more, or fewer when negative; for ``MemoryBudget/addResponses(_:)``.
+    ///
+    /// - Returns: By how much the part within the limit has changed.
+    func add(_ count: Int) -> Int {
+        let (before, after) = used.add(count, ordering: .sequentiallyConsistent)
+        if count < 0 && after < limit { wake(1 + (limit - after) / Self.bytesPerWaiter) }
+        return min(after, limit) - min(before, limit)
+    }
+
+    /// Fires `signal` once the pool is not full, in the order of the calls.
+    func notify(_ signal: FetchSignal) {
+        waiting.withLock { $0.append(signal) }
+        // Memory may have been released before the signal was in the list.
+        if !isFull { wake(1) }
+    }
+
+    func forget(_ signal: FetchSignal) { waiting.withLock { $0.removeAll { $0 === signal } } }
+
+    private func wake(_ count: Int) {
+        let woken = waiting.withLock { waiting -> [FetchSignal] in
+            guard !waiting.isEmpty else { return [] }
+            defer { waiting.removeFirst(min(count, waiting.count)) }
+            return Array(waiting.prefix(count))
+        }
+        for signal in woken { signal.fire() }
+    }
+}
+
+/// The records that one fetch has read, counted in the ``ResponsePool`` until its connection has
+/// the response.
+final class RecordsCharge: Sendable {
+    private let budget: MemoryBudget
+    private let bytes = Atomic<Int>(0)
+
+    init(to budget: MemoryBudget) { self.budget = budget }
+
+    var pool: ResponsePool { budget.responses }
+
+    func release(_ records: ByteRope) { add(bytes: -records.residentBytes) }
+
+    func releaseAll() { add(bytes: -bytes.load(ordering: .relaxed)) }
+
+    /// Counts `count` bytes more, or fewer when negative.
+    func add(bytes count: Int) {
+        guard count != 0 else { return }
+        bytes.add(count, ordering: .relaxed)
+        budget.addResponses(count)
+    }
+}
+
+extension ByteRope {
+    /// The memory it keeps while it waits for a reader: of its file pieces, only the pages that
+    /// the socket has queued.
+    var residentBytes: Int {
+        guard contiguous == nil else { return count }
+        var inFiles = 0
+        for case .file(let region) in pieces { inFiles += region.count }
+        return count - inFiles + Swift.min(inFiles, ConnectionLimits.socketQueueBytes)
+    }
+}

@@ -1,0 +1,184 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+import WriteAheadLog
+
+@testable import Broker
+
+/// Responses count against the node's memory, and clients that do not read them hurt nobody else.
+@Suite struct ResponseMemoryTests {
+    private static let value = ByteSlice([UInt8](repeating: 1, count: 500_000))
+    private static let batches = 6
+
+    private let cluster: NodeCluster
+    private let budget: MemoryBudget
+    private let address: SocketAddress
+
+    /// A node with 8 MiB for responses, and 3 MB of records in memory.
+    init() throws {
+        cluster = try NodeCluster(1, seed: 30) { $0.wal.totalBytes = 32 << 20 }
+        try cluster.createTopic("t", on: [[1]])
+        for _ in 0..<Self.batches {
+            _ = try cluster.ask(ProduceRequest(Self.value, to: "t", 0), version: 9)
+        }
+        budget = try #require(cluster.machine(1).node).admin.shards[0].environment.budget
+        address = cluster.machine(1).address
+    }
+
+    private static var everything: FetchRequest {
+        FetchRequest("t", partitions: [0], maxBytes: .max, perPartition: .max)
+    }
+
+    /// Clients that send a request so many times and read nothing.
+    private func stall(
+        _ count: Int,
+        with request: FetchRequest = everything,
+        times: Int = 1
+    ) throws -> [TestClient] {
+        try cluster.perform { [address] loop in
+            var clients: [TestClient] = []
+            for _ in 0..<count {
+                let client = try await TestClient.open(address, on: loop)
+                for _ in 0..<times { try await client.post(request, version: 11) }
+                clients.append(client)
+            }
+            return clients
+        }
+    }
+
+    /// The most that responses take in the next seconds.
+    private func peak(seconds: Int64) -> Int {
+        var peak = 0
+        _ = cluster.simulation.run(for: .seconds(seconds)) {
+            peak = max(peak, budget.responses.bytes)
+            return false
+        }
+        return peak
+    }
+
+    private var closedCount: Int {
+        let name = "chronik_stalled_readers_closed_total "
+        let lines = cluster.machine(1).node?.metrics.prometheusText().split(separator: "\n")
+        return lines?.first { $0.hasPrefix(name) }.flatMap { Int($0.dropFirst(name.count)) } ?? -1
+    }
+
+    @Test func `a stalled reader is counted, and left alone while there is memory`() throws {
+        let client = try stall(1)[0]
+        let held = budget.heldBytes
+        _ = cluster.simulation.run(for: .seconds(30))
+        #expect(budget.responses.bytes > 3_000_000 && budget.heldBytes > held)
+        let size = try cluster.perform { _ in
+            try await client.response(to: FetchRequest.self, version: 11).sizes[0]
+        }
+        #expect(size > 3_000_000 && budget.responses.bytes == 0 && closedCount == 0)
+    }
+
+    @Test(arguments: [1, 5])
+    func `stalled readers stay within the limit while others produce and consume`(
+        requests: Int
+    ) throws {
+        var patient = Self.everything
+        (patient.minBytes, patient.maxWaitMs) = (1, .max)
+        let clients = try stall(60, with: patient, times: requests)
+        // Each of the two loops may pass the limit by a batch.
+        #expect(peak(seconds: 1) <= budget.responses.limit + 2 * 510_000)
+        #expect(budget.responses.isFull && !budget.isExhausted)
+        let read = try cluster.perform { [address] loop in
+            let client = try await TestClient.open(address, on: loop)
+            _ = try await client.produce(Self.value, to: "t")
+            return try await client.values(of: "t")?.count
+        }
+        #expect(read == Self.batches + 1 && closedCount > 0)
+        #expect(peak(seconds: 10) <= budget.responses.limit + 2 * 510_000)
+        #expect(!budget.responses.isShort)
+        try cluster.perform { _ in for client in clients { client.socket.close() } }
+        try cluster.eventually("all memory is released") { budget.responses.bytes == 0 }
+    }
+
+    @Test func `a slow reader is not closed while memory is short`() throws {
+        let client = try stall(1)[0]
+        try cluster.eventually("the response is counted") { budget.responses.bytes > 0 }
+        budget.addResponses(budget.responses.limit)
+        try cluster.perform { loop in
+            let storage = ByteStorage(capacity: 32 << 10)
+            let buffer = UnsafeMutableRawBufferPointer(
+                start: storage.start,
+                count: storage.capacity
+            )
+            var total = 0
+            while total < 3_000_000 {
+                let count = try await client.socket.read(into: buffer)
+                try #require(count > 0)
+                total += count
+                await loop.sleep(nanoseconds: .milliseconds(100))
+            }
+            withExtendedLifetime(storage) {}
+        }
+        #expect(closedCount == 0)
+    }
+
+    @Test func `a fetch waits for memory, and is answered without records if none comes`() throws {
+        budget.addResponses(budget.responses.limit)
+        let empty = try cluster.ask(Self.everything, version: 11).partitions[0]
+        #expect(empty.errorCode == 0 && empty.highWatermark == 6 && empty.records?.count == 0)
+        let client = try stall(1)[0]
+        _ = cluster.simulation.run(for: .milliseconds(200))
+        budget.addResponses(-1)
+        let size = try cluster.perform { _ in
+            try await client.response(to: FetchRequest.self, version: 11).sizes[0]
+        }
+        #expect(size / Self.value.count == 1)
+    }
+
+    @Test func `a fetch that waits for more keeps no records`() throws {
+        var request = Self.everything
+        request.topics[0].partitions[0].fetchOffset = 5
+        (request.minBytes, request.maxWaitMs) = (2_000_000, 60_000)
+        let clients = try stall(3, with: request)
+        _ = cluster.simulation.run(for: .milliseconds(500))
+        #expect(budget.responses.bytes == 0)
+        withExtendedLifetime(clients) {}
+    }
+
+    @Test func `a fetch stops waiting when the node needs the memory of requests`() throws {
+        var request = FetchRequest("t", 0, from: 6)
+        (request.minBytes, request.maxWaitMs) = (1, .max)
+        let client = try stall(1, with: request)[0]
+        _ = cluster.simulation.run(for: .seconds(5))
+        budget.add(32 << 20)
+        let sizes = try cluster.perform(seconds: 2) { _ in
+            try await client.response(to: FetchRequest.self, version: 11).sizes
+        }
+        #expect(sizes == [0])
+    }
+}
+
+@Suite struct RopeChunksTests {
+    private final class Owner {}
+
+    @Test(arguments: [1, 2, 3, 7, 12, 13])
+    func `chunks are the rope's bytes, all but the last of the full size`(size: Int) {
+        var rope = ByteRope()
+        for text in ["abc", "d", "efghijkl"] { rope.append(ByteSlice(text)) }
+        let chunks = Array(RopeChunks(rope, size: size))
+        #expect(chunks.flatMap { $0.joined()?.array ?? [] } == Array("abcdefghijkl".utf8))
+        #expect(chunks.count == (12 + size - 1) / size)
+        #expect(chunks.dropLast().allSatisfy { $0.count == size })
+    }
+
+    @Test func `a file region is cut too, and counts as what a socket queues of it`() {
+        var rope = ByteRope(ByteSlice("head"))
+        rope.append(ByteRope.FileRegion(file: Owner(), offset: 100, count: 1_000_000))
+        var ranges: [Range<Int>] = []
+        for chunk in RopeChunks(rope, size: 600_000) {
+            for case .file(let region) in chunk.pieces {
+                ranges.append(region.offset..<region.offset + region.count)
+            }
+        }
+        #expect(ranges == [100..<600_096, 600_096..<1_000_100])
+        #expect(rope.residentBytes == 4 + 128 * 1_024)
+    }
+}
