@@ -73,7 +73,8 @@ def test_an_unknown_version_of_api_versions_is_answered_in_version_0(broker):
     answer = exchange(broker, request(18, 99, 42))
     _, correlation, code, count = struct.unpack(">iihi", answer[:14])
     assert (correlation, code) == (42, 35)
-    assert count > 20 and len(answer) == 14 + 6 * count
+    # As in Kafka, it names only the versions of ApiVersions itself.
+    assert count == 1 and answer[14:] == struct.pack(">hhh", 18, 0, 4)
 
 
 def batch(records=b"\x10\0\0\0\x01\x02x\0", magic=2, count=1, delta=0, crc=None, attributes=0):
@@ -141,7 +142,7 @@ def test_a_frame_that_comes_a_byte_at_a_time_is_served(broker):
 
 
 def test_pipelined_requests_are_answered_in_order(broker):
-    data = b"".join(request(18, 0, n) if n % 3 else request(3, 99, n) for n in range(1, 200))
+    data = b"".join(request(18, 0, n) if n % 3 else request(18, 99, n) for n in range(1, 200))
     answer = exchange(broker, data)
     seen = []
     while answer:
