@@ -1,49 +1,65 @@
-import ClusterMetadata
 import Testing
+
+@testable import ClusterMetadata
 
 /// What a record costs an image that was published, and so is shared, after every change.
 @Suite struct CostTests {
-    private func image(topics: Int) -> Cluster {
+    /// An image of so many topics, and the one that another topic makes of it.
+    private func images(topics: Int) -> (before: MetadataImage, after: MetadataImage) {
         var cluster = Cluster()
-        for number in 0..<topics {
-            cluster.create("topic-\(number)", number: number + 1, partitions: 3)
-        }
-        return cluster
+        for number in 0..<topics { cluster.create("topic-\(number)", number: number + 1) }
+        let before = cluster.image
+        cluster.create("one-more", number: topics + 1)
+        return (before, cluster.image)
     }
 
-    /// The median time of a change, each on an image that somebody else still holds.
-    private func median(_ changes: Int, _ change: (Int) -> Void) -> Duration {
-        let clock = ContinuousClock()
-        let times = (0..<changes).map { number in clock.measure { change(number) } }
-        return times.sorted()[changes / 2]
+    /// Counts the values reachable from `value`, but for those in objects that are `known`.
+    ///
+    /// Arrays and dictionaries count whole, as if they had been copied.
+    private func unknownValues(in value: Any, known: inout Set<ObjectIdentifier>) -> Int {
+        let mirror = Mirror(reflecting: value)
+        if mirror.displayStyle == .class,
+            !known.insert(ObjectIdentifier(value as AnyObject)).inserted
+        {
+            return 0
+        }
+        return mirror.children.reduce(1) { $0 + unknownValues(in: $1.value, known: &known) }
     }
 
     @Test func `to make a topic does not cost more the more there are`() {
-        let few = image(topics: 100)
-        let many = image(topics: 10_000)
-        let times = [few, many].map { cluster in
-            var cluster = cluster
-            var published = cluster.image
-            return median(400) { number in
-                cluster.create("more-\(number)", number: 20_000 + number)
-                published = cluster.image
-                #expect(published.topicCount == cluster.image.topicCount)
-            }
+        let copied = [100, 2_000].map { topics in
+            let images = images(topics: topics)
+            var known: Set<ObjectIdentifier> = []
+            #expect(unknownValues(in: images.before, known: &known) > topics)
+            return withExtendedLifetime(images) { unknownValues(in: images.after, known: &known) }
         }
-        // Copying 10,000 topics instead of 100 would be a hundredfold.
-        #expect(times[1] < times[0] * 8, "\(times)")
+        // Copying 2,000 topics instead of 100 would be twentyfold.
+        #expect(copied[1] < copied[0] * 4, "\(copied)")
+    }
+
+    /// Makes the subtrees that two maps share trap when they are entered; returns their number.
+    private func forbidShared<Key, Value>(
+        _ old: PersistentMap<Key, Value>,
+        _ new: PersistentMap<Key, Value>
+    ) -> Int {
+        var forbidden = 0
+        for slots in zip(old.root?.slots ?? [], new.root?.slots ?? []) {
+            guard case (.child(let left), .child(let right)) = slots, left === right else {
+                continue
+            }
+            left.slots = left.slots.map { _ in .taken }
+            forbidden += 1
+        }
+        return forbidden
     }
 
     @Test func `what changed is found without looking at what has not`() {
-        let times = [image(topics: 100), image(topics: 10_000)].map { cluster in
-            var cluster = cluster
-            return median(200) { number in
-                let before = cluster.image
-                cluster.create("more-\(number)", number: 20_000 + number)
-                let delta = MetadataDelta(from: before, to: cluster.image)
-                #expect(delta.createdTopics.count == 1 && delta.partitions.count == 1)
-            }
-        }
-        #expect(times[1] < times[0] * 8, "\(times)")
+        let (before, after) = images(topics: 2_000)
+        // All but one of the root's 32.
+        #expect(forbidShared(before.topics, after.topics) == 31)
+        #expect(forbidShared(before.topicNames, after.topicNames) == 31)
+        #expect(forbidShared(before.groups, after.groups) == 31)
+        let delta = MetadataDelta(from: before, to: after)
+        #expect(delta.createdTopics.map(\.name) == ["one-more"] && delta.partitions.count == 1)
     }
 }

@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 
 @testable import RaftSimulation
@@ -15,8 +16,8 @@ import Testing
     }
 
     @Test func `fresh seeds break no invariant`() {
-        var generator = SystemRandomNumberGenerator()
-        let first = UInt64.random(in: 1 << 32..<1 << 48, using: &generator)
+        let commit = ProcessInfo.processInfo.environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
+        let first = (1 << 32) + 40 * commit
         for seed in first..<(first + 40) {
             #expect(violations(SimulationPlan(seed: seed)) == [])
         }

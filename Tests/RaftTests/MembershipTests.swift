@@ -64,7 +64,72 @@ import Testing
         ]
     )
     func `the table holds`(name: String) throws {
-        let rows = Table(parsing: try Transcripts.text("confchange/\(name).txt")).rows
+        try check(table: Transcripts.text("confchange/\(name).txt"), name: name)
+    }
+
+    @Test func `a membership is grown, replaced jointly, and refuses what is unsafe`() throws {
+        try check(table: Self.ownTable, name: "own")
+    }
+
+    /// Worked out from the rules of joint consensus; a replica's `next` is the row that added it.
+    private static let ownTable = """
+        simple
+        v5
+        ----
+        voters=(5)
+        5: StateProbe match=0 next=1
+
+        simple
+        v6 v7
+        ----
+        more than one voter changed without entering joint config
+
+        simple
+        v6 l7
+        ----
+        voters=(5 6) learners=(7)
+        5: StateProbe match=0 next=1
+        6: StateProbe match=0 next=2
+        7: StateProbe match=0 next=2 learner
+
+        leave-joint
+        ----
+        can't leave a non-joint config
+
+        enter-joint
+        r5 r6
+        ----
+        removed all voters
+
+        enter-joint autoleave=true
+        r5 l6 v7 v8
+        ----
+        voters=(7 8)&&(5 6) learners_next=(6) autoleave
+        5: StateProbe match=0 next=1
+        6: StateProbe match=0 next=2
+        7: StateProbe match=0 next=2
+        8: StateProbe match=0 next=5
+
+        simple
+        l9
+        ----
+        can't apply simple config change in joint config
+
+        enter-joint
+        v9
+        ----
+        config is already joint
+
+        leave-joint
+        ----
+        voters=(7 8) learners=(6)
+        6: StateProbe match=0 next=2 learner
+        7: StateProbe match=0 next=2
+        8: StateProbe match=0 next=5
+        """
+
+    private func check(table: String, name: String) throws {
+        let rows = Table(parsing: table).rows
         #expect(!rows.isEmpty)
         var membership = Membership()
         var progress = ProgressTable()

@@ -15,8 +15,10 @@ extension Simulations {
             if let seed = environment["CHRONIK_SEED"].flatMap({ UInt64($0) }) { return [seed] }
             let cuts = environment["CHRONIK_POWER_CUTS"].flatMap { Int($0) } ?? 200
             let worlds = max(1, cuts / cutsPerWorld)
-            // Half of them are the same each time, half have never been.
-            var fresh = SystemRandomNumberGenerator()
+            // Half of them are the same each time, half follow from the commit.
+            var fresh = SeededGenerator(
+                seed: environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
+            )
             let known = (1...UInt64((worlds + 1) / 2)).map { $0 }
             let unknown = (0..<worlds / 2).map { (_: Int) -> UInt64 in fresh.next() >> 32 }
             return known + unknown

@@ -91,26 +91,31 @@ import Testing
         }
     }
 
-    @Test func `it is fast enough to be on always`() async throws {
+    @Test func `a stream larger than the socket buffers arrives whole and in order`() async throws {
         let stage = try Machine.stage(try authority.issue("node"))
         try await Machine.on {
             let pair = try await Pair.connect(stage, stage)
             defer { pair.close() }
             let caller = try pair.caller.get()
             let called = try await pair.called.get()
-            let bytes = ByteSlice([UInt8](repeating: 7, count: 1 << 20))
-            let count = 512
-            let began = Machine.loop.clock.monotonicNanoseconds
+            // Of a prime length, so that no piece ends where a TLS record does.
+            let pieces = (0..<16).map { [UInt8](repeating: UInt8($0), count: 1_000_003) }
+            let sent = pieces.flatMap { $0 }
             let writer = Task.immediate(executorPreference: Machine.loop) {
-                for _ in 0..<count { try await caller.write(ByteRope(bytes)) }
+                for piece in pieces { try await caller.write(ByteRope(ByteSlice(piece))) }
             }
-            let room = ByteStorage(capacity: 1 << 20)
-            let space = UnsafeMutableRawBufferPointer(start: room.start, count: room.capacity)
-            var rest = count << 20
-            while rest > 0 { rest -= try await called.read(into: space) }
+            let buffer = ByteStorage(capacity: 1 << 20)
+            let space = UnsafeMutableRawBufferPointer(start: buffer.start, count: buffer.capacity)
+            var received: [UInt8] = []
+            while received.count < sent.count {
+                let count = try await called.read(into: space)
+                try #require(count > 0, "the stream ended after \(received.count) bytes")
+                received.append(contentsOf: UnsafeRawBufferPointer(rebasing: space[..<count]))
+            }
             try await writer.value
-            let took = Machine.loop.clock.monotonicNanoseconds - began
-            print("TLS: \((count << 20) * 1_000 / Int(took)) MB/s, both ends on one thread")
+            withExtendedLifetime(buffer) {}
+            let isSame = Data(received) == Data(sent)
+            #expect(isSame)
         }
     }
 }

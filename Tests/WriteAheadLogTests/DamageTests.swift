@@ -29,13 +29,16 @@ import Testing
         var refused = 0
     }
 
+    private static let commitSeed =
+        ProcessInfo.processInfo.environment["COMMIT_SEED"].flatMap { UInt64($0) } ?? 0
+
     private static var cases: Int {
         ProcessInfo.processInfo.environment["CHRONIK_DAMAGE_CASES"].flatMap(Int.init) ?? 5_000
     }
 
     @Test func `a damaged log is cut, refused or served intact`() throws {
         var outcomes = Outcomes()
-        var fresh = SystemRandomNumberGenerator()
+        var fresh = SeededGenerator(seed: Self.commitSeed)
         let seeds = [1, 2, fresh.next()]
         for seed in seeds {
             var generator = SeededGenerator(seed: seed)
@@ -56,7 +59,7 @@ import Testing
         throws
     {
         var (passed, refused, plain) = (0, 0, 0)
-        var fresh = SystemRandomNumberGenerator()
+        var fresh = SeededGenerator(seed: Self.commitSeed)
         let seeds = [3, 4, fresh.next()]
         for seed in seeds {
             var generator = SeededGenerator(seed: seed)

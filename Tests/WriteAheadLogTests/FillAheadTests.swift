@@ -14,6 +14,24 @@ import Testing
         return harness
     }
 
+    @Test func `opening an empty directory writes one small file, whatever the files' size`()
+        throws
+    {
+        let costs = try [4 << 20, 1 << 30].map { fileBytes in
+            let harness = LogHarness()
+            harness.configuration = WALConfiguration(
+                directory: "/wal",
+                fileBytes: fileBytes,
+                totalBytes: 4 * fileBytes
+            )
+            try harness.open()
+            #expect(harness.files.usedBytes <= 4 << 20)
+            #expect(harness.files.syncs <= 4)
+            return harness.files.operations
+        }
+        #expect(costs[0] == costs[1])
+    }
+
     @Test func `no commit is followed by much more than one piece of them`() throws {
         let harness = LogHarness.roomy()
         try harness.open()

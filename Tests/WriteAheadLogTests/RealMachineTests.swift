@@ -108,24 +108,4 @@ import Testing
         }
         return answered
     }
-
-    @Test func `opening an empty directory takes a moment`() throws {
-        try withDirectory { directory in
-            let workers = makeWorkers()
-            let began = Self.platform.clock.monotonicNanoseconds
-            _ = try GroupCommitWAL.open(
-                WALConfiguration(directory: directory),
-                files: Self.platform.files,
-                worker: workers.0,
-                preparer: workers.1,
-                clock: Self.platform.clock,
-                generator: SeededGenerator(seed: 1)
-            ) { _, _, _ in }
-            let took = Self.platform.clock.monotonicNanoseconds - began
-            // Generous for a busy machine; it is a few milliseconds.
-            #expect(took < .seconds(2))
-            workers.0.stop()
-            workers.1.stop()
-        }
-    }
 }
