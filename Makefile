@@ -21,8 +21,8 @@ SIMULATION_SEEDS ?= 100
 COMMIT_SEED ?= $(shell scripts/commit-seed)
 export COMMIT_SEED
 
-# Tests with real processes mostly wait, so there is one more of them than processors.
-TEST_JOBS := $(shell echo $$(($$(nproc) + 1)))
+# Tests with real processes mostly wait, so two run per processor, and at most eight.
+TEST_JOBS := $(shell n=$$(nproc); echo $$((n < 4 ? 2 * n : 8)))
 PYTEST := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-server} \
 	CHRONIK_SIM=$${CHRONIK_SIM:-$(CURDIR)/.build/release/chronik-sim} \
 	.venv/bin/python -m pytest -p no:cacheprovider -q --durations=5

@@ -74,11 +74,11 @@ def test_many_idle_partitions_cost_little_and_fail_over_together(cluster_factory
     eventually(is_even, "every node leads its share", 60)
     # The groups fall silent, and what elections left behind is put away.
     quiet = eventually(lambda: silent(cluster), "nothing is said any more", 60)
-    cost = idle_cost(cluster.nodes)
-    for node in cluster.nodes:
-        say(f"{node}: {100 * cost[node]:.2f} % of a core idle, {resident_mib(node):.0f} MiB "
-            f"(empty {empty[node]:.0f}), {quiet[node]:.0f} groups awake")
     if is_timed:
+        cost = idle_cost(cluster.nodes)
+        for node in cluster.nodes:
+            say(f"{node}: {100 * cost[node]:.2f} % of a core idle, {resident_mib(node):.0f} MiB "
+                f"(empty {empty[node]:.0f}), {quiet[node]:.0f} groups awake")
         assert max(cost.values()) <= 0.05
         assert max(resident_mib(node) for node in cluster.nodes) <= 150
 
@@ -115,9 +115,9 @@ def test_many_idle_partitions_cost_little_and_fail_over_together(cluster_factory
     cluster.wait_healthy()
     eventually(is_even, "every node leads its share again", 120)
     eventually(lambda: silent(cluster), "nothing is said any more", 60)
-    again = idle_cost(cluster.nodes)
-    say("after its return: " + ", ".join(f"{node} {100 * again[node]:.2f} %, "
-                                         f"{resident_mib(node):.0f} MiB"
-                                         for node in cluster.nodes))
     if is_timed:
+        again = idle_cost(cluster.nodes)
+        say("after its return: " + ", ".join(f"{node} {100 * again[node]:.2f} %, "
+                                             f"{resident_mib(node):.0f} MiB"
+                                             for node in cluster.nodes))
         assert max(again.values()) <= 0.05
