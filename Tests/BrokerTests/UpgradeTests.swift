@@ -114,6 +114,24 @@ import Testing
         #expect(cluster.machine(1).image.broker(5) == nil)
     }
 
+    @Test func `a node that is added below the finalized level is refused at once`() throws {
+        let cluster = try NodeCluster(4, seed: 9, starts: false)
+        let (founders, added) = (cluster.machines.prefix(3), cluster.machine(4))
+        for machine in founders {
+            machine.configure(nodes: 3)
+            machine.start()
+        }
+        for machine in founders { try machine.waitReady() }
+        for machine in founders {
+            machine.configure(nodes: 4)
+            try Self.restart(machine, with: .newest)
+        }
+        added.support(.initial)
+        added.start()
+        try cluster.eventually("it is refused", seconds: 10) { added.problem != nil }
+        #expect(added.problem.map { "\($0)" }?.contains("node 4 supports only 1") == true)
+    }
+
     @Test func `the level survives a log that begins with a snapshot`() throws {
         let cluster = try NodeCluster(seed: 6, metadataSnapshotRecords: 20)
         for number in 0..<15 {

@@ -26,7 +26,14 @@ extension MetadataService {
                     .init(.invalidRequest, "the command cannot be read; are all nodes upgraded?")
                 ).encoded()
             }
-            return await decide(command).encoded()
+            let attempt = await decide(command)
+            // A refused node may never be sent the log, so it must not wait for a position in it.
+            if case .registerBroker = command.request,
+                case .answered(.refused(let outcome), _) = attempt
+            {
+                return MetadataAttempt.refused(MetadataProblem(outcome)).encoded()
+            }
+            return attempt.encoded()
         case .queryMetadata:
             do {
                 try await confirmLeading()
