@@ -32,6 +32,10 @@ enum NodeSettings {
             raft: raft(configuration)
         )
         settings.broker.brokerConfigs["min.insync.replicas"] = "\(configuration.minInSyncReplicas)"
+        settings.broker.reported = ReportedSettings.make(
+            configuration.server,
+            scopes: [.server, .cluster]
+        )
         settings.cluster?.metadataAcknowledgement =
             configuration.metadataAcks == .leader ? .leader : .quorum
         settings.cluster?.proxiesProduces = configuration.producesAreProxied
@@ -95,22 +99,14 @@ enum NodeSettings {
         broker.connection.maxRequestBytes = configuration.requestMaxBytes
         broker.connection.maxInFlightRequests = configuration.connectionMaxInFlightRequests
         broker.brokerConfigs = topicDefaults(configuration)
+        broker.reported = ReportedSettings.make(configuration, scopes: [.server])
         return broker
     }
 
     /// Broker-wide defaults of topics that were set, by the names Kafka gives them.
     private static func topicDefaults(_ configuration: ServerConfiguration) -> [String: String] {
-        [
-            "message.max.bytes": "\(configuration.messageMaxBytes)",
-            "compression.type": configuration.compressionType,
-            "log.cleanup.policy": configuration.cleanupPolicy,
-            "log.message.timestamp.type": configuration.timestampType,
-            "log.retention.ms": "\(configuration.retentionMilliseconds)",
-            "log.retention.bytes": "\(configuration.logRetentionBytes)",
-            "log.segment.bytes": "\(configuration.logSegmentBytes)",
-            "log.roll.ms": "\(configuration.segmentMilliseconds)",
-            "log.index.interval.bytes": "\(configuration.logIndexIntervalBytes)",
-        ]
+        let keys = Set(TopicConfigurationKey.all.compactMap(\.brokerKey))
+        return configuration.given.filter { keys.contains($0.key) }
     }
 
     private static func groups(_ configuration: ServerConfiguration) -> GroupSettings {

@@ -61,6 +61,7 @@ import Testing
             AlterConfigsRequest(),
             CreatePartitionsRequest(), DeleteGroupsRequest(), IncrementalAlterConfigsRequest(),
             OffsetDeleteRequest(), DescribeClusterRequest(), AlterPartitionReassignmentsRequest(),
+            DescribeLogDirsRequest(), DescribeTopicPartitionsRequest(),
             ListPartitionReassignmentsRequest(), ElectLeadersRequest(), DescribeQuorumRequest(),
             UpdateFeaturesRequest(),
         ]

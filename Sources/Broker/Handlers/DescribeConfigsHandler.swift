@@ -178,6 +178,7 @@ struct DescribeConfigsHandler: RequestHandler {
         // The port may have been chosen when the listener was bound.
         let advertised = "PLAINTEXT://\(broker.advertised)"
         return [Self.described("advertised.listeners", advertised, .list, in: broker.settings)]
+            + broker.settings.reported.map { Self.described($0) }
     }
 
     /// A setting whose value the node has resolved.
@@ -187,13 +188,14 @@ struct DescribeConfigsHandler: RequestHandler {
         _ type: ConfigType,
         in settings: BrokerSettings
     ) -> Described {
-        described(
+        let reported = settings.reported.first { $0.name == name }
+        return described(
             ReportedSetting(
                 name: name,
                 value: value,
                 type: type,
-                isGiven: false,
-                documentation: ""
+                isGiven: reported?.isGiven ?? false,
+                documentation: reported?.documentation ?? ""
             )
         )
     }

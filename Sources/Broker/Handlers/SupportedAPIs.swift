@@ -35,6 +35,8 @@ enum SupportedAPIs {
         API(DescribeQuorumHandler.init(broker:)),
         API(UpdateFeaturesHandler.init(broker:)),
         API(DescribeClusterHandler.init(broker:)),
+        API(DescribeLogDirsHandler.init(broker:)),
+        API(DescribeTopicPartitionsHandler.init(broker:)),
     ]
 
     static func handlers(_ broker: BrokerServices) -> [AnyRequestHandler] {

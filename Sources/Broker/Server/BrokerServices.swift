@@ -75,11 +75,6 @@ final class BrokerServices: Sendable {
         published.read { $0.group(of: topic, index) }
     }
 
-    /// Whether a resource's name means the brokers together or one that there is.
-    func isBroker(_ name: String) -> Bool {
-        name.isEmpty || image.brokers.contains { String($0.id) == name }
-    }
-
     /// Who leads a partition, and in which epoch: this node as it knows itself, others as they said.
     ///
     /// Of a partition that is only just made, who is about to, with the epoch -1: a client that
@@ -214,6 +209,8 @@ package struct BrokerSettings: Sendable {
     package var connection = ConnectionLimits()
     /// Broker-wide configuration as given, by Kafka's names.
     package var brokerConfigs: [String: String] = [:]
+    /// The node's settings, for DescribeConfigs.
+    package var reported: [ReportedSetting] = []
 
     package init() {}
 }

@@ -1,0 +1,75 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+
+/// DescribeLogDirs: the data directory's volume, and the sizes of this node's replicas.
+struct DescribeLogDirsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 1...5
+
+    let broker: BrokerServices
+
+    private typealias Directory = DescribeLogDirsResponse.DescribeLogDirsResult
+
+    func handle(
+        _ request: DescribeLogDirsRequest,
+        _ context: RequestContext
+    ) async -> DescribeLogDirsResponse? {
+        let environment = broker.shards[0].environment
+        let (files, path) = (environment.files, environment.dataDirectory)
+        var directory = await environment.coldReader.run { Self.volume(path, files) }
+        if directory.errorCode == ErrorCode.none.rawValue {
+            directory.topics = await topics(request.topics)
+        }
+        var response = DescribeLogDirsResponse()
+        response.results = [directory]
+        return response
+    }
+
+    /// Blocks on the file system.
+    private static func volume(_ path: String, _ files: FileSystem) -> Directory {
+        var directory = Directory()
+        directory.logDir = path
+        do {
+            directory.logDir = try files.absolutePath(path)
+            directory.totalBytes = Int64(try files.totalBytes(path))
+            directory.usableBytes = Int64(try files.availableBytes(path))
+        } catch {
+            directory.errorCode = ErrorCode.kafkaStorageError.rawValue
+        }
+        return directory
+    }
+
+    /// The replicas on this node among those asked for; `nil` asks for all.
+    private func topics(
+        _ asked: [DescribeLogDirsRequest.DescribableLogDirTopic]?
+    ) async -> [DescribeLogDirsResponse.DescribeLogDirsTopic] {
+        var sizes: [TopicPartition: Int] = [:]
+        for shard in broker.shards {
+            // Batches that are not in a segment yet count: they are on disk in the write-ahead log.
+            sizes.merge(await shard.readEach { $0.log.byteCount }) { first, _ in first }
+        }
+        var wanted: Set<TopicPartition> = []
+        for topic in asked ?? [] {
+            for index in topic.partitions {
+                wanted.insert(TopicPartition(topic: topic.topic, partition: index))
+            }
+        }
+        return broker.image.sortedTopics.compactMap { topic in
+            var answer = DescribeLogDirsResponse.DescribeLogDirsTopic()
+            answer.name = topic.name
+            answer.partitions = topic.partitions.compactMap { partition in
+                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                guard let size = sizes[id], asked == nil || wanted.contains(id) else { return nil }
+                // The offset lag stays 0: a log holds only committed records, so its end is the
+                // replica's high watermark.
+                var entry = DescribeLogDirsResponse.DescribeLogDirsPartition()
+                entry.partitionIndex = partition.index
+                entry.partitionSize = Int64(size)
+                return entry
+            }
+            return answer.partitions.isEmpty ? nil : answer
+        }
+    }
+}

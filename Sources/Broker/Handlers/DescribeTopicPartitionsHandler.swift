@@ -1,0 +1,102 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+
+/// DescribeTopicPartitions: topics in the order of their names, a page at a time (KIP-966).
+struct DescribeTopicPartitionsHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...0
+    /// Partitions per response, whatever the request allows; Kafka's default.
+    static let maxPartitions = 2_000
+
+    let broker: BrokerServices
+
+    private typealias Topic = DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic
+
+    func handle(
+        _ request: DescribeTopicPartitionsRequest,
+        _ context: RequestContext
+    ) async -> DescribeTopicPartitionsResponse? {
+        let asked = request.topics.map(\.name).distinct { $0 }
+        var response = DescribeTopicPartitionsResponse()
+        if let cursor = request.cursor,
+            cursor.partitionIndex < 0 || !(asked.isEmpty || asked.contains(cursor.topicName))
+        {
+            response.topics = asked.map { name in
+                var topic = Topic()
+                topic.name = name
+                topic.errorCode = ErrorCode.invalidRequest.rawValue
+                return topic
+            }
+            return response
+        }
+        let image = broker.image
+        let names = asked.isEmpty ? image.sortedTopics.map(\.name) : asked.sorted()
+        let start = request.cursor ?? DescribeTopicPartitionsRequest.Cursor()
+        var left = max(1, min(Self.maxPartitions, Int(request.responsePartitionLimit)))
+        for name in names where name >= start.topicName {
+            guard left > 0 else {
+                response.nextCursor = Self.cursor(name, 0)
+                break
+            }
+            guard let topic = image.topic(name) else {
+                response.topics.append(Self.missing(name))
+                continue
+            }
+            let first = name == start.topicName ? Int(start.partitionIndex) : 0
+            let page = (first..<first + left).clamped(to: 0..<topic.partitions.count)
+            response.topics.append(describe(topic, page, in: image))
+            guard page.upperBound == topic.partitions.count else {
+                response.nextCursor = Self.cursor(name, page.upperBound)
+                break
+            }
+            left -= page.count
+        }
+        return response
+    }
+
+    private static func cursor(
+        _ name: String,
+        _ partition: Int
+    ) -> DescribeTopicPartitionsResponse.Cursor {
+        var cursor = DescribeTopicPartitionsResponse.Cursor()
+        cursor.topicName = name
+        cursor.partitionIndex = Int32(partition)
+        return cursor
+    }
+
+    private static func missing(_ name: String) -> Topic {
+        var topic = Topic()
+        topic.name = name
+        topic.errorCode = PartitionDescription.error(ofMissingTopic: name).rawValue
+        topic.isInternal = InternalTopic(rawValue: name) != nil
+        topic.topicAuthorizedOperations = AuthorizedOperations.topic
+        return topic
+    }
+
+    private func describe(
+        _ topic: MetadataImage.Topic,
+        _ page: Range<Int>,
+        in image: MetadataImage
+    ) -> Topic {
+        var answer = Topic()
+        answer.name = topic.name
+        answer.topicId = topic.id
+        answer.isInternal = topic.isInternal
+        answer.topicAuthorizedOperations = AuthorizedOperations.topic
+        answer.partitions = topic.partitions[page].map { partition in
+            let described = PartitionDescription(partition, in: image, on: broker)
+            var entry = DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition()
+            entry.partitionIndex = partition.index
+            entry.leaderId = described.leader
+            entry.leaderEpoch = described.leaderEpoch
+            entry.replicaNodes = described.replicas
+            entry.isrNodes = described.inSync
+            entry.offlineReplicas = described.offline
+            // Raft decides who may lead, so no replica is listed as eligible.
+            entry.eligibleLeaderReplicas = []
+            entry.lastKnownElr = []
+            return entry
+        }
+        return answer
+    }
+}

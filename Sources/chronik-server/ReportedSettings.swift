@@ -1,0 +1,53 @@
+import Broker
+import Configuration
+import Platform
+
+/// The node's settings as DescribeConfigs lists them.
+enum ReportedSettings {
+    /// Kafka's names of the settings that have another name here.
+    private static let kafkaNames: [String: [String]] = [
+        "listen.addr": ["listeners"], "advertised.addr": ["advertised.listeners"],
+        "data.dir": ["log.dirs", "log.dir"], "node.id": ["broker.id"],
+    ]
+
+    /// Sizes and durations that Kafka declares as 32-bit numbers; the others are 64-bit.
+    private static let kafkaInts: Set<String> = [
+        "socket.request.max.bytes", "fetch.max.bytes", "log.retention.minutes",
+        "log.retention.hours", "log.roll.hours", "offsets.retention.minutes",
+        "offset.metadata.max.bytes", "group.initial.rebalance.delay.ms",
+        "group.min.session.timeout.ms", "group.max.session.timeout.ms", "producer.id.expiration.ms",
+    ]
+
+    /// Every setting of the given scopes, under its own name and under Kafka's.
+    static func make(
+        _ configuration: ServerConfiguration,
+        scopes: [SettingGroup.Scope]
+    ) -> [ReportedSetting] {
+        let settings = ServerSettings.groups.flatMap { group in
+            // Tools read the rack of every broker; that of a standalone node is null.
+            group.settings.filter { scopes.contains(group.scope) || $0.key == "broker.rack" }
+        }
+        return settings.flatMap { setting in
+            ([setting.key] + (kafkaNames[setting.key] ?? [])).map { name in
+                let value = setting.plainText(configuration)
+                return ReportedSetting(
+                    name: name,
+                    value: name.hasSuffix("listeners") ? value.map { "PLAINTEXT://" + $0 } : value,
+                    type: type(of: setting, named: name),
+                    isGiven: configuration.origins[setting.key] != nil,
+                    documentation: setting.help
+                )
+            }
+        }
+    }
+
+    private static func type(of setting: Setting, named name: String) -> ConfigType {
+        if setting.isFlag { return .boolean }
+        if name.hasSuffix("listeners") || name.hasPrefix("log.dir") { return .list }
+        switch setting.placeholder {
+        case "N": return .int
+        case "SIZE", "DURATION": return kafkaInts.contains(name) ? .int : .long
+        default: return .string
+        }
+    }
+}
