@@ -32,6 +32,15 @@ import Testing
         #expect(!budget.isExhausted)
     }
 
+    @Test func `blocks are allocated ahead within the limit, or for one request alone`() {
+        let pool = ArrivalPool(limit: 2 << 20)
+        let arrivals = (0..<3).map { _ in ArrivalPool.Arrival(length: 1 << 20) }
+        #expect(arrivals.map(pool.firstCapacity) == [1 << 20, 1 << 20, 64 << 10])
+        #expect(pool.firstCapacity(for: ArrivalPool.Arrival(length: 100 << 20)) == 64 << 10)
+        for arrival in arrivals { pool.end(arrival) }
+        #expect(pool.firstCapacity(for: ArrivalPool.Arrival(length: 100 << 20)) == 100 << 20)
+    }
+
     @Test func `in a full pool one request goes on`() async {
         let pool = ArrivalPool(limit: 1_000)
         let first = ArrivalPool.Arrival(length: 5_000)

@@ -156,6 +156,45 @@ import WriteAheadLog
     }
 }
 
+@Suite struct WaitingRequestMemoryTests {
+    @Test(arguments: [false, true])
+    func `large requests that wait for a rebalance give their memory up`(isBehind: Bool) throws {
+        let cluster = try NodeCluster(1, seed: 31)
+        let budget = try #require(cluster.machine(1).node).admin.shards[0].environment.budget
+        let address = cluster.machine(1).address
+        var range = JoinGroupRequest.JoinGroupRequestProtocol()
+        range.name = "range"
+        var join = JoinGroupRequest()
+        (join.groupId, join.protocolType, join.protocols) = ("g", "consumer", [range])
+        (join.sessionTimeoutMs, join.rebalanceTimeoutMs) = (600_000, 600_000)
+        var find = FindCoordinatorRequest()
+        find.key = "g"
+        _ = try cluster.ask(find, version: 1)
+        // This member does not join again, so the next rebalance waits for it.
+        try cluster.eventually("the first member has joined") {
+            (try? cluster.ask(join, version: 2).errorCode) == 0
+        }
+        let small = try TestClient.frame(join, version: 2, correlationID: 1)
+        var padded = ByteRope(small)
+        padded.append(ByteSlice([UInt8](repeating: 0, count: 1 << 20)))
+        let large = try #require(padded.joined())
+        let client = try cluster.perform { loop in
+            let client = try await TestClient.open(address, on: loop)
+            if isBehind { try await client.send(small) }
+            try await client.send(large)
+            return client
+        }
+        _ = cluster.simulation.run(for: .seconds(30))
+        #expect(budget.heldBytes > 1 << 20)
+        let others = (24 << 20) - 500_000
+        budget.add(others)
+        #expect(budget.isExhausted)
+        try cluster.eventually("the memory is free", seconds: 5) { !budget.isExhausted }
+        let isClosed = try cluster.perform { _ in try await client.receive() == nil }
+        #expect(isClosed)
+    }
+}
+
 @Suite struct RopeChunksTests {
     private final class Owner {}
 

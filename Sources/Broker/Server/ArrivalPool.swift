@@ -14,6 +14,8 @@ final class ArrivalPool: Sendable {
 
     private struct Arrivals {
         var bytes = 0
+        /// The lengths of the requests that got their whole block before they arrived.
+        var reserved = 0
         /// Who may go on although the account is full.
         var privileged: ObjectIdentifier?
         var waiting: [Waiting] = []
@@ -28,6 +30,7 @@ final class ArrivalPool: Sendable {
     final class Arrival {
         let length: Int
         fileprivate(set) var bytes = 0
+        fileprivate var reserved = 0
         /// It goes on although there is no room.
         fileprivate(set) var isPrivileged = false
 
@@ -35,6 +38,25 @@ final class ArrivalPool: Sendable {
     }
 
     private static let leastRead = 64 << 10
+
+    /// How large a block to allocate for a request at first; it grows as more arrives.
+    ///
+    /// The whole length spares a copy, and untouched pages cost no memory. They do count against a
+    /// limit on the address space, so only requests within the pool's limit, or one alone, get it.
+    func firstCapacity(for arrival: Arrival) -> Int {
+        let length = arrival.length
+        guard length > Self.leastRead else { return length }
+        let isReserved = arrivals.withLock { arrivals in
+            guard arrivals.reserved == 0 || arrivals.reserved + length <= limit else {
+                return false
+            }
+            arrivals.reserved += length
+            return true
+        }
+        guard isReserved else { return Self.leastRead }
+        arrival.reserved = length
+        return length
+    }
 
     /// Counts what has arrived of a request and returns, once more of it may be read, how much.
     func received(_ bytes: Int, of arrival: Arrival) async -> Int {
@@ -70,6 +92,7 @@ final class ArrivalPool: Sendable {
         let identity = ObjectIdentifier(arrival)
         let ready: [FetchSignal] = arrivals.withLock { arrivals in
             arrivals.bytes -= arrival.bytes
+            arrivals.reserved -= arrival.reserved
             if arrivals.privileged == identity { arrivals.privileged = nil }
             guard arrivals.bytes >= limit else {
                 defer { arrivals.waiting = [] }
@@ -84,7 +107,7 @@ final class ArrivalPool: Sendable {
             arrivals.privileged = chosen.arrival
             return [chosen.signal]
         }
-        arrival.bytes = 0
+        (arrival.bytes, arrival.reserved) = (0, 0)
         for signal in ready { signal.fire() }
     }
 }

@@ -35,6 +35,10 @@ actor Connection: LoopActor, ResponseOwner {
     private var stallTimer: LoopTimer?
     /// How often the timer has found the writer in the same chunk.
     private var stalledChecks = 0
+    /// How often in a row it has found large requests waiting while the node's memory is exhausted.
+    private var exhaustedChecks = 0
+    /// The length of the request that is read and waits for its turn.
+    private var waitingBytes = 0
 
     /// Checks come once a second, so a stall has lasted two seconds at least.
     private static let checksOfAStall = 3
@@ -42,6 +46,8 @@ actor Connection: LoopActor, ResponseOwner {
     private static let leastCountedElements = 64
     /// A request up to this length starts even while the node's memory is exhausted.
     private static let smallRequestBytes = 1 << 10
+    /// Requests of this size may not wait for long while it is.
+    private static let largeRequestBytes = 64 << 10
     /// While memory for responses is short: the unsent bytes at which no request is started, and the
     /// largest response that is never refused.
     private static let smallOutputBytes = 64 << 10
@@ -125,6 +131,7 @@ actor Connection: LoopActor, ResponseOwner {
         do {
             try router.begin(frame, from: client, response)
             if response.elements >= Self.leastCountedElements { countElements(of: response) }
+            if holdsLargeRequests { watchForStall(after: response) }
             return true
         } catch {
             slots.removeLast()
@@ -207,8 +214,9 @@ actor Connection: LoopActor, ResponseOwner {
         (firstSlot == slots.count || api == activeAPI && RequestRouter.isPipelined(api)) && hasRoom
     }
 
-    /// Many connections may have completed a request at once, and decoding multiplies each. A produce
-    /// is mostly records, which stay where they are.
+    /// Many connections may have completed a request at once, and decoding multiplies each.
+    ///
+    /// A produce is mostly records, which stay where they are.
     private func mustWaitToDecode(_ frame: ByteSlice, _ api: Int16) -> Bool {
         frame.count > Self.smallRequestBytes && api != APIKey.produce.rawValue
             && router.budget.isExhausted
@@ -216,9 +224,12 @@ actor Connection: LoopActor, ResponseOwner {
 
     private func waitForTurn(of frame: ByteSlice, _ api: Int16) async {
         router.budget.add(frame.count)
+        waitingBytes = frame.count
+        if holdsLargeRequests { watchForStall(after: slots[firstSlot]) }
         while !mayStart(api) && !isEnding {
             await withUnsafeContinuation { waitingReader = ($0, api) }
         }
+        waitingBytes = 0
         router.budget.add(-frame.count)
     }
 
@@ -251,7 +262,14 @@ actor Connection: LoopActor, ResponseOwner {
         waiting.continuation.resume()
     }
 
-    // MARK: Stalled readers
+    // MARK: Stalls
+
+    /// Whether much memory depends on a request that can wait as long as its client likes, as a
+    /// JoinGroup does; writes end by themselves.
+    private var holdsLargeRequests: Bool {
+        !RequestRouter.isPipelined(activeAPI) && firstSlot < slots.count
+            && inFlightBytes + waitingBytes >= Self.largeRequestBytes
+    }
 
     private func watchForStall(after response: PendingResponse) {
         lastOrigin = response.origin
@@ -264,20 +282,32 @@ actor Connection: LoopActor, ResponseOwner {
         }
     }
 
-    /// Closes the connection if its client has stopped reading and others need the memory.
+    /// Closes the connection if it holds memory that others need, and makes no progress.
     private func checkForStall() {
         stallTimer = nil
-        guard output.isCharged else { return }
+        let budget = router.budget
+        exhaustedChecks = holdsLargeRequests && budget.isExhausted ? exhaustedChecks + 1 : 0
         if output.isBeingWritten { stalledChecks += 1 }
-        let holdsRequest = waitingReader?.api != nil
-        guard stalledChecks >= Self.checksOfAStall,
-            router.budget.responses.isShort || holdsRequest && router.budget.isExhausted
-        else { return scheduleStallCheck() }
-        client.reportBadInput(
-            "the client does not read \(output.bytes) bytes of responses while memory is short",
-            in: lastOrigin
-        )
-        router.stalledReaders.increment()
+        if exhaustedChecks >= Self.checksOfAStall {
+            abort(
+                "requests of \(inFlightBytes + waitingBytes) bytes wait while memory is exhausted"
+            )
+        } else if output.isCharged, stalledChecks >= Self.checksOfAStall,
+            budget.responses.isShort || waitingBytes > 0 && budget.isExhausted
+        {
+            router.stalledReaders.increment()
+            abort(
+                "the client does not read \(output.bytes) bytes of responses while memory is short"
+            )
+        } else if output.isCharged || holdsLargeRequests {
+            scheduleStallCheck()
+        }
+    }
+
+    private func abort(_ reason: String) {
+        client.reportBadInput(reason, in: lastOrigin)
+        // The reader may wait for the very memory that the requests in progress hold.
+        client.end()
         socket.abort()
         // At once, so that the next check on this loop does not close more than is needed.
         dropOutput()

@@ -55,8 +55,7 @@ final class FrameReader {
             hurry?.end()
             pool?.end(arrival)
         }
-        // Untouched pages cost nothing, so a peer that announces much and sends little costs little.
-        let frame = ByteStorage(capacity: length)
+        var frame = ByteStorage(capacity: pool?.firstCapacity(for: arrival) ?? length)
         var filled = end - start
         frame.start.copyMemory(from: buffer.start + start, byteCount: filled)
         consume(filled)
@@ -66,9 +65,14 @@ final class FrameReader {
             if let budget = accounting?.budget, budget.isExhausted { await budget.waitForRoom() }
             let share = await pool?.received(arrived, of: arrival) ?? length
             hurry?.isHeldBack = false
+            if filled == frame.capacity {
+                let larger = ByteStorage(capacity: min(length, 2 * filled))
+                larger.start.copyMemory(from: frame.start, byteCount: filled)
+                frame = larger
+            }
             let room = UnsafeMutableRawBufferPointer(
                 start: frame.start + filled,
-                count: min(share, length - filled)
+                count: min(share, frame.capacity - filled)
             )
             do {
                 arrived = try await socket.read(into: room)
