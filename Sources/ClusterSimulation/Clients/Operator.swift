@@ -90,10 +90,13 @@ final class Operator: @unchecked Sendable {
 
     private func deleteOne() async {
         guard !passing.isEmpty else { return }
-        let topic = passing.remove(at: client.generator.below(passing.count))
-        world.deletes(topic.name)
+        await delete(passing.remove(at: client.generator.below(passing.count)).name)
+    }
+
+    func delete(_ topic: String) async {
+        world.deletes(topic)
         var request = DeleteTopicsRequest()
-        request.topicNames = [topic.name]
+        request.topicNames = [topic]
         request.timeoutMs = 8_000
         _ = await client.ask(client.controller, request, version: 4)
     }

@@ -40,6 +40,10 @@ final class Troubles {
         watchNodes()
         if !faults.isEmpty { planNext() }
         if faults.contains(.upgrades) { upgrades.watch() }
+    }
+
+    /// Checks elections and lost log ends from inside the nodes, and times targeted faults.
+    func watchMarks() {
         let troubles = Handed(self)
         CoverageMark.watch { troubles.value.met($0, $1, $2) }
     }
@@ -259,7 +263,7 @@ final class Troubles {
     }
 
     /// An operator gives up the disk that was lost, and starts the node with the new one.
-    private func replace(_ node: SimulatedNode) {
+    func replace(_ node: SimulatedNode) {
         let others = world.nodes.filter { $0 !== node && $0.isUp }
         guard node.state == .lost, !others.isEmpty else {
             return after(.seconds(1)) { [self] in replace(node) }

@@ -33,20 +33,33 @@ package final class ClusterRun {
         keepsHistory: Bool = false,
         tell: ((String) -> Void)? = nil
     ) -> ClusterOutcome {
+        play(plan, keepsHistory: keepsHistory, tell: tell) { world, troubles in
+            troubles.begin()
+            _ = world.simulation.run(for: .seconds(plan.seconds))
+        }
+    }
+
+    /// Plays a run whose faults are those of `script`, which runs while the clients work.
+    static func play(
+        _ plan: ClusterPlan,
+        keepsHistory: Bool = false,
+        tell: ((String) -> Void)? = nil,
+        script: (ClusterWorld, Troubles) -> Void
+    ) -> ClusterOutcome {
         Logger.configure(level: .error, format: .text)
         PlantedClusterBug.plant(plan.plant)
         CoverageMark.startCounting()
         defer { CoverageMark.watch(nil) }
         let run = ClusterRun(plan, tell: tell)
-        run.play()
+        run.play(script)
         if keepsHistory { run.outcome.history = run.world.history.map(\.line) }
         return run.outcome
     }
 
-    private func play() {
+    private func play(_ script: (ClusterWorld, Troubles) -> Void) {
         if boot() {
             begin()
-            _ = world.simulation.run(for: .seconds(world.plan.seconds))
+            script(world, troubles)
             heal()
         }
         world.isOver = true
@@ -147,7 +160,7 @@ package final class ClusterRun {
         let (operatorClient, configurer) = (operatorClient, configurer)
         Task(executorPreference: loop) { await operatorClient.run() }
         Task(executorPreference: loop) { await configurer.run() }
-        troubles.begin()
+        troubles.watchMarks()
     }
 
     // MARK: The end
