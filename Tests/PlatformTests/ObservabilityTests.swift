@@ -123,8 +123,9 @@ import Testing
         ProcessMetrics.register(in: registry, version: "1")
         let lines = registry.prometheusText().split(separator: "\n")
         let values = lines.filter { !$0.hasPrefix("#") }.map { $0.split(separator: " ") }
-        #expect(values.count == 7)
-        for value in values { #expect((Double(value[1]) ?? 0) > 0, "\(value)") }
+        #expect(values.count == 8)
+        let zero = values.filter { (Double($0[1]) ?? 0) <= 0 }
+        #expect(zero == [["chronik_log_dropped_lines_total", "0"]])
     }
 
     @Test func `counts from many threads add up`() async {
