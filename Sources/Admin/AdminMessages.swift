@@ -8,17 +8,21 @@ package struct AdminRequest: Sendable {
     package var authorization: String?
     /// The page a browser sends the request for.
     package var origin: String?
+    /// The name and port that the client used to reach the server.
+    package var host: String?
 
     package init(
         method: String,
         path: String,
         authorization: String? = nil,
-        origin: String? = nil
+        origin: String? = nil,
+        host: String? = nil
     ) {
         self.method = method
         self.path = path
         self.authorization = authorization
         self.origin = origin
+        self.host = host
     }
 }
 

@@ -37,9 +37,14 @@ package final class AdminRoutes: Sendable {
     ]
 
     private let token: AdminToken?
+    private let hosts: AllowedHosts
     private let view = Mutex<(any AdminView)?>(nil)
 
-    package init(token: AdminToken?) { self.token = token }
+    /// `hosts` guard a server without a token; with one, any name may be used to reach it.
+    package init(token: AdminToken?, hosts: AllowedHosts = AllowedHosts()) {
+        self.token = token
+        self.hosts = hosts
+    }
 
     /// From now on the node answers; until then, and after ``withdraw()``, it is not ready.
     package func publish(_ node: any AdminView) { view.withLock { $0 = node } }
@@ -47,6 +52,12 @@ package final class AdminRoutes: Sendable {
     package func withdraw() { view.withLock { $0 = nil } }
 
     package func answer(_ request: AdminRequest) -> AdminAnswer {
+        if token == nil, !hosts.allows(request.host) {
+            let message =
+                "the Host '\(request.host?.prefix(256) ?? "")' is not a name of this node; use its "
+                + "IP address, add the name to admin.allowed.hosts, or set admin.token.file"
+            return .now(.error(403, message))
+        }
         let isOpen = request.path == "/livez" || request.path == "/readyz"
         if let token, !isOpen, !token.admits(request.authorization) {
             return .now(

@@ -11,6 +11,7 @@ import Synchronization
 /// a slow reader or a long text.
 package final class AdminServer: Sendable {
     package struct Limits: Sendable {
+        /// Connections that wait for their client, and as many again that wait for the node.
         package var connections = 64
         /// Memory of a connection, and so the longest request head.
         package var connectionBytes = 16 << 10
@@ -40,6 +41,7 @@ package final class AdminServer: Sendable {
     private let limits: Limits
     private let deadlines: Deadlines
     private let state = Mutex(State())
+    private let connections: Mutex<OpenConnections>
 
     private init(
         _ address: SocketAddress,
@@ -52,6 +54,7 @@ package final class AdminServer: Sendable {
         self.routes = routes
         self.loop = loop
         self.limits = limits
+        connections = Mutex(OpenConnections(limit: limits.connections))
         deadlines = Deadlines(limits.deadlineNanoseconds, on: worker, clock: loop.clock)
     }
 
@@ -72,11 +75,13 @@ package final class AdminServer: Sendable {
         guard
             let daemon = chronik_mhd_start(
                 listener.descriptor,
-                UInt32(limits.connections),
+                // Beyond what is let stay open, so that the daemon never stops accepting.
+                UInt32(2 * limits.connections + 16),
                 limits.connectionBytes,
                 UInt32(limits.idleSeconds),
                 AdminServer.handle,
                 AdminServer.complete,
+                AdminServer.track,
                 context.toOpaque()
             )
         else {
@@ -153,6 +158,20 @@ package final class AdminServer: Sendable {
         server.forget(exchange)
     }
 
+    private static let track: MHD_NotifyConnectionCallback = { context, connection, _, code in
+        guard let context, let connection else { return }
+        let server = Unmanaged<AdminServer>.fromOpaque(context).takeUnretainedValue()
+        let descriptor = chronik_mhd_descriptor(connection)
+        guard chronik_mhd_is_opened(code) != 0 else {
+            server.connections.withLock { $0.remove(descriptor) }
+            return
+        }
+        // The daemon owns the descriptors: it sees the end of these and closes them.
+        for evicted in server.connections.withLock({ $0.accept(descriptor) }) {
+            shutdown(evicted, Int32(SHUT_RDWR))
+        }
+    }
+
     /// Looks at the head; the answer waits for the end of the body.
     private func begin(_ connection: OpaquePointer) -> MHD_Result {
         guard let text = Self.header("Content-Length", of: connection) else { return .YES }
@@ -172,11 +191,16 @@ package final class AdminServer: Sendable {
             method: method,
             path: path,
             authorization: Self.header("Authorization", of: connection),
-            origin: Self.header("Origin", of: connection)
+            origin: Self.header("Origin", of: connection),
+            host: Self.header("Host", of: connection)
         )
         switch routes.answer(request) {
         case .now(let response): return send(response, connection)
         case .asking(let ask):
+            let descriptor = chronik_mhd_descriptor(connection)
+            guard connections.withLock({ $0.waitForNode(descriptor) }) else {
+                return send(.error(503, "too many requests wait for the node; retry"), connection)
+            }
             guard suspend(exchange, connection) else {
                 return send(.error(503, "the node is stopping"), connection)
             }
@@ -208,6 +232,7 @@ package final class AdminServer: Sendable {
     }
 
     private func send(_ response: AdminResponse, _ connection: OpaquePointer) -> MHD_Result {
+        connections.withLock { $0.respond(chronik_mhd_descriptor(connection)) }
         var body = response.body
         let made = body.withUTF8 { bytes in
             MHD_create_response_from_buffer(

@@ -5,7 +5,7 @@ extension ServerConfiguration {
     ///
     /// The first line of its file, so that `openssl rand -hex 32 > FILE` makes one.
     package func readAdminToken() throws(ConfigurationError) -> String? {
-        try readAdminToken { (path) throws(ConfigurationError) in try TOMLFile.read(path) }
+        try readAdminToken { (path) throws(ConfigurationError) in try TextFile.read(path) }
     }
 
     func readAdminToken(

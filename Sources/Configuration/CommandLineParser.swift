@@ -12,13 +12,6 @@ package struct CommandLineParser {
         case print(String)
     }
 
-    struct GivenOption {
-        let name: String
-        let setting: Setting
-        let value: String
-    }
-
-    static let fileVariable = "CHRONIK_CONFIG"
     static let program = "chronik-server"
     static let commands = ["standalone", "cluster", "start"]
     /// Options that are not settings.
@@ -27,24 +20,19 @@ package struct CommandLineParser {
     ]
 
     private let version: String
-    private let environment: [String: String]
-    private let readFile: (String) throws(ConfigurationError) -> String
-    private var options: [GivenOption] = []
+    private let machine: Machine
+    private var options: [Assignment] = []
     private var file: String?
     private var problems: [String] = []
     private var command: String?
     private var isCheck = false
     private var answer: String?
 
-    private init(
-        version: String,
-        environment: [String: String],
-        readFile: @escaping (String) throws(ConfigurationError) -> String
-    ) {
+    private init(version: String, machine: Machine) {
         self.version = version
-        self.environment = environment
-        self.readFile = readFile
-        file = environment[Self.fileVariable]
+        self.machine = machine
+        file = machine.environment[EnvironmentSettings.fileVariable].map(\.unquoted)
+            .flatMap { $0.isEmpty ? nil : $0 }
     }
 
     /// Reads `arguments`, which do not include the program's name.
@@ -57,7 +45,8 @@ package struct CommandLineParser {
             arguments: arguments,
             environment: environment,
             version: version,
-            readFile: { (path) throws(ConfigurationError) in try TOMLFile.read(path) }
+            memoryLimit: ControlGroupLimits.current.memoryBytes,
+            readFile: { (path) throws(ConfigurationError) in try TextFile.read(path) }
         )
     }
 
@@ -65,13 +54,15 @@ package struct CommandLineParser {
         arguments: [String],
         environment: [String: String],
         version: String,
+        memoryLimit: Int? = nil,
         readFile: @escaping (String) throws(ConfigurationError) -> String
     ) throws(ConfigurationError) -> Invocation {
-        var parser = CommandLineParser(
-            version: version,
+        let machine = Machine(
             environment: environment,
+            memoryLimit: memoryLimit,
             readFile: readFile
         )
+        var parser = CommandLineParser(version: version, machine: machine)
         parser.read(arguments)
         return try parser.result()
     }
@@ -115,7 +106,7 @@ package struct CommandLineParser {
         switch name {
         case "--help", "-h": answer = HelpText.help(command: command)
         case "--version", "-V": answer = "\(Self.program) \(version)\n"
-        case "--config-reference": answer = HelpText.reference()
+        case "--config-reference": answer = ReferencePage.text()
         case "--config-check": isCheck = true
         case "--config":
             if let path = value ?? takeValue(of: name, "FILE", &rest) { file = path }
@@ -134,9 +125,11 @@ package struct CommandLineParser {
     }
 
     private static let settings = Dictionary(
-        uniqueKeysWithValues: ServerSettings.all.flatMap { setting in
-            ([setting.option] + setting.otherOptions).map { ($0, setting) }
-        }
+        ServerSettings.all.flatMap { setting in
+            let options = ([setting.key] + setting.aliases).map(Setting.option(of:))
+            return (options + setting.otherOptions).map { ($0, setting) }
+        },
+        uniquingKeysWith: { first, _ in first }
     )
 
     private mutating func readSetting(
@@ -148,11 +141,13 @@ package struct CommandLineParser {
         var value = value
         if value == nil && setting.isFlag {
             // The option alone says true; a word that is no boolean is not its value.
-            let follows = rest.first.flatMap { Bool($0) } != nil
+            let follows = rest.first.flatMap(ValueType.flag.parse) != nil
             value = follows ? rest.popFirst() : "true"
         }
         guard let value = value ?? takeValue(of: name, setting.placeholder, &rest) else { return }
-        options.append(GivenOption(name: name, setting: setting, value: value))
+        options.append(
+            Assignment(setting: setting, name: name, value: value, origin: .option(name))
+        )
     }
 
     private mutating func readPair(_ pair: String) {
@@ -167,8 +162,9 @@ package struct CommandLineParser {
             problems.append("--set \(pair): unknown setting \(key)\(near)")
             return
         }
+        let name = "--set \(key)"
         options.append(
-            GivenOption(name: "--set \(key)", setting: setting, value: String(parts[1]))
+            Assignment(setting: setting, name: name, value: String(parts[1]), origin: .option(name))
         )
     }
 
@@ -195,16 +191,16 @@ package struct CommandLineParser {
                 "no command given; expected \(Self.program) standalone, cluster or start, or --help"
             )
         }
-        var layers = ConfigurationLayers()
+        var parsed: ConfigurationFile?
         if let file {
+            let path = HomeDirectory(environment: machine.environment).expanding(file) ?? file
             do {
-                layers.apply(file: try TOMLFile(readFile(file), path: file), path: file)
+                parsed = try ConfigurationFile(machine.readFile(path), path: path)
             } catch {
                 problems += error.problems
             }
         }
-        layers.apply(environment: environment)
-        for option in options { layers.apply(option: option) }
+        let layers = ConfigurationLayers(file: parsed, options: options, on: machine)
         problems += layers.problems
         guard problems.isEmpty else { throw ConfigurationError(problems) }
         let isCluster = command == "cluster" || (command == "start" && layers.namesNodes)
@@ -250,7 +246,7 @@ package struct CommandLineParser {
     private func checkFiles(_ configuration: ServerConfiguration) throws(ConfigurationError) {
         var problems: [String] = []
         do {
-            _ = try configuration.readAdminToken(readFile)
+            _ = try configuration.readAdminToken(machine.readFile)
         } catch {
             problems += error.problems
         }
@@ -261,7 +257,7 @@ package struct CommandLineParser {
         ]
         for case (let key, let path?) in files {
             do {
-                _ = try readFile(path)
+                _ = try machine.readFile(path)
             } catch {
                 problems.append("\(key): \(error.message)")
             }

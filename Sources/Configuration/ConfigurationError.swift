@@ -1,3 +1,5 @@
+import Platform
+
 /// Why a program cannot start as it was told to: every problem found, one a line.
 ///
 /// The caller prints ``message`` and exits with 78, `EX_CONFIG` of sysexits.h.
@@ -8,7 +10,8 @@ package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
 
     package init(_ problems: [String]) {
         precondition(!problems.isEmpty, "an error without a problem")
-        self.problems = problems
+        // They quote what was written, which may hold line breaks.
+        self.problems = problems.map(Logger.escapingControls)
     }
 
     package init(_ problem: String) { self.init([problem]) }

@@ -8,100 +8,111 @@ struct ConfigurationLayers {
     private(set) var configuration = ServerConfiguration()
     private(set) var problems: [String] = []
     /// The `[[nodes]]` of the file.
-    private(set) var nodes = NodeEntries()
+    let nodes: NodeEntries
 
-    mutating func apply(file: TOMLFile, path: String) {
-        var seen: [String: Int] = [:]
-        for entry in file.entries {
-            if nodes.take(entry, path: path) { continue }
-            let origin = ValueOrigin.file(path, line: entry.line)
-            guard let setting = ServerSettings.named(entry.key) else {
-                let near = Spelling.suggestion(for: entry.key, among: ServerSettings.names)
-                problems.append("\(origin): unknown setting \(entry.key)\(near)")
-                continue
-            }
-            if let before = seen.updateValue(entry.line, forKey: setting.key) {
-                problems.append("\(origin): \(entry.key) was already set in line \(before)")
-                continue
-            }
-            apply(entry.value, to: setting, named: entry.key, from: origin)
+    private let machine: Machine
+    private let home: HomeDirectory
+    private let listeners: KafkaListeners
+    private var notes: [String] = []
+    /// By setting: the name of the Kafka listener that its address is from.
+    private var listenerNames: [String: String] = [:]
+    /// Settings whose value is from a source in Kafka's dialect.
+    private var keysFromKafka: Set<String> = []
+
+    init(file: ConfigurationFile?, options: [Assignment], on machine: Machine) {
+        let environment = EnvironmentSettings(machine.environment)
+        let fromFile = file.map { SettingSource(file: $0) } ?? SettingSource(dialect: .chronik)
+        var sources = [fromFile, environment.chronik, SettingSource(options: options)]
+        let switches = sources.compactMap { $0.assignment(for: "kafka.env.enable") }
+        if switches.last.flatMap({ ValueType.flag.parse($0.value.unquoted) }) == true {
+            sources.insert(environment.kafka, at: 1)
+        } else {
+            notes = environment.ignoredKafkaWarnings
         }
-        problems += nodes.problems
+        let kafkaOnly = KafkaOnlyKeys(sources.flatMap(\.kafkaOnlyKeys))
+        self.machine = machine
+        nodes = fromFile.nodes
+        home = HomeDirectory(environment: machine.environment)
+        listeners = KafkaListeners(kafkaOnly)
+        problems = kafkaOnly.problems
+        notes += kafkaOnly.warnings
+        configuration.memoryBytes = ServerConfiguration.defaultMemory(under: machine.memoryLimit)
+        for source in sources {
+            problems += source.problems
+            notes += source.warnings
+            for assignment in source.assignments { apply(assignment, in: source.dialect) }
+        }
     }
 
-    /// Takes the variables that begin with `CHRONIK_`.
-    mutating func apply(environment: [String: String]) {
-        let settings = Dictionary(
-            uniqueKeysWithValues: ServerSettings.all.map { ($0.environmentName, $0) }
-        )
-        for (name, value) in environment.sorted(by: { $0.key < $1.key })
-        where name.hasPrefix("CHRONIK_") && name != CommandLineParser.fileVariable
-            && !Self.isOfService(name, value)
+    private mutating func apply(_ given: Assignment, in dialect: SettingSource.Dialect) {
+        let setting = given.setting
+        do throws(ConfigurationError) {
+            let value =
+                switch setting.form {
+                case .path: try path(given)
+                case .listeners: try listenerAddress(given)
+                case .single, .list: given.value.unquoted
+                }
+            guard setting.set(&configuration, value) else {
+                throw ConfigurationError("expected \(setting.allowed)")
+            }
+            configuration.origins[setting.key] = given.origin
+            keysFromKafka.remove(setting.key)
+            if dialect == .kafka { keysFromKafka.insert(setting.key) }
+        } catch {
+            problems.append("\(given.subject) is '\(given.value)'; \(error.message)")
+        }
+    }
+
+    private mutating func path(_ given: Assignment) throws(ConfigurationError) -> String {
+        let written = given.value.unquoted
+        if given.name.lowercased().hasSuffix("dirs"), written.contains(",") {
+            throw ConfigurationError("expected one directory, since all partitions share one log")
+        }
+        let expanded = home.expanding(written)
+        // Release 0.1.0 took such a path literally. Starting beside its data would look like a loss.
+        let isDataDirectory = given.setting.key == "data.dir"
+        if expanded != given.value, !given.value.isEmpty,
+            machine.exists(isDataDirectory ? given.value + "/meta.properties" : given.value)
         {
-            if let setting = settings[name] {
-                apply(value, to: setting, named: name, from: .environment(name))
-            } else if name == Self.metadataVariable {
-                applyMetadataVariable(value, beside: environment["CHRONIK_METADATA_ACKS"])
-            } else {
-                let known =
-                    settings.keys.sorted() + [
-                        CommandLineParser.fileVariable, Self.metadataVariable,
-                    ]
-                let near = Spelling.suggestion(for: name, among: known)
-                problems.append("unknown environment variable \(name)\(near)")
-            }
-        }
-    }
-
-    /// Whether Kubernetes set it, in every pod beside a Service whose name begins with `chronik`.
-    private static func isOfService(_ name: String, _ value: String) -> Bool {
-        name.hasSuffix("_SERVICE_HOST") || name.contains("_SERVICE_PORT")
-            || value.hasPrefix("tcp://") || value.hasPrefix("udp://")
-            || ["_TCP_", "_UDP_"].contains { name.contains("_PORT_") && name.contains($0) }
-    }
-
-    private static let metadataVariable = "CHRONIK_USE_METADATA_WAL"
-
-    /// The older name of metadata.acks, which is a flag.
-    private mutating func applyMetadataVariable(_ value: String, beside acks: String?) {
-        guard let isLeader = Bool(value) else {
-            problems.append("\(Self.metadataVariable) is '\(value)'; expected true or false")
-            return
-        }
-        let wanted = isLeader ? MetadataAcks.leader : .quorum
-        if let acks, acks != wanted.rawValue {
-            problems.append(
-                "\(Self.metadataVariable) is '\(value)' and CHRONIK_METADATA_ACKS is '\(acks)'; they "
-                    + "contradict each other"
+            notes.append(
+                "\(given.subject) is '\(given.value)', and is taken literally because that path is "
+                    + "in use; move it to the path that was meant while the node is stopped"
             )
-            return
+            return given.value
         }
-        configuration.cluster.metadataAcks = wanted
-        configuration.origins["metadata.acks"] = .environment(Self.metadataVariable)
-    }
-
-    mutating func apply(option: CommandLineParser.GivenOption) {
-        apply(option.value, to: option.setting, named: option.name, from: .option(option.name))
-    }
-
-    private mutating func apply(
-        _ value: String,
-        to setting: Setting,
-        named name: String,
-        from origin: ValueOrigin
-    ) {
-        if name.hasSuffix("log.dirs"), value.contains(",") {
-            problems.append(
-                "log.dirs is '\(value)'; expected one directory, for there is one log for all"
+        guard let expanded else { throw ConfigurationError("expected \(HomeDirectory.expected)") }
+        guard !expanded.unicodeScalars.contains(where: { $0.value < 0x20 }) else {
+            throw ConfigurationError("expected a path without control characters")
+        }
+        if expanded.contains(" #") || expanded.contains(where: { "\"“”‘’".contains($0) }) {
+            notes.append(
+                "\(given.subject) is '\(expanded)'; the quote or comment is part of the path"
             )
-            return
         }
-        if setting.set(&configuration, value) {
-            configuration.origins[setting.key] = origin
-            return
+        return expanded
+    }
+
+    private mutating func listenerAddress(_ given: Assignment) throws(ConfigurationError) -> String
+    {
+        let (key, written) = (given.setting.key, given.value.unquoted)
+        listenerNames[key] = nil
+        guard written.contains("://") else { return written }
+        let choice = try listeners.choose(from: written)
+        listenerNames[key] = choice.listener.name
+        let address = choice.listener.address
+        guard key == "listen.addr" else {
+            // Kafka advertises the machine's name for an empty host.
+            return address.hasPrefix(":") ? ServerConfiguration.machineName() + address : address
         }
-        let place = if case .file = origin { "\(origin): " } else { "" }
-        problems.append("\(place)\(name) is '\(value)'; expected \(setting.allowed)")
+        if !choice.unused.isEmpty {
+            let unused = choice.unused.map { "\($0.name)://\($0.address)" }
+            notes.append(
+                "\(given.subject): only \(choice.listener.name) is served; not opened: "
+                    + unused.joined(separator: ", ")
+            )
+        }
+        return address
     }
 
     /// Whether anything says that this node is one of several.
@@ -111,6 +122,16 @@ struct ConfigurationLayers {
     mutating func refuseClusterSettings() {
         let given = configuration.origins.filter { ServerSettings.clusterKeys.contains($0.key) }
         for (key, origin) in given.sorted(by: { $0.key < $1.key }) {
+            // Kafka's files for a single broker have these, and one replica is what there is.
+            if key == "default.replication.factor" || key == "min.insync.replicas",
+                ServerSettings.named(key)?.text(configuration) == "1"
+            {
+                continue
+            }
+            if key == "broker.rack", keysFromKafka.contains(key) {
+                notes.append("\(key) (\(origin)) is ignored on a standalone node")
+                continue
+            }
             problems.append(
                 "\(key) (\(origin)) is for nodes of a cluster; standalone has no use for it"
             )
@@ -124,7 +145,19 @@ struct ConfigurationLayers {
 
     /// What no setting alone can tell.
     mutating func checkTogether() {
+        if configuration.advertisedAddress?.port == 0 {
+            let port = configuration.listenAddress.port
+            configuration.advertisedAddress?.port = port
+        }
         let it = configuration
+        if let served = listenerNames["listen.addr"], let named = listenerNames["advertised.addr"],
+            served != named
+        {
+            problems.append(
+                "advertised.listeners names \(named), but the listener that is served is \(served); "
+                    + "advertise that one"
+            )
+        }
         if let host = it.advertisedAddress?.host, ServerConfiguration.isWildcard(host) {
             problems.append(
                 "advertised.addr is \(host), which no client can connect to; "
@@ -163,7 +196,14 @@ struct ConfigurationLayers {
 
     /// What works, and will surprise.
     var warnings: [String] {
-        var found: [String] = []
+        var found = notes
+        if let limit = machine.memoryLimit, configuration.memoryBytes > limit / 2 {
+            found.append(
+                "memory.bytes is \(ByteSize.text(configuration.memoryBytes)) and the cgroup allows "
+                    + "\(ByteSize.text(limit)); the process needs memory besides and may be killed: "
+                    + "allow it four times memory.bytes"
+            )
+        }
         if configuration.noFsync {
             found.append(
                 "unsafe.no.fsync is on: a power cut or a crash of the machine loses acknowledged "

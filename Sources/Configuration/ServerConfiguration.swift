@@ -35,23 +35,28 @@ package struct ServerConfiguration: Sendable {
     package var autoCreateTopics = true
     package var messageMaxBytes = 1_048_588
     package var compressionType = "producer"
+    package var gzipLevel = -1
+    package var lz4Level = 9
+    package var zstdLevel = 3
     package var cleanupPolicy = "delete"
     package var timestampType = "CreateTime"
+    package var timestampBeforeMaxMilliseconds: Int?
+    package var timestampAfterMaxMilliseconds: Int?
 
     // Retention and segments.
     package var logRetentionMilliseconds: Int?
-    package var logRetentionMinutes: Int?
-    package var logRetentionHours = 168
+    package var retentionMinutesInMilliseconds: Int?
+    package var retentionHoursInMilliseconds = 168 * 3_600_000
     package var logRetentionBytes = -1
     package var logRetentionCheckMilliseconds = 300_000
     package var logSegmentBytes = 1 << 30
     package var logRollMilliseconds: Int?
-    package var logRollHours = 168
+    package var rollHoursInMilliseconds = 168 * 3_600_000
     package var logIndexIntervalBytes = 4096
 
     // Consumer groups and producers.
     package var offsetsTopicPartitions = 50
-    package var offsetsRetentionMinutes = 10_080
+    package var offsetsRetentionMilliseconds = 10_080 * 60_000
     package var offsetMetadataMaxBytes = 4096
     package var groupInitialRebalanceDelayMilliseconds = 3_000
     package var groupMinSessionTimeoutMilliseconds = 6_000
@@ -62,8 +67,11 @@ package struct ServerConfiguration: Sendable {
     // What it tells of itself.
     package var adminAddress = AdminAddress.at(SocketAddress(host: "127.0.0.1", port: 9644))
     package var adminTokenFile: String?
+    package var adminAllowedHosts: [String]?
     package var logLevel = Logger.Level.info
     package var logFormat = Logger.Format.text
+
+    package var readsKafkaEnvironment = false
 
     /// What only a node of a cluster is told.
     package var cluster = ClusterSettings()
@@ -79,21 +87,20 @@ package struct ServerConfiguration: Sendable {
 extension ServerConfiguration {
     /// The age at which a segment goes, -1 for never; milliseconds win over minutes over hours.
     package var retentionMilliseconds: Int {
-        if let logRetentionMilliseconds { return logRetentionMilliseconds }
-        if let logRetentionMinutes {
-            return logRetentionMinutes == -1 ? -1 : logRetentionMinutes * 60_000
-        }
-        return logRetentionHours == -1 ? -1 : logRetentionHours * 3_600_000
+        logRetentionMilliseconds ?? retentionMinutesInMilliseconds ?? retentionHoursInMilliseconds
     }
 
     /// The age at which a segment is closed; milliseconds win over hours.
-    package var segmentMilliseconds: Int { logRollMilliseconds ?? logRollHours * 3_600_000 }
+    package var segmentMilliseconds: Int { logRollMilliseconds ?? rollHoursInMilliseconds }
 
     /// What clients are told to connect to, once the server listens on `bound`.
     ///
     /// The machine's own name when it listens on all interfaces and nothing else was said.
     package func advertisedAddress(boundTo bound: SocketAddress) -> SocketAddress {
-        if let advertisedAddress { return advertisedAddress }
+        if var address = advertisedAddress {
+            if address.port == 0 { address.port = bound.port }
+            return address
+        }
         guard Self.isWildcard(listenAddress.host) else {
             return SocketAddress(host: listenAddress.host, port: bound.port)
         }
@@ -113,6 +120,25 @@ extension ServerConfiguration {
         }
         if origins["log.roll.hours"] != nil { values["log.roll.ms"] = "\(segmentMilliseconds)" }
         return values
+    }
+
+    /// The names under which the admin server may be asked without a token.
+    package var adminHostNames: [String] {
+        var addresses: [SocketAddress?] = [
+            listenAddress, advertisedAddress, cluster.raftAddress, cluster.advertisedRaftAddress,
+        ]
+        if case .at(let address) = adminAddress { addresses.append(address) }
+        return addresses.compactMap { $0?.host } + [Self.machineName()] + (adminAllowedHosts ?? [])
+    }
+
+    /// `memory.bytes` when it is not set.
+    ///
+    /// The rest of the limit is for what the setting does not count: the program, connections,
+    /// partitions, the allocator's slack and the page cache.
+    static func defaultMemory(under limit: Int?) -> Int {
+        let standard = ServerConfiguration().memoryBytes
+        guard let limit else { return standard }
+        return min(standard, max(64 << 20, limit / (4 << 20) * (1 << 20)))
     }
 
     static func isWildcard(_ host: String) -> Bool { host == "0.0.0.0" || host == "::" }

@@ -6,7 +6,7 @@ import Platform
 package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
-            log, machine, connections, topics, retention, groupsAndProducers, admin, speech,
+            log, machine, connections, topics, retention, groupsAndProducers, admin, speech, kafka,
         ]
 
     package static let all = groups.flatMap(\.settings)
@@ -36,21 +36,21 @@ package enum ServerSettings {
             Setting(
                 "listen.addr",
                 \.listenAddress,
-                .address,
+                ValueType.address.with(.listeners),
                 aliases: ["listeners"],
                 "Address to accept Kafka clients on; port 0 takes any free one."
             ),
             Setting(
                 "advertised.addr",
                 optional: \.advertisedAddress,
-                .address,
+                ValueType.address.with(.listeners),
                 aliases: ["advertised.listeners"],
-                "Address clients are told to connect to; else listen.addr, or the machine's name when that is all interfaces."
+                "Address clients are told to connect to; else listen.addr, or the machine's name when that is all interfaces. Port 0 stands for the port that is listened on."
             ),
             Setting(
                 "data.dir",
                 \.dataDirectory,
-                .text("DIR", "a directory"),
+                .path("DIR", "a directory"),
                 aliases: ["log.dirs", "log.dir"],
                 "Directory of everything that is kept; made if it does not exist."
             ),
@@ -107,13 +107,13 @@ package enum ServerSettings {
                 "event.loops",
                 optional: \.eventLoops,
                 .count(1...1024),
-                "Threads that serve clients; else one fewer than there are cores."
+                "Threads that serve clients; else one fewer than the processors that affinity and cgroup quota allow."
             ),
             Setting(
                 "memory.bytes",
                 \.memoryBytes,
                 .bytes(64 << 20...1 << 50),
-                "Memory for requests in flight and for the newest batches; at the limit sockets are not read."
+                "Memory for requests and responses in flight and for the newest batches; at the limit sockets are not read. Under a cgroup memory limit the default is a quarter of that limit, from 64MiB to 1GiB."
             ),
         ]
     )
@@ -184,8 +184,29 @@ package enum ServerSettings {
             Setting(
                 "compression.type",
                 \.compressionType,
-                .choice(["producer"]),
-                "Codec of stored batches: each is kept as its producer sent it."
+                .choice(["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]),
+                "Codec of stored batches; producer keeps each as it was sent."
+            ),
+            Setting(
+                "compression.gzip.level",
+                \.gzipLevel,
+                ValueType<Int>.level(-1...9).excluding(
+                    0,
+                    allowed: "1 to 9, or -1 for zlib's default"
+                ),
+                "Level at which the broker compresses with gzip."
+            ),
+            Setting(
+                "compression.lz4.level",
+                \.lz4Level,
+                .level(1...17),
+                "Level at which the broker compresses with lz4."
+            ),
+            Setting(
+                "compression.zstd.level",
+                \.zstdLevel,
+                .level(-131_072...22),
+                "Level at which the broker compresses with zstd."
             ),
             Setting(
                 "log.cleanup.policy",
@@ -198,6 +219,18 @@ package enum ServerSettings {
                 \.timestampType,
                 .choice(["CreateTime", "LogAppendTime"]),
                 "Whose clock stamps a record."
+            ),
+            Setting(
+                "log.message.timestamp.before.max.ms",
+                optional: \.timestampBeforeMaxMilliseconds,
+                .duration(.milliseconds, 0...Int.max),
+                "How far a CreateTime timestamp may lie before the broker's clock; else the topic's default."
+            ),
+            Setting(
+                "log.message.timestamp.after.max.ms",
+                optional: \.timestampAfterMaxMilliseconds,
+                .duration(.milliseconds, 0...Int.max),
+                "How far a CreateTime timestamp may lie after the broker's clock; else the topic's default."
             ),
         ]
     )
@@ -213,13 +246,13 @@ package enum ServerSettings {
             ),
             Setting(
                 "log.retention.minutes",
-                optional: \.logRetentionMinutes,
+                optional: \.retentionMinutesInMilliseconds,
                 .duration(.minutes, -1...Int(Int32.max)),
                 "The same in minutes; wins over hours."
             ),
             Setting(
                 "log.retention.hours",
-                \.logRetentionHours,
+                \.retentionHoursInMilliseconds,
                 .duration(.hours, -1...Int(Int32.max)),
                 "The same in hours."
             ),
@@ -250,7 +283,7 @@ package enum ServerSettings {
             ),
             Setting(
                 "log.roll.hours",
-                \.logRollHours,
+                \.rollHoursInMilliseconds,
                 .duration(.hours, 1...Int(Int32.max)),
                 "The same in hours."
             ),
@@ -274,7 +307,7 @@ package enum ServerSettings {
             ),
             Setting(
                 "offsets.retention.minutes",
-                \.offsetsRetentionMinutes,
+                \.offsetsRetentionMilliseconds,
                 .duration(.minutes, 1...Int(Int32.max)),
                 "How long the offsets of a group without members are kept."
             ),
@@ -329,9 +362,27 @@ package enum ServerSettings {
             Setting(
                 "admin.token.file",
                 optional: \.adminTokenFile,
-                .text("FILE", "a file"),
+                .path("FILE", "a file"),
                 "File whose first line /admin and /metrics requests must carry as 'Authorization: Bearer'."
             ),
+            Setting(
+                "admin.allowed.hosts",
+                optional: \.adminAllowedHosts,
+                .hostNames,
+                "Without a token: names that a request's Host header may have, besides IP addresses, localhost, the machine's name and the node's configured addresses."
+            ),
+        ]
+    )
+
+    private static let kafka = SettingGroup(
+        heading: "Kafka's environment",
+        settings: [
+            Setting(
+                "kafka.env.enable",
+                \.readsKafkaEnvironment,
+                .flag,
+                "Read the KAFKA_* variables of Kafka's container images; they win over the file, and CHRONIK_* variables over them."
+            )
         ]
     )
 

@@ -11,6 +11,7 @@ package struct Setting: Sendable {
     package let placeholder: String
     package let allowed: String
     package let help: String
+    let form: ValueForm
     /// Whether the option alone, without a value, means `true`.
     package let isFlag: Bool
     /// The value as text, or `nil` when it has none.
@@ -74,6 +75,7 @@ package struct Setting: Sendable {
         self.help = help
         placeholder = type.placeholder
         allowed = type.allowed
+        form = type.form
         isFlag = Value.self == Bool.self
         text = { get($0).map(type.text) }
         plainText = { get($0).map(type.plain) }
@@ -84,10 +86,16 @@ package struct Setting: Sendable {
         }
     }
 
-    package var option: String { "--" + key.split(separator: ".").joined(separator: "-") }
+    package var option: String { Self.option(of: key) }
 
-    package var environmentName: String {
-        "CHRONIK_" + key.uppercased().split(separator: ".").joined(separator: "_")
+    package var environmentName: String { Self.environmentName(of: key) }
+
+    static func option(of name: String) -> String {
+        "--" + name.split { $0 == "." || $0 == "_" }.joined(separator: "-")
+    }
+
+    static func environmentName(of name: String) -> String {
+        "CHRONIK_" + name.uppercased().split(separator: ".").joined(separator: "_")
     }
 
     package var defaultText: String? { text(ServerConfiguration()) }

@@ -1,5 +1,16 @@
 package import Platform
 
+/// What is done with the text of a value before its type parses it.
+enum ValueForm: Sendable {
+    case single
+    /// Items with commas between; an array or a repeated option gives them too.
+    case list
+    /// The home directory is expanded.
+    case path
+    /// One address is chosen from a list of Kafka's listeners.
+    case listeners
+}
+
 /// How a setting's value is written, read and limited.
 package struct ValueType<Value: Sendable>: Sendable {
     /// Word for the value in help: `SIZE`, `DURATION`.
@@ -11,6 +22,24 @@ package struct ValueType<Value: Sendable>: Sendable {
     package let text: @Sendable (Value) -> String
     /// As Kafka's tools write it: numbers bare.
     package let plain: @Sendable (Value) -> String
+    var form = ValueForm.single
+
+    func with(_ form: ValueForm) -> Self {
+        var type = self
+        type.form = form
+        return type
+    }
+
+    /// Without one value that lies amid the allowed ones.
+    func excluding(_ value: Value, allowed: String) -> Self where Value: Equatable {
+        Self(
+            placeholder: placeholder,
+            allowed: allowed,
+            parse: { [parse] in parse($0).flatMap { $0 == value ? nil : $0 } },
+            text: text,
+            plain: plain
+        )
+    }
 }
 
 extension ValueType<Int> {
@@ -38,15 +67,36 @@ extension ValueType<Int> {
         )
     }
 
-    /// Time counted in `unit`; a lower bound of -1 says that -1 stands for "no limit".
-    package static func duration(_ unit: TimeUnit, _ range: ClosedRange<Int>) -> Self {
+    /// A count for which a negative number is no special case.
+    package static func level(_ range: ClosedRange<Int>) -> Self {
         Self(
-            placeholder: "DURATION",
-            allowed: "a duration such as 500ms, 30s or 7d, or a number of \(unit), "
-                + describe(range, unit.text),
-            parse: { unit.parse($0).flatMap { range.contains($0) ? $0 : nil } },
-            text: { unit.text($0) },
+            placeholder: "N",
+            allowed: "a whole number \(range.lowerBound) to \(range.upperBound)",
+            parse: count(range).parse,
+            text: { "\($0)" },
             plain: { "\($0)" }
+        )
+    }
+
+    /// Time, kept in milliseconds; a bare number and `range` count in `unit`.
+    ///
+    /// A lower bound of -1 says that -1 stands for "no limit". A bound of 1 means "more than none".
+    package static func duration(_ unit: TimeUnit, _ range: ClosedRange<Int>) -> Self {
+        let least = range.lowerBound == 1 ? 1 : max(0, range.lowerBound) * unit.rawValue
+        let allowed = least...range.upperBound * unit.rawValue
+        let bounds = describe((range.lowerBound == -1 ? -1 : least)...allowed.upperBound) {
+            TimeUnit.milliseconds.text($0)
+        }
+        return Self(
+            placeholder: "DURATION",
+            allowed: "a duration such as 500ms, 30s or 7d, or a number of \(unit), \(bounds)",
+            parse: { text in
+                if text == "-1" { return range.lowerBound == -1 ? -1 : nil }
+                return unit.milliseconds(in: text).flatMap { allowed.contains($0) ? $0 : nil }
+            },
+            text: { TimeUnit.milliseconds.text($0) },
+            // Rounded up, for Kafka's tools read whole numbers.
+            plain: { $0 <= 0 ? "\($0)" : "\(($0 - 1) / unit.rawValue + 1)" }
         )
     }
 
@@ -63,20 +113,21 @@ extension ValueType<Bool> {
     package static let flag = Self(
         placeholder: "true|false",
         allowed: "true or false",
-        parse: { Bool($0) },
+        parse: { Bool($0.lowercased()) },
         text: { "\($0)" },
         plain: { "\($0)" }
     )
 }
 
 extension ValueType<String> {
-    package static func text(_ placeholder: String, _ allowed: String) -> Self {
+    package static func path(_ placeholder: String, _ allowed: String) -> Self {
         Self(
             placeholder: placeholder,
             allowed: allowed,
             parse: { $0.isEmpty ? nil : $0 },
             text: { $0 },
-            plain: { $0 }
+            plain: { $0 },
+            form: .path
         )
     }
 
@@ -85,7 +136,7 @@ extension ValueType<String> {
             placeholder: names.joined(separator: "|"),
             allowed: names.count == 1
                 ? "only \(names[0])" : "one of \(names.joined(separator: ", "))",
-            parse: { names.contains($0) ? $0 : nil },
+            parse: { text in names.first { $0.lowercased() == text.lowercased() } },
             text: { $0 },
             plain: { $0 }
         )
@@ -99,12 +150,31 @@ extension ValueType<SocketAddress> {
         allowed: "HOST:PORT, [IPV6]:PORT or :PORT",
         parse: { text in
             let scheme = "PLAINTEXT://"
-            return SocketAddress(
-                text.hasPrefix(scheme) ? String(text.dropFirst(scheme.count)) : text
-            )
+            let rest =
+                text.uppercased().hasPrefix(scheme) ? text.dropFirst(scheme.count) : text[...]
+            return SocketAddress(String(rest)).flatMap { isHost($0.host) ? $0 : nil }
         },
         text: { "\($0)" },
         plain: { "\($0)" }
+    )
+}
+
+/// Whether it could be a host's name or address; what a copy from elsewhere brings along cannot.
+private func isHost(_ text: String) -> Bool {
+    !text.isEmpty && text.allSatisfy { $0.isLetter || $0.isNumber || ".-_:%".contains($0) }
+}
+
+extension ValueType<[String]> {
+    package static let hostNames = Self(
+        placeholder: "NAME,…",
+        allowed: "host names with commas between, or * for any",
+        parse: { text in
+            let names = text.listItems
+            return !names.isEmpty && names.allSatisfy { $0 == "*" || isHost($0) } ? names : nil
+        },
+        text: { $0.joined(separator: ",") },
+        plain: { $0.joined(separator: ",") },
+        form: .list
     )
 }
 
@@ -113,8 +183,8 @@ extension ValueType<AdminAddress> {
         placeholder: "HOST:PORT|none",
         allowed: ValueType<SocketAddress>.address.allowed + ", or none",
         parse: { text in
-            if text == "none" { return AdminAddress.none }
-            return SocketAddress(text).map(AdminAddress.at)
+            if text.lowercased() == "none" { return AdminAddress.none }
+            return ValueType<SocketAddress>.address.parse(text).map(AdminAddress.at)
         },
         text: { if case .at(let address) = $0 { "\(address)" } else { "none" } },
         plain: { if case .at(let address) = $0 { "\(address)" } else { "none" } }
@@ -125,7 +195,11 @@ extension ValueType<Logger.Level> {
     package static let logLevel = Self(
         placeholder: Logger.Level.allCases.map { "\($0)" }.joined(separator: "|"),
         allowed: "one of \(Logger.Level.allCases.map { "\($0)" }.joined(separator: ", "))",
-        parse: { Logger.Level(name: $0) },
+        parse: { text in
+            // Log4j's names for two of them.
+            let name = text.lowercased()
+            return Logger.Level(name: ["warn": "warning", "fatal": "error"][name] ?? name)
+        },
         text: { "\($0)" },
         plain: { "\($0)" }
     )
@@ -135,7 +209,7 @@ extension ValueType<Logger.Format> {
     package static let logFormat = Self(
         placeholder: "text|json",
         allowed: "text or json",
-        parse: { Logger.Format(rawValue: $0) },
+        parse: { Logger.Format(rawValue: $0.lowercased()) },
         text: { $0.rawValue },
         plain: { $0.rawValue }
     )

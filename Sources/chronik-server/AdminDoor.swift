@@ -15,7 +15,10 @@ struct AdminDoor: Sendable {
         on platform: RealPlatform
     ) throws(ConfigurationError) -> AdminDoor? {
         guard case .at(let address) = configuration.adminAddress else { return nil }
-        let routes = AdminRoutes(token: try configuration.readAdminToken().flatMap(AdminToken.init))
+        let routes = AdminRoutes(
+            token: try configuration.readAdminToken().flatMap(AdminToken.init),
+            hosts: AllowedHosts(configuration.adminHostNames)
+        )
         do {
             let server = try AdminServer.start(
                 routes,

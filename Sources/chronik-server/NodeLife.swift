@@ -56,6 +56,8 @@ actor NodeLife: LoopActor {
                     "data-dir": settings.broker.dataDirectory, "cluster": node.clusterID,
                     "admin": admin.map { "\($0.server.address)" } ?? "none",
                     "max-connections": "\(settings.broker.maxConnections)",
+                    "event-loops": "\(platform.loops.count)",
+                    "memory-bytes": "\(settings.broker.memoryBytes)",
                     "milliseconds": "\(took)",
                 ]
             )

@@ -116,7 +116,7 @@ enum NodeSettings {
         groups.maxSessionTimeout = Int64(configuration.groupMaxSessionTimeoutMilliseconds)
         groups.maxGroupSize = configuration.groupMaxSize
         groups.offsetMetadataMaxBytes = configuration.offsetMetadataMaxBytes
-        groups.offsetsRetention = Int64(configuration.offsetsRetentionMinutes) * 60_000
+        groups.offsetsRetention = Int64(configuration.offsetsRetentionMilliseconds)
         return groups
     }
 }

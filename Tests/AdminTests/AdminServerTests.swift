@@ -49,7 +49,7 @@ import Testing
         with server: AdminServer
     ) async throws -> String {
         try await exchange(
-            "\(method) \(path) HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\(headers)\r\n",
+            "\(method) \(path) HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\(headers)\r\n",
             with: server
         )
     }
@@ -57,8 +57,8 @@ import Testing
     @Test func `requests are answered over one connection in their order`() async throws {
         let server = try start()
         defer { server.stop() }
-        let one = "GET /admin/cluster/members HTTP/1.1\r\nHost: a\r\n\r\n"
-        let last = "GET /livez HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
+        let one = "GET /admin/cluster/members HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        let last = "GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
         let answer = try await exchange(one + one + last, with: server)
         #expect(answer.split(separator: "HTTP/1.1 200 OK").count == 3)
         #expect(answer.split(separator: "\"cluster_id\"").count == 3)
@@ -127,7 +127,7 @@ import Testing
         let server = try start()
         defer { server.stop() }
         let small = try await exchange(
-            "POST /admin/cluster/transfer-leader/t/0/1 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n"
+            "POST /admin/cluster/transfer-leader/t/0/1 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
                 + "Content-Length: 5\r\n\r\nhello",
             with: server
         )
@@ -169,6 +169,43 @@ import Testing
         defer { server.stop() }
         #expect(try await !exchange(text, with: server).contains(" 200 "))
         #expect(try await get("/livez", with: server).contains(" 200 "))
+    }
+
+    @Test func `connections that never finish a request do not keep a probe out`() async throws {
+        var limits = AdminServer.Limits()
+        limits.connections = 4
+        limits.idleSeconds = 3600
+        let server = try start(limits)
+        defer { server.stop() }
+        let (address, loop) = (server.address, Self.platform.loops[1])
+        try await Task(executorPreference: loop) {
+            var slow: [Socket] = []
+            defer { for socket in slow { socket.close() } }
+            for _ in 0..<50 {
+                let socket = try await loop.connect(address)
+                slow.append(socket)
+                var rope = ByteRope()
+                rope.append(ByteSlice("GET /li"))
+                try await socket.write(rope)
+            }
+            #expect(try await get("/livez", with: server).contains(" 200 OK"))
+            #expect(try await get("/admin/cluster/members", with: server).contains(" 200 OK"))
+        }.value
+    }
+
+    @Test func `requests that wait for the node do not keep a probe out`() async throws {
+        var limits = AdminServer.Limits()
+        limits.connections = 1
+        limits.deadlineNanoseconds = .seconds(3600)
+        let server = try start(limits)
+        defer { server.stop() }
+        view.stall()
+        async let waiting = get("/admin/cluster/members", with: server)
+        while !server.isAnyoneWaiting { await Task.yield() }
+        #expect(try await get("/admin/cluster/members", with: server).contains("too many requests"))
+        #expect(try await get("/livez", with: server).contains(" 200 OK"))
+        view.release()
+        #expect(try await waiting.contains(" 200 OK"))
     }
 
     @Test func `an address that is taken says so`() throws {

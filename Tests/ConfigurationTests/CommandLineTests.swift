@@ -256,7 +256,7 @@ private func problems(
     @Test func `there is one directory`() {
         #expect(
             problems("standalone", "--set", "log.dirs=/a,/b") == [
-                "log.dirs is '/a,/b'; expected one directory, for there is one log for all"
+                "--set log.dirs is '/a,/b'; expected one directory, since all partitions share one log"
             ]
         )
     }
@@ -287,8 +287,8 @@ private func problems(
             ]
         )
         #expect(
-            problems("standalone", "--set", "log.retention.hours=90m") == [
-                "--set log.retention.hours is '90m'; expected a duration such as 500ms, 30s or 7d, "
+            problems("standalone", "--set", "log.retention.hours=soon") == [
+                "--set log.retention.hours is 'soon'; expected a duration such as 500ms, 30s or 7d, "
                     + "or a number of hours, 0 to 2147483647h, or -1 for no limit"
             ]
         )

@@ -66,7 +66,7 @@ import Testing
             encoding: .utf8
         )
         #expect(
-            page == HelpText.reference(),
+            page == ReferencePage.text(),
             "run: chronik-server standalone --config-reference > docs/configuration.md"
         )
     }

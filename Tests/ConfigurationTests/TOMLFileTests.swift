@@ -3,8 +3,8 @@ import Testing
 @testable import Configuration
 
 @Suite struct `A configuration file` {
-    private func entries(_ text: String) throws -> [TOMLFile.Entry] {
-        try TOMLFile(text, path: "test.toml").entries
+    private func entries(_ text: String) throws -> [ConfigurationFile.Entry] {
+        try ConfigurationFile(text, path: "test.toml").entries
     }
 
     @Test func `tables, dotted keys and quoted keys name the same setting`() throws {
@@ -82,9 +82,70 @@ import Testing
         #expect(throws: ConfigurationError.self) { _ = try entries(text) }
     }
 
+    @Test(arguments: [
+        ("", "a.", "a = 1"), ("[", "a.", "a]"), ("[[", "a.", "a]]"), ("", "'a' . ", "a = 1"),
+        ("x = {", "\"\".", "a = 1}"), ("a = ", "[", ""), ("a = ", "{a=", ""), ("a = ", "[{a=", ""),
+        ("x = {y = \"\"\"q\"\"\"\", ", "a.", "a = 1}"), ("x = {y = '\\', ", "a.", "a = 1}"),
+    ])
+    func `nesting has a limit`(_ before: String, _ part: String, _ after: String) {
+        let text = "# it's deep\n" + before + String(repeating: part, count: 200_000) + after
+        let error = #expect(throws: ConfigurationError.self) { _ = try entries(text) }
+        #expect(
+            error?.message
+                == "test.toml:2: keys, arrays or inline tables are nested more than 16 deep"
+        )
+    }
+
+    @Test func `dots and brackets in strings and comments are no nesting`() throws {
+        let noise = String(repeating: ".[{", count: 40)
+        let key = Array(repeating: "k", count: 16).joined(separator: ".")
+        let text = "\(key) = \"\\\"\(noise)\" # \(noise)\nb = '''\n'\(noise)'''"
+        #expect(try entries(text).map(\.value) == ["\"" + noise, "'" + noise])
+    }
+
+    @Test(arguments: ["test.toml", "test.properties"])
+    func `keys and their number have limits`(_ path: String) throws {
+        func problem(_ text: String) -> String? {
+            #expect(throws: ConfigurationError.self) {
+                _ = try ConfigurationFile(text, path: path)
+            }?
+            .message
+        }
+        let many = (0..<4096).map { "k\($0) = 1\n" }.joined()
+        #expect(try ConfigurationFile(many, path: path).entries.count == 4096)
+        #expect(problem(many + "more = 1") == "\(path): more than 4096 values")
+        let long = String(repeating: "k", count: 257)
+        #expect(problem("\n\(long) = 1") == "\(path):2: a key is longer than 256 bytes")
+    }
+
+    @Test(arguments: [
+        ("[memory]\r\nbytes = 2GiB # two\r\n", "\"2GiB\""), ("a = True", "\"True\""),
+        ("a = “low”", "\"low\""), ("a = C:\\data", "'C:\\data'"),
+        ("ssl.key.password=hunter2", "the value"),
+    ])
+    func `a value without quotes is told to get them`(_ text: String, _ example: String) {
+        let error = #expect(throws: ConfigurationError.self) { _ = try entries(text) }
+        #expect(error?.message.contains("; write \(example) in quotes") == true)
+    }
+
+    @Test func `byte order marks and Java's encoding are understood`() throws {
+        let encodings: [[UInt8]] = [
+            [0xef, 0xbb, 0xbf, 0x61, 0xc3, 0xa9], [0xff, 0xfe, 0x61, 0, 0xe9, 0],
+            [0xfe, 0xff, 0, 0x61, 0, 0xe9], [0x61, 0xe9],
+        ]
+        for bytes in encodings {
+            #expect(try TextFile.decode(bytes[...], path: "a.properties") == "aé")
+        }
+        for bytes in [[0x61, 0xe9], [0xff, 0xfe, 0x61]] as [[UInt8]] {
+            #expect(throws: ConfigurationError.self) {
+                try TextFile.decode(bytes[...], path: "a.toml")
+            }
+        }
+    }
+
     @Test func `a missing file says so`() {
         let error = #expect(throws: ConfigurationError.self) {
-            _ = try TOMLFile.read("/nowhere/chronik.toml")
+            _ = try TextFile.read("/nowhere/chronik.toml")
         }
         #expect(error?.message == "/nowhere/chronik.toml: No such file or directory")
     }

@@ -9,6 +9,7 @@ static inline struct MHD_Daemon *chronik_mhd_start(
     unsigned int idle_seconds,
     MHD_AccessHandlerCallback handler,
     MHD_RequestCompletedCallback completed,
+    MHD_NotifyConnectionCallback opened_or_closed,
     void *context)
 {
     return MHD_start_daemon(
@@ -18,5 +19,16 @@ static inline struct MHD_Daemon *chronik_mhd_start(
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, connection_bytes,
         MHD_OPTION_CONNECTION_TIMEOUT, idle_seconds,
         MHD_OPTION_NOTIFY_COMPLETED, completed, context,
+        MHD_OPTION_NOTIFY_CONNECTION, opened_or_closed, context,
         MHD_OPTION_END);
+}
+
+static inline int chronik_mhd_descriptor(struct MHD_Connection *connection)
+{
+    return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+}
+
+static inline int chronik_mhd_is_opened(enum MHD_ConnectionNotificationCode code)
+{
+    return code == MHD_CONNECTION_NOTIFY_STARTED;
 }

@@ -30,12 +30,18 @@ struct entry {
     uint32_t column;
 };
 
+struct limit_exceeded {
+    ctoml_status status;
+    uint32_t line;
+};
+
 ctoml_text text_of(const std::string &s) { return {s.data(), s.size()}; }
 
 }  // namespace
 
 struct ctoml_document {
-    bool valid = false;
+    ctoml_limits limits{};
+    ctoml_status status = CTOML_NOT_TOML;
     std::string message;
     uint32_t error_line = 0;
     uint32_t error_column = 0;
@@ -51,16 +57,19 @@ std::string formatted(const T &value) {
     return out.str();
 }
 
-void flatten(const toml::node &node, const std::string &path, std::vector<entry> &out);
+void flatten(const toml::node &node, const std::string &path, ctoml_document &out);
 
-void flatten_table(const toml::table &table, const std::string &path, std::vector<entry> &out) {
+void flatten_table(const toml::table &table, const std::string &path, ctoml_document &out) {
     for (auto &&[name, child] : table) {
         const std::string key(std::string_view(name.str()));
         flatten(child, path.empty() ? key : path + "." + key, out);
     }
 }
 
-void flatten(const toml::node &node, const std::string &path, std::vector<entry> &out) {
+void flatten(const toml::node &node, const std::string &path, ctoml_document &out) {
+    const uint32_t line = node.source().begin.line;
+    // Every value repeats the names of its tables, so a small text could make gigabytes of keys.
+    if (path.size() > out.limits.key_bytes) throw limit_exceeded{CTOML_KEY_TOO_LONG, line};
     if (const auto *table = node.as_table()) {
         flatten_table(*table, path, out);
         return;
@@ -72,7 +81,8 @@ void flatten(const toml::node &node, const std::string &path, std::vector<entry>
         }
         return;
     }
-    entry made{path, {}, CTOML_STRING, node.source().begin.line, node.source().begin.column};
+    if (out.entries.size() == out.limits.entries) throw limit_exceeded{CTOML_TOO_MANY_ENTRIES, line};
+    entry made{path, {}, CTOML_STRING, line, node.source().begin.column};
     if (const auto *text = node.as_string()) {
         made.value = text->get();
     } else if (const auto *integer = node.as_integer()) {
@@ -90,7 +100,51 @@ void flatten(const toml::node &node, const std::string &path, std::vector<entry>
         if (const auto *time = node.as_time()) made.value = formatted(time->get());
         if (const auto *both = node.as_date_time()) made.value = formatted(both->get());
     }
-    out.push_back(std::move(made));
+    out.entries.push_back(std::move(made));
+}
+
+/* The position after the string whose first quote is at `start`. */
+size_t skip_string(std::string_view text, size_t start) {
+    const char quote = text[start];
+    const std::string triple(3, quote);
+    const bool multiline = text.substr(start, 3) == triple;
+    for (size_t i = start + (multiline ? 3 : 1); i < text.size(); ++i) {
+        if (quote == '"' && text[i] == '\\') {
+            ++i;
+        } else if (!multiline && (text[i] == quote || text[i] == '\n')) {
+            return i + 1;
+        } else if (multiline && text.substr(i, 3) == triple) {
+            // The last one or two characters of the string may be quotes too.
+            return std::min({text.find_first_not_of(quote, i), i + 5, text.size()});
+        }
+    }
+    return text.size();
+}
+
+/* The parser recurses once per part of a key and has no limit for that, so this runs before it. */
+void check_depth(std::string_view text, size_t limit) {
+    size_t parts = 1;
+    size_t brackets = 0;
+    for (size_t i = 0; i < text.size();) {
+        const char c = text[i];
+        if (c == '"' || c == '\'') {
+            i = skip_string(text, i);
+            continue;
+        }
+        if (c == '#') {
+            i = std::min(text.find('\n', i), text.size());
+            continue;
+        }
+        if (c == '.') ++parts;
+        if (c == '\n' || c == '=' || c == ',') parts = 1;
+        if (c == '[' || c == '{') ++brackets;
+        if ((c == ']' || c == '}') && brackets > 0) --brackets;
+        if (parts > limit || brackets > limit) {
+            const auto line = std::count(text.begin(), text.begin() + i, '\n') + 1;
+            throw limit_exceeded{CTOML_TOO_DEEP, static_cast<uint32_t>(line)};
+        }
+        ++i;
+    }
 }
 
 /* Whether the parser stumbles in these bytes without saying where. */
@@ -119,7 +173,12 @@ uint32_t stumbling_line(std::string_view text) {
 
 void parse(ctoml_document &document, std::string_view text) {
     try {
-        flatten_table(toml::parse(text), "", document.entries);
+        check_depth(text, document.limits.depth);
+        flatten_table(toml::parse(text), "", document);
+    } catch (const limit_exceeded &exceeded) {
+        document.status = exceeded.status;
+        document.error_line = exceeded.line;
+        return;
     } catch (const toml::parse_error &error) {
         document.message = std::string(error.description());
         document.error_line = error.source().begin.line;
@@ -135,16 +194,17 @@ void parse(ctoml_document &document, std::string_view text) {
         document.entries.begin(), document.entries.end(), [](const entry &a, const entry &b) {
             return a.line != b.line ? a.line < b.line : a.column < b.column;
         });
-    document.valid = true;
+    document.status = CTOML_VALID;
 }
 
 }  // namespace
 
 extern "C" {
 
-ctoml_document *ctoml_parse(const char *text, size_t count) {
+ctoml_document *ctoml_parse(const char *text, size_t count, ctoml_limits limits) {
     auto *document = new (std::nothrow) ctoml_document;
     if (!document) return nullptr;
+    document->limits = limits;
     try {
         parse(*document, std::string_view(text, count));
         return document;
@@ -157,7 +217,7 @@ ctoml_document *ctoml_parse(const char *text, size_t count) {
 
 void ctoml_free(ctoml_document *document) { delete document; }
 
-int ctoml_is_valid(const ctoml_document *document) { return document->valid; }
+ctoml_status ctoml_get_status(const ctoml_document *document) { return document->status; }
 
 ctoml_text ctoml_error_message(const ctoml_document *document) {
     return text_of(document->message);

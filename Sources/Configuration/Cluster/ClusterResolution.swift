@@ -262,11 +262,6 @@ struct ClusterResolution {
                     + "\(cluster.electionTimeoutMilliseconds)"
             )
         }
-        if cluster.snapshotBytesPerSecond == 0 {
-            problems.append(
-                "raft.snapshot.bytes.per.second is 0; expected 1 or more, or -1 for no limit"
-            )
-        }
         let files = [
             ("raft.tls.cert.file", cluster.tlsCertificateFile),
             ("raft.tls.key.file", cluster.tlsKeyFile),

@@ -59,19 +59,22 @@ extension ServerSettings {
                 "raft.election.timeout.ms",
                 \.cluster.electionTimeoutMilliseconds,
                 .duration(.milliseconds, 50...60_000),
-                "Time without a leader's word after which a follower stands for election; each draws between once and twice this."
+                "Time without a heartbeat after which a follower starts an election; each picks a random time between once and twice this."
             ),
             Setting(
                 "raft.heartbeat.interval.ms",
                 \.cluster.heartbeatIntervalMilliseconds,
                 .duration(.milliseconds, 5...10_000),
-                "Time between two words of an idle leader; at most a fifth of the election timeout."
+                "Time between two heartbeats; at most a fifth of the election timeout."
             ),
             Setting(
                 "raft.snapshot.bytes.per.second",
                 \.cluster.snapshotBytesPerSecond,
-                .bytes(-1...1 << 40),
-                "Snapshots a node sends, all followers together, so that catching up slows nobody."
+                ValueType<Int>.bytes(-1...1 << 40).excluding(
+                    0,
+                    allowed: "a size such as 65536, 64KiB or 1GiB, 1 to 1TiB, or -1 for no limit"
+                ),
+                "Rate at which a node sends snapshots, to all followers together."
             ),
             Setting(
                 "raft.snapshot.max.transfers",
@@ -82,19 +85,19 @@ extension ServerSettings {
             Setting(
                 "raft.tls.cert.file",
                 optional: \.cluster.tlsCertificateFile,
-                .text("FILE", "a file"),
+                .path("FILE", "a file"),
                 "Certificate of this node, PEM; with key and authority both sides prove who they are."
             ),
             Setting(
                 "raft.tls.key.file",
                 optional: \.cluster.tlsKeyFile,
-                .text("FILE", "a file"),
+                .path("FILE", "a file"),
                 "Its private key, PEM."
             ),
             Setting(
                 "raft.tls.ca.file",
                 optional: \.cluster.tlsAuthorityFile,
-                .text("FILE", "a file"),
+                .path("FILE", "a file"),
                 "Certificates of who may sign for nodes, PEM."
             ),
         ]

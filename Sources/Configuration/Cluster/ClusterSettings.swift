@@ -49,8 +49,9 @@ package struct ClusterPeer: Sendable, Equatable, CustomStringConvertible {
 
     init?(_ text: some StringProtocol) {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
+            .map(\.trimmed)
         guard parts.count == 2, let id = Int(parts[0]), ClusterPeer.ids.contains(id),
-            let address = SocketAddress(String(parts[1])), !parts[1].hasPrefix(":")
+            let address = ValueType<SocketAddress>.address.parse(parts[1]), !parts[1].hasPrefix(":")
         else { return nil }
         self.init(id: id, address: address)
     }
@@ -66,12 +67,13 @@ extension ValueType<[ClusterPeer]> {
         allowed: "ID@HOST:PORT of the other nodes with commas between, such as "
             + "2@node2:5001,3@node3:5001",
         parse: { text in
-            let parts = text.split(separator: ",", omittingEmptySubsequences: false)
-            let peers = parts.compactMap { ClusterPeer($0.drop { $0 == " " }) }
-            return peers.count == parts.count ? peers : nil
+            let parts = text.listItems
+            let peers = parts.compactMap { ClusterPeer($0) }
+            return !peers.isEmpty && peers.count == parts.count ? peers : nil
         },
         text: { $0.map(\.description).joined(separator: ",") },
-        plain: { $0.map(\.description).joined(separator: ",") }
+        plain: { $0.map(\.description).joined(separator: ",") },
+        form: .list
     )
 }
 
@@ -81,7 +83,7 @@ extension ValueType where Value: RawRepresentable<String> & CaseIterable {
         return Self(
             placeholder: names.joined(separator: "|"),
             allowed: "one of \(names.joined(separator: ", "))",
-            parse: { Value(rawValue: $0) },
+            parse: { Value(rawValue: $0.lowercased()) },
             text: { $0.rawValue },
             plain: { $0.rawValue }
         )

@@ -38,7 +38,7 @@ struct NodeEntries {
     private(set) var problems: [String] = []
 
     /// Takes `nodes[2].id` and its like; false when the key is no part of a node.
-    mutating func take(_ entry: TOMLFile.Entry, path: String) -> Bool {
+    mutating func take(_ entry: ConfigurationFile.Entry, path: String) -> Bool {
         guard
             entry.key == "nodes" || entry.key.hasPrefix("nodes[")
                 || entry.key.hasPrefix("nodes.")
@@ -92,7 +92,7 @@ struct NodeEntries {
         _ key: String,
         _ origin: ValueOrigin
     ) -> Located<Value>? {
-        if let value = type.parse(text) { return Located(value: value, origin: origin) }
+        if let value = type.parse(text.trimmed) { return Located(value: value, origin: origin) }
         problems.append("\(origin): \(key) is '\(text)'; expected \(type.allowed)")
         return nil
     }

@@ -33,12 +33,28 @@ typedef struct {
     uint32_t column;
 } ctoml_entry;
 
+typedef struct {
+    /* Parts of one dotted key, and arrays or inline tables inside each other. */
+    size_t depth;
+    /* Length of the path to a value. */
+    size_t key_bytes;
+    size_t entries;
+} ctoml_limits;
+
+typedef enum {
+    CTOML_VALID,
+    CTOML_NOT_TOML,
+    CTOML_TOO_DEEP,
+    CTOML_KEY_TOO_LONG,
+    CTOML_TOO_MANY_ENTRIES
+} ctoml_status;
+
 /* Never throws; NULL only when there is no memory. Free with ctoml_free. */
-ctoml_document *ctoml_parse(const char *text, size_t count);
+ctoml_document *ctoml_parse(const char *text, size_t count, ctoml_limits limits);
 void ctoml_free(ctoml_document *document);
 
-/* Whether the text is TOML; if not, message, line and column say what is wrong. */
-int ctoml_is_valid(const ctoml_document *document);
+/* Unless it is valid, the line says where; message and column go with CTOML_NOT_TOML. */
+ctoml_status ctoml_get_status(const ctoml_document *document);
 ctoml_text ctoml_error_message(const ctoml_document *document);
 uint32_t ctoml_error_line(const ctoml_document *document);
 uint32_t ctoml_error_column(const ctoml_document *document);

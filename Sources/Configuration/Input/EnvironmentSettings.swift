@@ -1,0 +1,108 @@
+import Platform
+
+/// The settings among the environment variables.
+///
+/// An empty variable is one that is not set: Compose passes unset variables on that way.
+struct EnvironmentSettings {
+    static let fileVariable = "CHRONIK_CONFIG"
+    /// The older name of metadata.acks, which is a flag.
+    private static let metadataVariable = "CHRONIK_USE_METADATA_WAL"
+
+    /// Those of Kafka's start scripts and of the JVM; no key of `server.properties` is behind them.
+    private static let launcherVariables = [
+        "HOME", "DIR", "VERSION", "DEBUG", "OPTS", "HEAP_", "JVM_", "JMX_", "GC_", "LOG4J_",
+        "TOOLS_",
+    ]
+
+    private static let byName = Dictionary(
+        ServerSettings.all.flatMap { setting in
+            ([setting.key] + setting.aliases).map { (Setting.environmentName(of: $0), setting) }
+        },
+        uniquingKeysWith: { first, _ in first }
+    )
+
+    /// The `CHRONIK_*` variables.
+    private(set) var chronik = SettingSource(dialect: .chronik)
+    /// The `KAFKA_*` variables, which count only with `kafka.env.enable`.
+    private(set) var kafka = SettingSource(dialect: .kafka)
+    private var renames: [String] = []
+
+    init(_ environment: [String: String]) {
+        for (name, value) in environment.sorted(by: { $0.key < $1.key })
+        where !value.unquoted.isEmpty && !Self.isOfService(name, value) {
+            if name.hasPrefix("CHRONIK_") { readChronik(name, value) }
+            if name.hasPrefix("KAFKA_") { readKafka(name, value) }
+        }
+    }
+
+    /// What to say while the `KAFKA_*` variables do not count.
+    var ignoredKafkaWarnings: [String] {
+        var found: [String] = []
+        if !renames.isEmpty {
+            found.append(
+                "KAFKA_* variables are ignored unless CHRONIK_KAFKA_ENV_ENABLE=true; set that, or "
+                    + "rename \(renames.joined(separator: ", "))"
+            )
+        }
+        return found + KafkaOnlyKeys(kafka.kafkaOnlyKeys).ignoredWarnings
+    }
+
+    /// Whether Kubernetes set it, as it does in every pod beside a Service of that name.
+    private static func isOfService(_ name: String, _ value: String) -> Bool {
+        name.hasSuffix("_SERVICE_HOST") || name.contains("_SERVICE_PORT")
+            || value.hasPrefix("tcp://") || value.hasPrefix("udp://")
+            || ["_TCP_", "_UDP_"].contains { name.contains("_PORT_") && name.contains($0) }
+    }
+
+    private mutating func readChronik(_ name: String, _ value: String) {
+        if let setting = Self.byName[name] {
+            chronik.add(
+                Assignment(setting: setting, name: name, value: value, origin: .environment(name))
+            )
+        } else if name == Self.metadataVariable {
+            readMetadataVariable(value)
+        } else if name != Self.fileVariable {
+            let known = Self.byName.keys.sorted() + [Self.fileVariable, Self.metadataVariable]
+            let near = Spelling.suggestion(for: name, among: known)
+            chronik.problems.append("unknown environment variable \(name)\(near)")
+        }
+    }
+
+    private mutating func readMetadataVariable(_ value: String) {
+        let name = Self.metadataVariable
+        guard let isLeader = ValueType.flag.parse(value.unquoted),
+            let setting = ServerSettings.named("metadata.acks")
+        else {
+            chronik.problems.append("\(name) is '\(value)'; expected true or false")
+            return
+        }
+        let wanted = (isLeader ? MetadataAcks.leader : .quorum).rawValue
+        guard let acks = chronik.assignment(for: setting.key) else {
+            chronik.add(
+                Assignment(setting: setting, name: name, value: wanted, origin: .environment(name))
+            )
+            return
+        }
+        if acks.value.unquoted.lowercased() != wanted {
+            chronik.problems.append(
+                "\(name) is '\(value)' and \(acks.name) is '\(acks.value)'; they contradict each other"
+            )
+        }
+    }
+
+    private mutating func readKafka(_ name: String, _ value: String) {
+        // Bitnami's images put CFG_ before the key.
+        let rest = name.dropFirst((name.hasPrefix("KAFKA_CFG_") ? "KAFKA_CFG_" : "KAFKA_").count)
+        guard !Self.launcherVariables.contains(where: { rest.hasPrefix($0) }) else { return }
+        let origin = ValueOrigin.environment(name)
+        if let setting = Self.byName["CHRONIK_" + rest] {
+            kafka.add(Assignment(setting: setting, name: name, value: value, origin: origin))
+            renames.append("\(name) to CHRONIK_\(rest)")
+        } else {
+            let key = rest.lowercased().split(separator: "_").joined(separator: ".")
+            kafka.kafkaOnlyKeys.append(
+                KafkaOnlyKey(key: key, name: name, value: value, origin: origin)
+            )
+        }
+    }
+}

@@ -1,0 +1,128 @@
+import Platform
+
+/// A value for a setting, as it was written.
+struct Assignment {
+    let setting: Setting
+    /// The key, variable or option that was used.
+    let name: String
+    var value: String
+    let origin: ValueOrigin
+
+    /// The name with its place, to begin a message with.
+    var subject: String { if case .file = origin { "\(origin): \(name)" } else { name } }
+}
+
+/// What one place says: the file, the `KAFKA_*` or `CHRONIK_*` variables, or the command line.
+struct SettingSource {
+    /// Kafka's sources may hold keys that are no settings here; in ours those are mistakes.
+    enum Dialect { case chronik, kafka }
+
+    let dialect: Dialect
+    private(set) var assignments: [Assignment] = []
+    var kafkaOnlyKeys: [KafkaOnlyKey] = []
+    var nodes = NodeEntries()
+    var problems: [String] = []
+    var warnings: [String] = []
+
+    init(dialect: Dialect) { self.dialect = dialect }
+
+    /// Of repeated options the last wins, but those of a list add up.
+    init(options: [Assignment]) {
+        dialect = .chronik
+        for var option in options {
+            if option.setting.form == .list, let before = assignment(for: option.setting.key) {
+                let items = before.value.unquoted.listItems
+                let more = option.value.unquoted.listItems.filter { !items.contains($0) }
+                option.value = (items + more).joined(separator: ",")
+                assignments.removeAll { $0.setting.key == option.setting.key }
+            }
+            assignments.append(option)
+        }
+    }
+
+    init(file: ConfigurationFile) {
+        dialect = ConfigurationFile.isProperties(file.path) ? .kafka : .chronik
+        for entry in joiningArrays(file) {
+            if nodes.take(entry, path: file.path) { continue }
+            let origin = ValueOrigin.file(file.path, line: entry.line)
+            if let setting = ServerSettings.named(entry.key) {
+                // Kafka's templates leave what is optional empty.
+                if dialect == .kafka, entry.value.trimmed.isEmpty, setting.defaultText == nil {
+                    continue
+                }
+                add(
+                    Assignment(
+                        setting: setting,
+                        name: entry.key,
+                        value: entry.value,
+                        origin: origin
+                    )
+                )
+            } else if dialect == .kafka {
+                kafkaOnlyKeys.append(
+                    KafkaOnlyKey(
+                        key: entry.key,
+                        name: entry.key,
+                        value: entry.value,
+                        origin: origin
+                    )
+                )
+            } else {
+                let near = Spelling.suggestion(for: entry.key, among: ServerSettings.names)
+                problems.append("\(origin): unknown setting \(entry.key)\(near)")
+            }
+        }
+        problems += nodes.problems
+    }
+
+    /// The one that counts.
+    func assignment(for key: String) -> Assignment? { assignments.last { $0.setting.key == key } }
+
+    /// Settles what happens when the setting is given already, under this name or another.
+    mutating func add(_ new: Assignment) {
+        guard let index = assignments.firstIndex(where: { $0.setting.key == new.setting.key })
+        else {
+            assignments.append(new)
+            return
+        }
+        let old = assignments[index]
+        guard old.value.unquoted != new.value.unquoted else { return }
+        let place =
+            if case .file(_, let line) = old.origin { "in line \(line)" } else { "by \(old.name)" }
+        // Kafka takes the last of repeated keys, prefers log.dirs to log.dir, and refuses two ids.
+        guard dialect == .kafka, old.name == new.name || new.setting.key != "node.id" else {
+            problems.append("\(new.subject) was already set \(place)")
+            return
+        }
+        let keepsOld =
+            old.name.lowercased().hasSuffix("dirs") && new.name.lowercased().hasSuffix("dir")
+        if !keepsOld { assignments[index] = new }
+        warnings.append(
+            "\(new.subject) was already set \(place); '\(assignments[index].value)' is used"
+        )
+    }
+
+    /// Makes `peers[0]` and `peers[1]` one value with commas between.
+    private mutating func joiningArrays(_ file: ConfigurationFile) -> [ConfigurationFile.Entry] {
+        var joined: [ConfigurationFile.Entry] = []
+        for entry in file.entries {
+            let key = String(entry.key.prefix { $0 != "[" })
+            guard let setting = ServerSettings.named(key), entry.key.hasSuffix("]"),
+                let index = Int(entry.key.dropFirst(key.count + 1).dropLast())
+            else {
+                joined.append(entry)
+                continue
+            }
+            if index == 0 || joined.last?.key != key {
+                joined.append(.init(key: key, value: entry.value, line: entry.line))
+            } else if setting.form == .list || setting.form == .listeners {
+                joined[joined.count - 1].value += "," + entry.value
+            } else if index == 1 {
+                problems.append(
+                    "\(file.path):\(entry.line): \(key) is an array; expected one value"
+                )
+            }
+        }
+        return joined
+    }
+}

@@ -1,0 +1,104 @@
+import Platform
+
+/// A key of a properties file, or a `KAFKA_*` variable, that is no setting here.
+struct KafkaOnlyKey {
+    /// As `server.properties` spells it.
+    let key: String
+    /// As it was written.
+    let name: String
+    /// May be a password, and is never printed.
+    let value: String
+    let origin: ValueOrigin
+}
+
+/// Decides what becomes of Kafka's keys that are no settings here: each is named once.
+///
+/// A key that would protect the broker in Kafka is an error, since starting without it would
+/// leave the broker open. Other security keys get a warning of their own, and the rest share one.
+struct KafkaOnlyKeys {
+    private enum Kind { case protection, security, voters, other }
+
+    private static let securityParts: Set<Substring> = [
+        "ssl", "sasl", "acl", "authorizer", "principal", "delegation", "super",
+    ]
+    private static let noSecurity = "clients connect without TLS, authentication or ACLs"
+
+    /// The last of each key, in the order of first mention.
+    private var keys: [KafkaOnlyKey] = []
+
+    init(_ given: [KafkaOnlyKey]) {
+        var positions: [String: Int] = [:]
+        for key in given {
+            if let position = positions[key.key] {
+                keys[position] = key
+            } else {
+                positions[key.key] = keys.count
+                keys.append(key)
+            }
+        }
+    }
+
+    func value(of key: String) -> String? {
+        keys.first { $0.key == key }.map(\.value.unquoted).flatMap { $0.isEmpty ? nil : $0 }
+    }
+
+    var problems: [String] {
+        of(.protection).map { key in
+            let place = if case .file = key.origin { "\(key.origin): " } else { "" }
+            return "\(place)\(key.name) asks for security that is not supported: "
+                + "\(Self.noSecurity), and TLS between nodes is set with raft.tls.*; remove it to "
+                + "run without"
+        }
+    }
+
+    /// When the keys' source counts.
+    var warnings: [String] { warnings(security: of(.security)) }
+
+    /// When their source is ignored as a whole, and so asks for nothing.
+    var ignoredWarnings: [String] { warnings(security: of(.protection) + of(.security)) }
+
+    private func warnings(security: [KafkaOnlyKey]) -> [String] {
+        var found: [String] = []
+        if !security.isEmpty {
+            found.append(
+                "Kafka's security settings are not supported, and \(Self.noSecurity); ignored: "
+                    + security.map(\.name).joined(separator: ", ")
+            )
+        }
+        found += of(.voters).map {
+            "\($0.name) is ignored; nodes form a cluster only through peers and raft.addr"
+        }
+        let other = of(.other).map { key in
+            let typed = key.key.lowercased()
+            let near = ServerSettings.names.first {
+                abs($0.utf8.count - typed.utf8.count) <= 2 && Spelling.distance(typed, $0) <= 2
+            }
+            return key.name + (near.map { " (did you mean \($0)?)" } ?? "")
+        }
+        if !other.isEmpty {
+            found.append(
+                "not settings of this server, and ignored: \(other.joined(separator: ", "))"
+            )
+        }
+        return found
+    }
+
+    private func of(_ kind: Kind) -> [KafkaOnlyKey] { keys.filter { Self.kind(of: $0) == kind } }
+
+    private static func kind(of key: KafkaOnlyKey) -> Kind {
+        let value = key.value.unquoted
+        guard !value.isEmpty else { return .other }
+        switch key.key.lowercased() {
+        case "authorizer.class.name", "create.topic.policy.class.name",
+            "alter.config.policy.class.name":
+            return .protection
+        case "security.inter.broker.protocol", "security.protocol":
+            return value.uppercased() == "PLAINTEXT" ? .other : .protection
+        case "controller.quorum.voters", "controller.quorum.bootstrap.servers":
+            return value.listItems.count > 1 ? .voters : .other
+        case let name:
+            let parts = name.split(separator: ".")
+            return parts.contains(where: securityParts.contains) ? .security : .other
+        }
+    }
+}

@@ -1,0 +1,105 @@
+import Platform
+
+/// All settings as a page of Markdown; `docs/configuration.md` is this text.
+enum ReferencePage {
+    static func text() -> String {
+        var text = introduction
+        for group in ServerSettings.groups {
+            text += "\n## \(group.heading)\n\n| key | default | allowed | what it does |\n"
+            text += "|---|---|---|---|\n"
+            for setting in group.settings {
+                let names = [setting.key] + setting.aliases + setting.otherOptions
+                let key = names.map { "`\($0)`" }.joined(separator: ", ")
+                let fallback = setting.defaultText.map { "`\($0)`" } ?? ""
+                text += "| \(key) | \(fallback) | \(setting.allowed) | \(setting.help) |\n"
+            }
+        }
+        return text + nodes + values + kafka + limits
+    }
+
+    private static let introduction = """
+        # Configuration
+
+        Every setting is a key of the file given with `--config`, an environment variable and an
+        option: `listen.addr`, `CHRONIK_LISTEN_ADDR` and `--listen-addr` are one. Options win over
+        the environment, the environment over the file, the file over the defaults.
+        `--set KEY=VALUE` sets any key. The file is TOML, or [Kafka's](#coming-from-kafka)
+        `server.properties`. Below the tables: [how values are written](#values) and
+        [the nodes of a cluster](#nodes-in-the-file).
+
+        `--config-check` prints the settings that would be used and where each comes from; it exits
+        with 0, or with 78 and every error found. `--config-reference` prints this page.
+
+        """
+
+    private static let nodes = """
+
+        ## Nodes in the file
+
+        A `[[nodes]]` table per node replaces `peers`, so that one file serves every node;
+        [cluster.md](cluster.md) has an example, and [guarantees.md](guarantees.md) explains
+        `metadata.acks` and `min.insync.replicas`.
+
+        | key of a node | what it says |
+        |---|---|
+        | `id` | Its id, \(ClusterPeer.ids.lowerBound) or more. |
+        | `kafka_addr` | Where it accepts Kafka clients, and where they reach it. |
+        | `raft_addr` | Where it accepts other nodes, and where they reach it. |
+        | `advertised_kafka_addr` | Where clients reach it, when that is another address. |
+        | `advertised_raft_addr` | Where nodes reach it, when that is another address. |
+        | `rack` | Its rack. |
+
+        A node's own `listen.addr`, `advertised.addr`, `raft.addr`, `advertised.raft.addr` and
+        `broker.rack`, where they are set, win over its entry.
+
+        """
+
+    private static let values = """
+
+        ## Values
+
+        | kind | how it is written |
+        |---|---|
+        | size | `65536`, `64KiB`, `1.5GiB`. `2GiB`, `2Gi` and `2G` are powers of 1024, `2GB` is a power of 1000. |
+        | duration | `500ms`, `30s`, `5m`, `1h30m`, `7 days`. A bare number counts in the unit that the key ends in; `log.retention.hours = "90m"` is 90 minutes. |
+        | path | `~` and `$HOME` at the start are the home directory; any other variable is an error. If the path as written is already in use, it is kept, with a warning. |
+        | list | Commas between the items, a TOML array, or the option repeated. |
+
+        Letter case does not matter in units, booleans and choices, and `WARN` is `warning`. White
+        space and one pair of quotes around a value are removed. An empty variable is not set. Every
+        alias of a key is a variable and an option too: `CHRONIK_BROKER_ID`, `--log-dirs`.
+
+        """
+
+    private static let kafka = """
+
+        ## Coming from Kafka
+
+        A file whose name ends in `.properties` is read with Java's syntax. `KAFKA_*` variables,
+        also spelled `KAFKA_CFG_*`, follow the same rules when `kafka.env.enable` is true; otherwise a
+        warning names each with its `CHRONIK_*` spelling. What neither sets has the default of this
+        page, not Kafka's.
+
+        | what Kafka's configuration has | what happens |
+        |---|---|
+        | a key of this page | It is used. Of repeated keys the last counts. |
+        | any other key | It is ignored, and one warning names all such keys. Their values are never printed. |
+        | several `listeners` | One is served. Those of the controller are not opened, nor is the one between brokers if there is another. More than one for clients is an error. |
+        | a listener or `security.inter.broker.protocol` with SSL or SASL, `authorizer.class.name`, a policy class | An error: the broker would be open without it. |
+        | other `ssl.*`, `sasl.*` and ACL keys | They are ignored, with a warning of their own. |
+        | `controller.quorum.voters` | It is ignored. A cluster needs `peers` and `raft.addr`. |
+        | several `log.dirs` | An error. |
+        | `default.replication.factor` or `min.insync.replicas` on a standalone node | 1 is accepted, more is an error. |
+
+        """
+
+    private static let limits = """
+
+        ## Limits of a file
+
+        A file has at most \(ByteSize.text(TextFile.maxBytes)) and \(ConfigurationFile.maxEntries) values. A key has at most \(ConfigurationFile.maxKeyBytes) bytes, the names
+        of its tables included. Dotted keys, arrays and inline tables nest at most \(ConfigurationFile.maxDepth) deep.
+        The encoding is UTF-8, or UTF-16 with a byte order mark; a properties file may be ISO 8859-1.
+
+        """
+}

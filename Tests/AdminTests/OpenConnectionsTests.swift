@@ -1,0 +1,27 @@
+import Testing
+
+@testable import AdminHTTP
+
+@Suite struct `Which admin connection is closed` {
+    @Test func `the one whose last request is oldest`() {
+        var connections = OpenConnections(limit: 2)
+        var closed = [connections.accept(1), connections.accept(2)]
+        connections.respond(1)
+        closed += [connections.accept(3), connections.accept(4)]
+        connections.remove(3)
+        closed.append(connections.accept(5))
+        #expect(closed == [[], [], [2], [1], []])
+    }
+
+    @Test func `not one that waits for the node, until it is answered`() {
+        var connections = OpenConnections(limit: 1)
+        var closed = [connections.accept(1)]
+        let first = connections.waitForNode(1)
+        closed += [connections.accept(2), connections.accept(3)]
+        let second = connections.waitForNode(3)
+        connections.respond(1)
+        closed.append(connections.accept(4))
+        #expect(first && !second)
+        #expect(closed == [[], [], [2], [3, 1]])
+    }
+}

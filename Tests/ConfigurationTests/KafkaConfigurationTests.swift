@@ -1,0 +1,171 @@
+import Platform
+import Testing
+
+@testable import Configuration
+
+@Suite struct `Java's properties syntax` {
+    private func read(_ text: String) throws -> [String] {
+        try PropertiesFile.entries(of: text, path: "p").map { "\($0.line) \($0.key)|\($0.value)" }
+    }
+
+    @Test func `separators, comments and line ends`() throws {
+        let text = "a=1\r\n  b : 2\rc 3\n\n# d=4\\\n\t! e\nf\ng==h:1 # i\n"
+        #expect(try read(text) == ["1 a|1", "2 b|2", "3 c|3", "7 f|", "8 g|=h:1 # i"])
+    }
+
+    @Test func `continued lines and escapes`() throws {
+        let text = #"""
+            a=1,\
+               #2,\
+               3
+            b\ c\=d=\\
+            e=h\:1\t\u00e9\ud83d\ude00\q
+            f=end\
+            """#
+        #expect(try read(text) == ["1 a|1,#2,3", "4 b c=d|\\", "5 e|h:1\té😀q", "6 f|end"])
+    }
+
+    @Test(arguments: ["a=C:\\users", "a=\\u12", "a=\\u+123", "[wal]\nprofile=low", "a\u{0}=1"])
+    func `what is no properties file is refused with its line`(_ text: String) {
+        let error = #expect(throws: ConfigurationError.self) { _ = try read("\n" + text) }
+        #expect(error?.message.hasPrefix("p:2: ") == true)
+    }
+}
+
+@Suite struct `Kafka's configuration` {
+    @Test func `a combined node's file is read, and each foreign key is named once`() throws {
+        let parsed = try Parsed(
+            properties: """
+                process.roles=broker,controller
+                node.id=7
+                broker.id=7
+                listeners=CLIENT://:9192,QUORUM://:9193
+                advertised.listeners=QUORUM://q:9193,CLIENT://kafka:9192
+                controller.listener.names=QUORUM
+                listener.security.protocol.map=QUORUM:PLAINTEXT,CLIENT:PLAINTEXT,SSL:SSL
+                num.io.threads=8
+                log.dirs=/var/lib/a\u{20}
+                log.dir=/var/lib/b
+                num.io.threads=16
+                num.partitions=2
+                num.partitions=3
+                default.replication.factor=1
+                min.insync.replicas=1
+                broker.rack=r1
+                authorizer.class.name=
+                log.retention.ms=
+                log.retention.hour=1
+                """
+        )
+        let server = parsed.server
+        #expect(
+            server.nodeID == 7 && server.dataDirectory == "/var/lib/a" && server.numPartitions == 3
+        )
+        #expect("\(server.listenAddress)" == "0.0.0.0:9192")
+        #expect(server.advertisedAddress == SocketAddress(host: "kafka", port: 9192))
+        #expect(server.retentionMilliseconds == 604_800_000)
+        let said = parsed.warnings.joined(separator: "\n")
+        for text in [
+            "process.roles", "num.io.threads", "broker.rack", "not opened: QUORUM://:9193",
+            "log.retention.hour (did you mean log.retention.hours?)",
+        ] {
+            #expect(said.ranges(of: text).count == 1, "\(text) in \(said)")
+        }
+    }
+
+    @Test func `TOML under that name means what it did`() throws {
+        let parsed = try Parsed(properties: "data.dir = '/a\\b' # here\n[wal]\nprofile = 'low'")
+        #expect(parsed.server.dataDirectory == "/a\\b" && parsed.server.walProfile == "low")
+    }
+
+    @Test(arguments: [
+        "listeners=SSL://:9093", "listeners=PLAINTEXT://:9092,sasl_plaintext://:9093",
+        "advertised.listeners=SASL_SSL://a:9093",
+        "listeners=PLAINTEXT://:9092\nlistener.security.protocol.map=PLAINTEXT:SSL",
+        "listeners=PLAINTEXT://:1,CONTROLLER://:2\nlistener.security.protocol.map=CONTROLLER:SSL",
+        "authorizer.class.name=Authorizer", "security.inter.broker.protocol=SSL",
+        "create.topic.policy.class.name=Policy",
+    ])
+    func `protection that is not there is refused, also under a stronger option`(_ text: String) {
+        let message = Parsed.refusal {
+            try Parsed("standalone --listen-addr 127.0.0.1:1", properties: text)
+        }
+        #expect(message.hasPrefix("server.properties:1: ") && message.contains("not supported"))
+    }
+
+    @Test func `other security keys have their own warning, without their values`() throws {
+        let parsed = try Parsed(
+            properties: "ssl.key.password=hunter2\nlistener.name.a.plain.sasl.jaas.config=hunter2"
+        )
+        #expect(
+            parsed.warnings == [
+                "Kafka's security settings are not supported, and clients connect without TLS, "
+                    + "authentication or ACLs; ignored: ssl.key.password, "
+                    + "listener.name.a.plain.sasl.jaas.config"
+            ]
+        )
+    }
+
+    @Test(arguments: [
+        ("listeners=CONTROLLER://:9093", "exactly one listener"),
+        (
+            "listeners=A://:1,B://:2\nlistener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT",
+            "exactly one"
+        ),
+        ("listeners=OUTSIDE://:1", "protocol of listener OUTSIDE is unknown"),
+        (
+            "listeners=A://:1,PLAINTEXT://:2\nadvertised.listeners=PLAINTEXT://a:2\n"
+                + "listener.security.protocol.map=A:PLAINTEXT", "advertise that one"
+        ),
+        ("log.dirs=/a,/b", "one directory"), ("node.id=1\nbroker.id=2", "already set"),
+        ("log.cleanup.policy=", "only delete"), ("log.cleanup.policy=compact", "only delete"),
+        ("min.insync.replicas=2\nnum.io.threads=1", "for nodes of a cluster"),
+    ])
+    func `what cannot be done as asked is refused`(_ text: String, _ reason: String) {
+        #expect(Parsed.refusal { try Parsed(properties: text) }.contains(reason))
+    }
+
+    @Test func `a quorum of several is not taken for a cluster in silence`() throws {
+        let parsed = try Parsed("start", properties: "controller.quorum.voters=1@a:1,2@b:1,3@c:1")
+        #expect(parsed.cluster == nil)
+        #expect(parsed.warnings.first?.contains("only through peers") == true)
+    }
+
+    private let container = [
+        "KAFKA_LISTENERS": "CONTROLLER://:29093,OUTSIDE://:9092,PLAINTEXT://:19092",
+        "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://broker:19092,OUTSIDE://localhost:9092",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "OUTSIDE:PLAINTEXT",
+        "KAFKA_CFG_LOG_RETENTION_HOURS": "-1", "KAFKA_NODE_ID": "4", "KAFKA_NUM_PARTITIONS": "4",
+        "KAFKA_HEAP_OPTS": "-Xmx1G", "KAFKA_PORT": "tcp://10.0.0.1:9092",
+    ]
+
+    @Test func `variables are named with our spelling, and change nothing`() throws {
+        let more = ["KAFKA_AUTHORIZER_CLASS_NAME": "Authorizer", "KAFKA_MAX_CONNECTIONS": "many"]
+        let parsed = try Parsed(environment: container.merging(more) { $1 })
+        #expect(parsed.server.origins.isEmpty)
+        let said = parsed.warnings.joined(separator: "\n")
+        #expect(said.contains("KAFKA_CFG_LOG_RETENTION_HOURS to CHRONIK_LOG_RETENTION_HOURS"))
+        #expect(said.contains("KAFKA_ADVERTISED_LISTENERS to CHRONIK_ADVERTISED_LISTENERS"))
+        #expect(said.contains("KAFKA_AUTHORIZER_CLASS_NAME"))
+        #expect(!said.contains("KAFKA_HEAP_OPTS") && !said.contains("KAFKA_PORT"))
+    }
+
+    @Test func `variables count on request, above the file and below ours`() throws {
+        let parsed = try Parsed(
+            environment: container.merging(["CHRONIK_NODE_ID": "5"]) { $1 },
+            toml: "kafka.env.enable = true\nnum.partitions = 3"
+        )
+        let server = parsed.server
+        #expect(
+            server.nodeID == 5 && server.numPartitions == 4 && server.retentionMilliseconds == -1
+        )
+        #expect("\(server.listenAddress)" == "0.0.0.0:9092")
+        #expect(server.advertisedAddress == SocketAddress(host: "localhost", port: 9092))
+        #expect(!parsed.warnings.joined().contains("CHRONIK_"))
+        let secure = ["KAFKA_AUTHORIZER_CLASS_NAME": "Authorizer"]
+        #expect(
+            Parsed.refusal { try Parsed("standalone --kafka-env-enable", environment: secure) }
+                != ""
+        )
+    }
+}
