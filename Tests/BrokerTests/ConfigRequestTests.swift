@@ -167,6 +167,14 @@ import Testing
         let responses = try cluster.ask(request, version: 2).responses
         #expect(responses.map(\.errorCode) == expected.map(\.rawValue))
         #expect(cluster.machine(1).image.sortedTopics.map(\.configs.count) == [0, 1])
+
+        request.resources = Array(
+            repeating: request.resources[0],
+            count: MetadataChanges.maxItems + 1
+        )
+        let refused = try cluster.ask(request, version: 2).responses
+        #expect(Set(refused.map(\.errorCode)) == [ErrorCode.policyViolation.rawValue])
+        #expect(refused.compactMap(\.errorMessage).count == 1)
     }
 
     @Test func `descriptions stop at the response's limit, and the rest is refused`() throws {

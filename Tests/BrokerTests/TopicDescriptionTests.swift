@@ -51,6 +51,19 @@ import Testing
         #expect(topics.allSatisfy { $0.errorCode == ErrorCode.invalidRequest.rawValue })
     }
 
+    @Test func `one request tries to create no more topics than the limit`() throws {
+        // Each attempt after the first fails, with an error that tells it from no attempt.
+        let cluster = try NodeCluster(1, seed: 308, change: { $0.broker.maxPartitions = 1 })
+        let limit = MetadataChanges.maxItems
+        var request = Self.metadata((0..<limit + 5).map { ("t\($0)", .zero) })
+        request.allowAutoTopicCreation = true
+        let codes = try cluster.ask(request, version: 13).topics.map(\.errorCode)
+        try #require(codes.count == limit + 5)
+        #expect(codes[0] == 0)
+        #expect(Set(codes[1..<limit]) == [ErrorCode.invalidPartitions.rawValue])
+        #expect(Set(codes[limit...]) == [ErrorCode.unknownTopicOrPartition.rawValue])
+    }
+
     @Test func `authorized operations are given where they are asked for`() throws {
         let cluster = try NodeCluster(1, seed: 302)
         try cluster.createTopic("t", on: [[1]])

@@ -39,7 +39,7 @@ struct DescribeConfigsHandler: RequestHandler {
         }
         // A name of a few bytes asks for kilobytes. The other half of the limit is left for the
         // refusals, which are about as long as the request's entries.
-        let limit = max(16 << 20, broker.settings.memoryBytes / 8) / 2
+        let limit = context.limits.maxResponseBytes / 2
         var bytes = 0
         var response = DescribeConfigsResponse()
         for resource in resources {
