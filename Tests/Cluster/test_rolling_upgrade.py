@@ -8,13 +8,12 @@ import itertools
 import os
 
 import pytest
-from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
-from confluent_kafka.admin import AdminClient
 from kafka import KafkaAdminClient
 from kafka.errors import InvalidUpdateVersionError
 
+import group_offsets
 from broker import SERVER
-from cluster import METADATA, SECONDS, eventually
+from cluster import METADATA, eventually
 from load import ProducerLoad, SteadyConsumerLoad, create_topic
 
 pytestmark = pytest.mark.upgrade
@@ -42,7 +41,7 @@ class LoadedCluster:
             ProducerLoad(cluster, history, topic, PARTITIONS, rate=200, **options).start()
             for options in ({"idempotent": True}, {"idempotent": False})
         ]
-        self.committed = None
+        self.committed = {}
         self.work()
 
     def work(self):
@@ -51,15 +50,10 @@ class LoadedCluster:
         for producer in self.producers:
             producer.wait_acknowledged(50)
         create_topic(self.cluster, self.history, f"made-{step}", config={"retention.ms": "-1"})
-        admin = AdminClient({"bootstrap.servers": self.cluster.bootstrap, "log_level": 0})
-        if self.committed:
-            asked = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(GROUP)])
-            (place,) = asked[GROUP].result(SECONDS).topic_partitions
-            assert place.offset == self.committed
-        commit = ConsumerGroupTopicPartitions(GROUP, [TopicPartition(self.topic, 0, step)])
-        answer = admin.alter_consumer_group_offsets([commit])[GROUP].result(SECONDS)
-        assert [place.error for place in answer.topic_partitions] == [None]
-        self.committed = step
+        address = self.cluster.up[0].address
+        assert group_offsets.committed(address, GROUP) == self.committed
+        group_offsets.commit(address, GROUP, self.topic, 0, step)
+        self.committed = {f"{self.topic}-0": [step, ""]}
 
     def restart(self, node, server, *options, crashes=False):
         self.history.add("fault", fault="kill" if crashes else "restart", node=node.number)

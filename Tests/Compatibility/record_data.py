@@ -134,7 +134,8 @@ class Workload:
         place = TopicPartition("codecs", partition, offset, metadata=note)
         assert consumer.commit(offsets=[place], asynchronous=False)[0].error is None
         consumer.close()
-        self.commits.setdefault(group, {})[f"codecs-{partition}"] = [offset, note]
+        # confluent-kafka sends the terminator of its C string, too.
+        self.commits.setdefault(group, {})[f"codecs-{partition}"] = [offset, note + "\0"]
 
     def write_round(self, number):
         for partition, codec in enumerate(CODECS):

@@ -5,11 +5,11 @@ import hashlib
 import struct
 
 from confluent_kafka import (
-    ConsumerGroupTopicPartitions,
     TopicCollection,
 )
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource
 
+import group_offsets
 from broker import Broker
 from cluster import Cluster, eventually
 from kafka_wire import NOT_LEADER_OR_FOLLOWER, ReplicaReader
@@ -141,14 +141,12 @@ def content(nodes):
     admin = admin_client(nodes)
     listed = admin.list_topics(timeout=SECONDS)
     names = sorted(name for name in listed.topics if not name.startswith("__"))
-    groups = admin.list_consumer_groups(request_timeout=SECONDS).result()
-    assert not groups.errors, groups.errors
     return {
         "cluster_id": listed.cluster_id,
         "topics": {name: topic_content(nodes, admin, name) for name in names},
         "groups": {
-            group: committed_offsets(admin, group)
-            for group in sorted(group.group_id for group in groups.valid)
+            group: group_offsets.committed(nodes.addresses[0], group)
+            for group in group_offsets.groups(nodes.addresses)
         },
     }
 
@@ -196,11 +194,3 @@ def read_log(nodes, topic, partition):
 
 def digest(batches):
     return hashlib.sha256(b"".join(batches)).hexdigest()
-
-
-def committed_offsets(admin, group):
-    asked = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])
-    return {
-        f"{place.topic}-{place.partition}": [place.offset, place.metadata or ""]
-        for place in asked[group].result(SECONDS).topic_partitions
-    }

@@ -6,9 +6,9 @@ import struct
 import tarfile
 
 import pytest
-from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import NewTopic
 
+import group_offsets
 import record_batches
 from record_data import TIMESTAMP
 from releases import FOLDER, RELEASES
@@ -68,8 +68,7 @@ def test_it_takes_new_writes_and_keeps_them_through_a_crash(path, tmp_path):
         admin = admin_client(nodes)
         admin.create_topics([NewTopic("deleted", 1, nodes.replicas)])["deleted"].result(SECONDS)
         for group in before["groups"]:
-            commit = ConsumerGroupTopicPartitions(group, [TopicPartition("codecs", 4, 9)])
-            admin.alter_consumer_group_offsets([commit])[group].result(SECONDS)
+            group_offsets.commit(nodes.addresses[0], group, "codecs", 4, 9)
         nodes.kill()
         nodes.start()
 
