@@ -73,23 +73,21 @@ import Testing
 
     private static func key<R: KafkaRequest>(_ request: R) -> APIKey { R.apiKey }
 
-    @Test func `every API refuses the versions around those it has`() async throws {
+    @Test func `a version that an API never had ends the connection`() async throws {
         let node = try await TestNode.start()
         defer { TestNode.remove(node.directory) }
-        try await node.client { client in
-            for (api, versions) in SupportedAPIs.versions where api != .apiVersions {
-                for version in [versions.lowerBound - 1, versions.upperBound + 1] {
+        for (api, versions) in SupportedAPIs.versions where api != .apiVersions {
+            for version in [-1, versions.upperBound + 1] {
+                let answer = try await node.client { client in
                     var writer = ByteWriter(capacity: 16)
                     writer.write(api.rawValue)
                     writer.write(version)
                     writer.write(Int32(api.rawValue))
                     writer.write(Int16(-1))
                     try await client.send(writer.finishContiguous())
-                    let answer = try #require(try await client.receive(), "\(api) v\(version)")
-                    #expect(answer.loadBigEndian(at: 0) as Int32 == Int32(api.rawValue))
-                    let code: Int16 = answer.loadBigEndian(at: 4)
-                    #expect(code == ErrorCode.unsupportedVersion.rawValue)
+                    return try await client.receive()
                 }
+                #expect(answer == nil, "\(api) v\(version)")
             }
         }
         try await node.stop()

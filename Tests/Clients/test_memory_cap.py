@@ -1,0 +1,350 @@
+"""Under a 1 GiB cap, others are served beside stalled readers and requests past a limit.
+
+The cap is RLIMIT_DATA, which needs no privilege and aborts the server at its first allocation past
+it. A cgroup would also charge the kernel's send queues, so the tests add those to the peak resident
+size and hold the sum to the cap.
+"""
+
+import contextlib
+import itertools
+import pathlib
+import random
+import re
+import resource
+import shutil
+import struct
+import time
+import urllib.request
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+import record_batches
+from broker import Broker
+from raw_requests import (
+    RawClient,
+    array,
+    ask,
+    blob,
+    fetch,
+    first_partition_error,
+    frame,
+    of_topic,
+    pack,
+    produce,
+    string,
+)
+
+MIB = 1 << 20
+CAP = 1024 * MIB
+MEMORY = 256 * MIB
+READERS = 1000
+CONNECTIONS = 1200
+# What follows from that memory.
+MESSAGE_BYTES, ELEMENTS, RESPONSE_MEMORY = MEMORY // 8, 131_072, MEMORY // 4
+
+BATCH = record_batches.encode(0, [bytes(1_000_000)])
+API_VERSIONS = frame(18, 0, b"")
+names = itertools.count()
+
+
+class CappedBroker(Broker):
+    def __init__(self, data_dir):
+        settings = {
+            "memory.bytes": MEMORY,
+            "event.loops": 2,
+            "max.connections": CONNECTIONS,
+            "offsets.topic.num.partitions": 1,
+        }
+        options = [part for key in settings for part in ("--set", f"{key}={settings[key]}")]
+        super().__init__(data_dir, *options)
+        self.peak_queued = 0
+        self.stalled = []
+        self.end = 0
+
+    def launch(self):
+        super().launch()
+        resource.prlimit(self.process.pid, resource.RLIMIT_DATA, (CAP, CAP))
+
+    def metric(self, name):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{self.admin_address}/metrics", timeout=60) as response:
+            return float(re.search(rf"^{name} (\S+)$", response.read().decode(), re.M).group(1))
+
+    def check_memory(self):
+        assert self.process.poll() is None, self.read_log()[-4_000:]
+        self.read_log()
+        rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]]
+        own = [row for row in rows if int(row[1].split(":")[1], 16) == self.port]
+        queued = sum(int(row[4].split(":")[0], 16) for row in own)
+        self.peak_queued = max(self.peak_queued, queued)
+        status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
+        resident = int(re.search(r"VmHWM:\s+(\d+)", status).group(1)) * 1024
+        assert resident + self.peak_queued < CAP
+
+    def append(self, count):
+        with RawClient(self) as client:
+            for _ in range(count):
+                assert first_partition_error(client.ask(produce("large", BATCH))) == 0
+        self.end += count
+
+    def stall(self, request):
+        client = RawClient(self, receive_buffer=4096)
+        client.socket.sendall(request)
+        self.stalled.append(client)
+
+    def stall_readers(self):
+        for number in range(READERS):
+            # The newest records, which are in memory, or old ones from segments; some ask thrice.
+            offset = number % 20 if number % 4 == 0 else self.end - 1 - number % 15
+            request = fetch("large", offset, wait_ms=600_000, min_bytes=1)
+            self.stall(request * (3 if number % 10 == 0 else 1))
+
+
+def create_topic(name, partitions=1):
+    configs = array([string("retention.ms") + string("-1")])
+    topic = string(name) + pack("ih", partitions, 1) + array([]) + configs
+    return frame(19, 2, array([topic]) + pack("ib", 60_000, 0))
+
+
+def creation_error(broker, name, partitions=1):
+    response = ask(broker, create_topic(name, partitions))
+    response.take("ii"), response.text()
+    return response.take("h")
+
+
+def commit(partitions, metadata, group="g"):
+    offsets = (pack("iq", partition, 5) + string(metadata) for partition in partitions)
+    return frame(8, 2, string(group) + pack("ihq", -1, 0, -1) + of_topic("large", offsets))
+
+
+@pytest.fixture
+def capped(tmp_path):
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if hard < 4 * CONNECTIONS:
+        pytest.skip(f"needs a limit of {4 * CONNECTIONS} open files")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    broker = CappedBroker(tmp_path / "data").start()
+    try:
+        assert creation_error(broker, "large") == 0
+        # More than the loop's cache holds.
+        broker.append(100)
+        deadline = time.monotonic() + 60
+        while first_partition_error(ask(broker, commit([0], "m" * 4096))) != 0:
+            ask(broker, frame(10, 0, string("g")))
+            assert time.monotonic() < deadline, "the group has no coordinator"
+        yield broker
+    finally:
+        for client in broker.stalled:
+            client.socket.close()
+        assert broker.stop() == 0, broker.log[-4_000:]
+        shutil.rmtree(broker.data_dir)
+
+
+def check_others_are_served(broker):
+    topic = f"served-{next(names)}"
+    assert creation_error(broker, topic) == 0
+    values = [b"%d" % number * 50_000 for number in range(10)]
+    errors = []
+    producer = Producer({"bootstrap.servers": broker.address})
+    for value in values:
+        producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error))
+    assert producer.flush(120) == 0 and errors == [None] * len(values)
+    consumer = Consumer({"bootstrap.servers": broker.address, "group.id": topic})
+    with contextlib.closing(consumer):
+        consumer.assign([TopicPartition(topic, 0, 0)])
+        assert [message.value() for message in consumer.consume(len(values), 120)] == values
+    broker.check_memory()
+
+
+def test_a_thousand_stalled_readers_of_ever_newer_records(capped):
+    for _ in range(20):
+        capped.append(20)
+        for number in range(READERS // 20):
+            capped.stall(fetch("large", capped.end - 1 - number % 15))
+        capped.check_memory()
+        # The limit can be passed by the buffers of cold reads and by one response per loop.
+        assert capped.metric("chronik_memory_response_bytes") < RESPONSE_MEMORY + 40 * MIB
+    check_others_are_served(capped)
+    assert capped.metric("chronik_stalled_readers_closed_total") > 0
+    assert capped.metric("chronik_memory_held_bytes") > MIB
+
+
+# Each of these sends what goes past one limit of docs/limits.md, and checks the stated outcome.
+
+
+def request_bytes(broker):
+    assert ask(broker, pack("i", 100 * MIB + 1) + bytes(MIB)) is None
+
+
+def batch_bytes_in_the_largest_request(broker):
+    batch = record_batches.encode(0, [bytes(99 * MIB)])
+    assert first_partition_error(ask(broker, produce("large", batch))) == 10
+
+
+def unknown_topics(count, name_bytes=32_000):
+    """A fetch whose response repeats every name."""
+    topics = (
+        string(str(n).zfill(name_bytes)) + array([pack("iqi", 0, 0, 1)]) for n in range(count)
+    )
+    return frame(1, 4, pack("iiiib", -1, 0, 0, 1, 0) + array(topics))
+
+
+def bytes_of_another_request(broker):
+    assert ask(broker, unknown_topics(3_000)) is None
+    assert ask(broker, frame(18, 0, bytes(MESSAGE_BYTES))) is None
+    assert ask(broker, frame(18, 0, bytes(MESSAGE_BYTES - 100))).take("h") == 0
+
+
+def list_elements(broker):
+    assert ask(broker, fetch("large", 0, range(1, ELEMENTS))) is not None
+    assert ask(broker, fetch("large", 0, range(ELEMENTS))) is None
+
+
+def response_bytes(broker):
+    request = unknown_topics(65_000, 490)
+    assert len(request) < MESSAGE_BYTES
+    assert ask(broker, request) is None
+
+
+def repeated_partition(broker):
+    request = frame(9, 1, string("g") + of_topic("large", [pack("i", 0)] * 100_000))
+    response = ask(broker, request)
+    assert response is None or len(response.data) < 5_000
+    assert len(ask(broker, fetch("large", 0, [0] * 100_000)).data) < 55 * MIB
+
+
+def large_responses_that_nobody_reads(broker):
+    request = unknown_topics(500)
+    with contextlib.ExitStack() as clients:
+        for _ in range(80):
+            clients.enter_context(RawClient(broker, receive_buffer=4096)).socket.sendall(request)
+            assert broker.metric("chronik_memory_response_bytes") < RESPONSE_MEMORY * 2
+
+
+def large_fetches_that_wait(broker):
+    request = fetch("large", broker.end, range(100_000), wait_ms=2**31 - 1, min_bytes=1)
+    with contextlib.ExitStack() as clients:
+        for _ in range(20):
+            clients.enter_context(RawClient(broker)).socket.sendall(request)
+        check_others_are_served(broker)
+
+
+def partitions_of_fetch_sessions(broker):
+    asked = of_topic("large", (pack("iqqi", p, 0, -1, 1) for p in range(1, 100_000)))
+    response = ask(broker, frame(1, 7, pack("iiiibii", -1, 0, 0, 1, 0, 0, 0) + asked + array([])))
+    _, error, session = response.take("ihi")
+    assert (error, session) == (0, 0)
+
+
+def connections(broker):
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(RawClient(broker)) for _ in range(CONNECTIONS + 1)]
+        assert None in [client.ask(API_VERSIONS) for client in clients]
+    deadline = time.monotonic() + 60
+    while broker.metric("chronik_connections") > READERS + 10:
+        assert time.monotonic() < deadline, "closed connections keep their places"
+
+
+def requests_in_progress(broker):
+    with RawClient(broker) as client:
+        client.socket.sendall(produce("large", record_batches.encode(0, [b"x"])) * 1_000)
+        assert [first_partition_error(client.receive()) for _ in range(1_000)] == [0] * 1_000
+
+
+def bytes_in_progress(broker):
+    with RawClient(broker) as client:
+        for _ in range(300):
+            client.socket.sendall(produce("large", BATCH))
+        assert [first_partition_error(client.receive()) for _ in range(300)] == [0] * 300
+
+
+def requests_that_never_become_whole(broker):
+    request = produce("large", bytes(5 * MIB))[:-1]
+    with contextlib.ExitStack() as clients:
+        for _ in range(60):
+            client = clients.enter_context(RawClient(broker))
+            client.socket.setblocking(False)
+            client.socket.send(request)
+        check_others_are_served(broker)
+
+
+def requests_that_are_only_announced(broker):
+    with contextlib.ExitStack() as clients:
+        for _ in range(100):
+            clients.enter_context(RawClient(broker)).socket.sendall(pack("i", 100 * MIB))
+        check_others_are_served(broker)
+        # Its block now grows as it arrives; the checksum shows that nothing was lost.
+        assert creation_error(broker, "grown") == 0
+        batch = record_batches.encode(0, [random.randbytes(900_000)])
+        request = produce("grown", batch)
+        assert first_partition_error(ask(broker, blob(request[4:] + bytes(20 * MIB)))) == 0
+
+
+def partitions(broker):
+    assert creation_error(broker, "wide", 2**31 - 1) == 37
+
+
+def topics_in_one_request(broker):
+    topics = (string(f"t{n}") + pack("ihii", 1, 1, 0, 0) for n in range(10_001))
+    response = ask(broker, frame(19, 2, array(topics) + pack("ib", 60_000, 0)))
+    response.take("ii"), response.text()
+    assert response.take("h") == 44
+
+
+def topic_name(broker):
+    assert creation_error(broker, "n" * 250) == 17
+
+
+def member_metadata(broker):
+    def join(protocols):
+        head = string("joined") + pack("i", 10_000) + string("") + string("consumer")
+        return ask(broker, frame(11, 0, head + array(protocols))).take("h")
+
+    assert join([string("range") + blob(bytes(2 * MIB))]) == 42
+    assert join(string(f"p{n}") + blob(b"") for n in range(101)) == 42
+
+
+def offset_metadata(broker):
+    assert first_partition_error(ask(broker, commit([0], "m" * 4097))) == 12
+
+
+def records_of_one_commit(broker):
+    # Each record repeats the group's name.
+    assert creation_error(broker, "committed", 30) == 0
+    offsets = (pack("iq", number % 30, 5) + string("") for number in range(100_000))
+    body = string("g" * 30_000) + pack("ihq", -1, 0, -1) + of_topic("committed", offsets)
+    response = ask(broker, frame(8, 2, body))
+    assert struct.unpack(">h", response.data[-2:]) == (28,)
+
+
+@pytest.mark.parametrize(
+    "go_past",
+    [
+        request_bytes,
+        batch_bytes_in_the_largest_request,
+        bytes_of_another_request,
+        list_elements,
+        response_bytes,
+        repeated_partition,
+        large_responses_that_nobody_reads,
+        large_fetches_that_wait,
+        partitions_of_fetch_sessions,
+        connections,
+        requests_in_progress,
+        bytes_in_progress,
+        requests_that_never_become_whole,
+        requests_that_are_only_announced,
+        partitions,
+        topics_in_one_request,
+        topic_name,
+        member_metadata,
+        offset_metadata,
+        records_of_one_commit,
+    ],
+)
+def test_a_request_past_a_limit_beside_a_thousand_stalled_readers(capped, go_past):
+    capped.stall_readers()
+    go_past(capped)
+    capped.check_memory()
+    check_others_are_served(capped)
