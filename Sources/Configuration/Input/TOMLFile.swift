@@ -32,9 +32,10 @@ enum TOMLFile {
         case CTOML_TOO_MANY_ENTRIES: throw ConfigurationFile.tooManyEntries(path)
         default:
             let reason = string(ctoml_error_message(document))
+            let column = Int(ctoml_error_column(document))
             throw ConfigurationError(
-                "\(path):\(line):\(ctoml_error_column(document)): not TOML: \(reason)"
-                    + advice(text, line: line)
+                "\(path):\(line):\(column): not TOML: \(reason)"
+                    + advice(text, line: line, column: column)
             )
         }
         return (0..<ctoml_entry_count(document)).map { index in
@@ -43,12 +44,12 @@ enum TOMLFile {
         }
     }
 
-    /// The remedy when the line holds a value without quotes, which is the usual mistake.
-    private static func advice(_ text: String, line number: Int) -> String {
+    /// The remedy when the error is in a value without quotes, which is the usual mistake.
+    private static func advice(_ text: String, line number: Int, column: Int) -> String {
         let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
         guard lines.indices.contains(number - 1) else { return "" }
         let parts = lines[number - 1].split(separator: "=", maxSplits: 1)
-        guard parts.count == 2 else { return "" }
+        guard parts.count == 2, column > parts[0].unicodeScalars.count else { return "" }
         let value = parts[1].prefix { $0 != "#" }.trimmed
         guard let first = value.first, !"\"'[{".contains(first), Int(value) == nil,
             Bool(value) == nil
