@@ -87,7 +87,8 @@ let package = Package(
         module(
             "Broker",
             [
-                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Raft", "WriteAheadLog",
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
+                "WriteAheadLog",
                 "RaftRuntime", "RaftTransport", "LogStorage", "ClusterMetadata", "Coordinators",
                 "Admin",
             ]
@@ -103,7 +104,8 @@ let package = Package(
         module(
             "ClusterSimulation",
             [
-                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Raft", "WriteAheadLog",
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
+                "WriteAheadLog",
                 "RaftRuntime", "Admin", "ClusterMetadata", "Coordinators", "Broker", "Simulator",
                 "KafkaHistory",
             ]
@@ -154,7 +156,10 @@ let package = Package(
         tests("BytesTests", ["Bytes"]),
         tests("PlatformTests", ["Bytes", "Platform", "Simulator"]),
         tests("KafkaMessagesTests", ["Bytes", "KafkaMessages"]),
-        tests("KafkaProtocolTests", ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol"]),
+        tests(
+            "KafkaProtocolTests",
+            ["Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol"]
+        ),
         tests("RaftTests", ["Raft", "RaftScript"]),
         tests("RaftSimulationTests", ["RaftSimulation", "ClusterSimulation", "chronik-sim"]),
         tests("WriteAheadLogTests", ["Bytes", "Platform", "WriteAheadLog", "Simulator"]),
@@ -196,7 +201,8 @@ let package = Package(
         tests(
             "BrokerTests",
             [
-                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Raft", "WriteAheadLog",
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
+                "WriteAheadLog",
                 "RaftRuntime", "LogStorage", "ClusterMetadata", "Coordinators", "Broker",
                 "Simulator", "Admin",
             ]
@@ -211,7 +217,7 @@ let package = Package(
         tests("KafkaHistoryTests", ["Bytes", "Platform", "KafkaProtocol", "KafkaHistory"]),
         tests(
             "ClusterSimulationTests",
-            ["Platform", "KafkaHistory", "Simulator", "ClusterSimulation"]
+            ["Platform", "ClusterMetadata", "KafkaHistory", "Simulator", "ClusterSimulation"]
         ),
         tests("ConfigurationTests", ["Platform", "Configuration"]),
         tests("AdminTests", ["Bytes", "Platform", "Admin", "AdminHTTP"]),
@@ -239,7 +245,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
         fuzzer(
             "fuzz-batches",
             path: "Batches",
-            ["Bytes", "Platform", "KafkaProtocol", "FuzzDriver"]
+            ["Bytes", "Platform", "Compression", "KafkaProtocol", "FuzzDriver"]
         ),
         fuzzer(
             "fuzz-groups",

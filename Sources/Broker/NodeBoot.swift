@@ -90,6 +90,7 @@ struct NodeBoot {
             dataDirectory: settings.broker.dataDirectory,
             wal: wal,
             segmentWriter: platform.makeWorker(name: "segments"),
+            codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
             coldReader: platform.makeWorker(name: "cold-reads"),
             readBuffers: ReadBuffers(
                 limit: max(2, settings.broker.memoryBytes / 32 / ReadBuffers.bytes)
@@ -358,8 +359,16 @@ struct NodeBoot {
 
     private func makeShards() async -> [PartitionShard] {
         var shards: [PartitionShard] = []
+        let count = CodecWorker.count(
+            loops: platform.loops.count,
+            memoryBytes: settings.broker.memoryBytes
+        )
+        let codecWorkers =
+            [environment.codecWorker]
+            + (1..<count).map { _ in CodecWorker(platform.makeWorker(name: "codecs")) }
         for loop in platform.loops {
             var own = environment
+            own.codecWorker = codecWorkers[loop.index % count]
             if loop.index > 0 { own.segmentWriter = platform.makeWorker(name: "segments") }
             let environment = own
             let shard = await withUnsafeContinuation { continuation in

@@ -13,12 +13,23 @@ package struct MetadataImage: Sendable {
         package internal(set) var partitions = PartitionList()
         package internal(set) var configs: [String: String] = [:]
         package let isInternal: Bool
+        /// Producers below this id may have written to an earlier topic of this name.
+        package let firstNewProducerID: Int64
 
-        init(id: KafkaUUID, name: String) {
+        init(id: KafkaUUID, name: String, firstNewProducerID: Int64 = 0) {
+            self.firstNewProducerID = firstNewProducerID
             self.id = id
             self.name = name
             isInternal = InternalTopic(rawValue: name) != nil
         }
+    }
+
+    /// What a produce needs to know of a partition: its Raft group, and plain values of its topic.
+    package struct PartitionGroup: Sendable {
+        package let id: UInt64
+        package let topicID: KafkaUUID
+        package let isInternal: Bool
+        package let firstNewProducerID: Int64
     }
 
     private(set) var topics = PersistentMap<String, Topic>()
@@ -40,6 +51,7 @@ package struct MetadataImage: Sendable {
     package private(set) var removedTopics: [KafkaUUID] = []
     /// The finalized level: every node reads its formats.
     package private(set) var featureLevel = FeatureLevel.initial
+    private var removedNames = RemovedTopicNames()
 
     static let rememberedRemovals = 256
 
@@ -53,11 +65,16 @@ package struct MetadataImage: Sendable {
 
     /// The group of a partition, and whether its topic is the broker's own: what is asked for every
     /// batch, and so without a copy of the partition.
-    package func group(of topic: String, _ index: Int32) -> (id: UInt64, isInternal: Bool)? {
+    package func group(of topic: String, _ index: Int32) -> PartitionGroup? {
         guard let topic = topics[topic], topic.partitions.indices.contains(Int(index)) else {
             return nil
         }
-        return (topic.partitions[Int(index)].groupID, topic.isInternal)
+        return PartitionGroup(
+            id: topic.partitions[Int(index)].groupID,
+            topicID: topic.id,
+            isInternal: topic.isInternal,
+            firstNewProducerID: topic.firstNewProducerID
+        )
     }
 
     package var topicCount: Int { topics.count }
@@ -127,7 +144,9 @@ package struct MetadataImage: Sendable {
             self.nextGroupID = max(self.nextGroupID, nextGroupID)
             self.nextProducerID = max(self.nextProducerID, nextProducerID)
             self.nextBrokerEpoch = max(self.nextBrokerEpoch, nextBrokerEpoch)
-        case .removedTopics(let ids): for id in ids { remember(removed: id) }
+        case .removedTopics(let ids):
+            for id in ids { remember(removed: id) }
+            removedNames.addUnknown(nextProducerID: nextProducerID)
         case .featureLevel(let level): featureLevel = max(featureLevel, level)
         case .snapshot: return
         }
@@ -139,7 +158,11 @@ package struct MetadataImage: Sendable {
         // Neither the name nor the id of another topic: no decision makes such a record.
         if let old = topics[name] { removeTopic(old.id) }
         if topicNames[id] != nil { removeTopic(id) }
-        topics[name] = Topic(id: id, name: name)
+        topics[name] = Topic(
+            id: id,
+            name: name,
+            firstNewProducerID: removedNames.firstNewProducerID(for: name)
+        )
         topicNames[id] = name
         if let folded = Self.folded(name) { foldedNames[folded] = name }
     }
@@ -155,6 +178,7 @@ package struct MetadataImage: Sendable {
         }
         partitionCount -= topic.partitions.count
         remember(removed: id)
+        removedNames.add(name, nextProducerID: nextProducerID)
     }
 
     private mutating func remember(removed id: KafkaUUID) {

@@ -1,4 +1,5 @@
 package import Bytes
+package import Compression
 import Platform
 
 /// One record batch of message format 2, as a view over its bytes.
@@ -15,12 +16,13 @@ import Platform
 ///     27 base timestamp i64
 ///     35 max timestamp i64
 ///
-/// The broker assigns base offset and leader epoch, which the CRC leaves out; the records are kept
-/// as the producer sent them.
+/// The broker assigns base offset and leader epoch, which the CRC leaves out; ``RecordRules``
+/// checks the records.
 package struct RecordBatch: Sendable, Equatable {
     package static let headerBytes = 61
     /// What the length field does not count: base offset and the length itself.
     package static let lengthPrefixBytes = 12
+    package static let noTimestamp: Int64 = -1
 
     /// The whole batch and nothing else.
     package let bytes: ByteSlice
@@ -43,6 +45,8 @@ package struct RecordBatch: Sendable, Equatable {
     package var lastOffset: Offset { Offset(baseOffset.rawValue &+ Int64(lastOffsetDelta)) }
     package var nextOffset: Offset { Offset(lastOffset.rawValue &+ 1) }
     package var codec: Int { Int(attributes & 0x07) }
+    /// `nil` for a codec that does not exist.
+    package var compression: Codec? { Codec(rawValue: UInt8(codec)) }
     package var usesLogAppendTime: Bool { attributes & 0x08 != 0 }
     package var isTransactional: Bool { attributes & 0x10 != 0 }
     package var isControl: Bool { attributes & 0x20 != 0 }
@@ -66,13 +70,11 @@ package struct RecordBatch: Sendable, Equatable {
         self.init(unchecked: bytes)
     }
 
-    /// The one batch a producer sent for a partition, checked but for its records' own bytes.
+    /// The one batch a producer sent for a partition, checked but for its records.
     package static func validated(_ bytes: ByteSlice) throws(InvalidBatch) -> RecordBatch {
         let batch = try framed(bytes)
         guard batch.bytes.count == bytes.count else { throw .severalBatches }
-        let crc = batch.bytes.withUnsafeBytes {
-            CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[21...]))
-        }
+        let crc = batch.computedChecksum
         guard crc == batch.checksum else {
             throw .checksum(found: crc, stated: batch.checksum)
         }
@@ -84,7 +86,7 @@ package struct RecordBatch: Sendable, Equatable {
         if batch.codec == 0, Int(batch.recordCount) > recordBytes / 7 {
             throw .counts(records: batch.recordCount, lastOffsetDelta: batch.lastOffsetDelta)
         }
-        guard batch.codec <= 4 else { throw .codec(batch.codec) }
+        guard batch.compression != nil else { throw .codec(batch.codec) }
         guard !batch.isControl else { throw .control }
         guard batch.isTransactional == false else { throw .transactional }
         if batch.hasProducer {
@@ -120,57 +122,34 @@ package struct RecordBatch: Sendable, Equatable {
     package func setLogAppendTime(_ milliseconds: Int64) {
         bytes.patchBigEndian(attributes | 0x08, at: 21)
         bytes.patchBigEndian(milliseconds, at: 35)
-        let crc = bytes.withUnsafeBytes {
-            CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[21...]))
-        }
-        bytes.patchBigEndian(crc, at: 17)
+        updateChecksum()
+    }
+
+    /// Has the header state the records' own largest timestamp, which changes its CRC.
+    func setCreateTime(largest: Int64) {
+        bytes.patchBigEndian(attributes & ~0x08, at: 21)
+        bytes.patchBigEndian(largest, at: 35)
+        updateChecksum()
+    }
+
+    /// A new batch with this one's header and the same records in another codec.
+    package func replacingPayload(with payload: ByteSlice, codec: Codec) -> RecordBatch {
+        var writer = ByteWriter(capacity: Self.headerBytes + payload.count)
+        bytes.prefix(Self.headerBytes).withUnsafeBytes { writer.write(contentsOf: $0) }
+        payload.withUnsafeBytes { writer.write(contentsOf: $0) }
+        let batch = RecordBatch(unchecked: writer.finishContiguous())
+        batch.bytes.patchBigEndian(Int32(batch.bytes.count - Self.lengthPrefixBytes), at: 8)
+        batch.bytes.patchBigEndian(attributes & ~0x07 | Int16(codec.rawValue), at: 21)
+        batch.updateChecksum()
+        return batch
+    }
+
+    func updateChecksum() { bytes.patchBigEndian(computedChecksum, at: 17) }
+
+    private var computedChecksum: UInt32 {
+        bytes.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[21...])) }
     }
 
     /// Whether the stated CRC is right; for what was read back from a disk.
-    package var isIntact: Bool {
-        bytes.withUnsafeBytes {
-            CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[21...])) == checksum
-        }
-    }
-}
-
-/// What is wrong with a batch a client sent.
-package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
-    case truncated(Int)
-    case length(Int32)
-    case magic(Int8)
-    case checksum(found: UInt32, stated: UInt32)
-    case counts(records: Int32, lastOffsetDelta: Int32)
-    case codec(Int)
-    case control
-    case transactional
-    case severalBatches
-    case producer(epoch: Int16, sequence: Int32)
-
-    package var errorCode: ErrorCode {
-        switch self {
-        case .truncated, .length, .checksum: .corruptMessage
-        case .magic: .unsupportedForMessageFormat
-        case .codec: .unsupportedCompressionType
-        case .transactional: .invalidTxnState
-        case .counts, .control, .severalBatches, .producer: .invalidRecord
-        }
-    }
-
-    package var description: String {
-        switch self {
-        case .truncated(let count): "\(count) bytes are no record batch"
-        case .length(let length): "the batch states a length of \(length), which it has not"
-        case .magic(let magic): "message format \(magic); only format 2 is accepted"
-        case .checksum: "the batch does not match its CRC-32C"
-        case .counts(let records, let delta):
-            "\(records) records and a last offset delta of \(delta) contradict each other"
-        case .codec(let codec): "unknown compression codec \(codec)"
-        case .control: "control batches are the broker's to write"
-        case .transactional: "the batch belongs to a transaction that was not begun"
-        case .severalBatches: "a produce request carries one batch a partition"
-        case .producer(let epoch, let sequence):
-            "a producer id with epoch \(epoch) and sequence \(sequence)"
-        }
-    }
+    package var isIntact: Bool { computedChecksum == checksum }
 }

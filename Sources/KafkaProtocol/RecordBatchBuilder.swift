@@ -1,7 +1,7 @@
 package import Bytes
-import Platform
+package import Compression
 
-/// Builds an uncompressed batch: the broker's own records, and those of tools and tests.
+/// Builds a batch: the broker's own records, and those of tools and tests.
 package struct RecordBatchBuilder: ~Copyable {
     private var writer = ByteWriter(capacity: 512)
     private let baseTimestamp: Int64
@@ -13,7 +13,7 @@ package struct RecordBatchBuilder: ~Copyable {
 
     package init(baseTimestamp: Int64) {
         self.baseTimestamp = baseTimestamp
-        maxTimestamp = baseTimestamp
+        maxTimestamp = RecordBatch.noTimestamp
         for _ in 0..<RecordBatch.headerBytes { writer.write(UInt8(0)) }
     }
 
@@ -71,75 +71,18 @@ package struct RecordBatchBuilder: ~Copyable {
         bytes.patchBigEndian(epoch, at: 51)
         bytes.patchBigEndian(sequence, at: 53)
         bytes.patchBigEndian(records, at: 57)
-        let crc = bytes.withUnsafeBytes {
-            CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[21...]))
-        }
-        bytes.patchBigEndian(crc, at: 17)
-        return RecordBatch(committed: bytes)
-    }
-}
-
-/// One record of an uncompressed batch.
-package struct Record: Sendable, Equatable {
-    package var offset: Offset
-    package var timestamp: Int64
-    package var key: ByteSlice?
-    package var value: ByteSlice?
-    package var headers: [Header]
-
-    package struct Header: Sendable, Equatable {
-        package var key: String
-        package var value: ByteSlice?
-
-        package init(key: String, value: ByteSlice?) {
-            self.key = key
-            self.value = value
-        }
-    }
-}
-
-extension RecordBatch {
-    /// The records of an uncompressed batch; their bytes are shared, not copied.
-    ///
-    /// - Throws: `MalformedBytes` when the records are not what their lengths say.
-    package func records() throws(MalformedBytes) -> [Record] {
-        guard codec == 0 else { throw .invalidLength(Int64(codec)) }
-        var reader = ByteReader(bytes.dropFirst(Self.headerBytes))
-        var records: [Record] = []
-        for _ in 0..<max(0, recordCount) {
-            let length = Int(try reader.readVarint())
-            var body = ByteReader(try reader.readSlice(length))
-            records.append(try record(from: &body))
-        }
-        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
-        return records
+        let batch = RecordBatch(committed: bytes)
+        batch.updateChecksum()
+        return batch
     }
 
-    private func record(from reader: inout ByteReader) throws(MalformedBytes) -> Record {
-        _ = try reader.readInt8()
-        let timestamp = baseTimestamp &+ (try reader.readVarlong())
-        let delta = try reader.readVarint()
-        var record = Record(
-            offset: Offset(baseOffset.rawValue &+ Int64(delta)),
-            timestamp: usesLogAppendTime ? maxTimestamp : timestamp,
-            key: try Self.readBytes(&reader),
-            value: try Self.readBytes(&reader),
-            headers: []
+    /// The same, with its records compressed.
+    package consuming func finish(compressedBy compressor: Compressor) -> RecordBatch {
+        let batch = finish()
+        let records = batch.bytes.dropFirst(RecordBatch.headerBytes)
+        return batch.replacingPayload(
+            with: records.withUnsafeBytes(compressor.compress),
+            codec: compressor.codec
         )
-        let count = try reader.readVarint()
-        guard count >= 0, Int(count) <= reader.remaining / 2 else {
-            throw .invalidLength(Int64(count))
-        }
-        for _ in 0..<count {
-            let length = Int(try reader.readVarint())
-            let key = try reader.readUTF8(length)
-            record.headers.append(Record.Header(key: key, value: try Self.readBytes(&reader)))
-        }
-        return record
-    }
-
-    private static func readBytes(_ reader: inout ByteReader) throws(MalformedBytes) -> ByteSlice? {
-        let length = Int(try reader.readVarint())
-        return length < 0 ? nil : try reader.readSlice(length)
     }
 }

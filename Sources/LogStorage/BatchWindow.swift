@@ -84,14 +84,10 @@ struct BatchWindow {
         return low
     }
 
-    func firstRecord(from timestamp: Int64, logStart: Offset) -> TimeLookup.Found? {
-        for slot in slots[first...]
-        where slot.maxTimestamp >= timestamp && slot.nextOffset > logStart.rawValue {
-            let batch = RecordBatch(committed: slot.bytes)
-            let found = TimeLookup.firstRecord(in: batch, from: timestamp, logStart: logStart)
-            if let found { return found }
-        }
-        return nil
+    /// The first batch, from the one that holds an offset on, with at least that timestamp.
+    func firstBatch(from offset: Offset, reaching timestamp: Int64) -> RecordBatch? {
+        slots[place(of: offset.rawValue)...].first { $0.maxTimestamp >= timestamp }
+            .map { RecordBatch(committed: $0.bytes) }
     }
 
     /// Of the batches from the one that holds an offset.

@@ -1,5 +1,5 @@
 package import Bytes
-package import KafkaProtocol
+import KafkaProtocol
 import Platform
 
 /// A read from segments, to be performed where blocking is allowed.
@@ -115,55 +115,5 @@ package struct ColdRead: Sendable {
             }
             at += count
         }
-    }
-}
-
-/// A look for the first record of at least a timestamp, in segments.
-package struct TimeLookup: Sendable {
-    /// Those that may hold it, oldest first.
-    let segments: [Segment]
-    let timestamp: Int64
-    let logStart: Offset
-
-    package struct Found: Sendable, Equatable {
-        package let offset: Offset
-        package let timestamp: Int64
-    }
-
-    /// - Throws: `FileError` when a segment cannot be read or is damaged.
-    package func perform() throws -> Found? {
-        for segment in segments where segment.maxTimestamp >= timestamp {
-            let near = try SegmentIndex(segment: segment).position(beforeTimestamp: timestamp)
-            var scan = try BatchScan(segment, from: near)
-            while let header = try scan.next() {
-                guard header.maxTimestamp >= timestamp, header.lastOffset >= logStart else {
-                    continue
-                }
-                let bytes = try segment.files.log().read(header.byteCount, at: header.position)
-                let batch = RecordBatch(committed: bytes)
-                if let found = Self.firstRecord(in: batch, from: timestamp, logStart: logStart) {
-                    return found
-                }
-            }
-        }
-        return nil
-    }
-
-    /// The record itself where the batch is not compressed, otherwise the batch's first.
-    ///
-    /// `nil` when the only records late enough lie below the log's start.
-    static func firstRecord(
-        in batch: RecordBatch,
-        from timestamp: Int64,
-        logStart: Offset
-    ) -> Found? {
-        let first = max(batch.baseOffset, logStart)
-        guard batch.codec == 0, let records = try? batch.records() else {
-            return Found(offset: first, timestamp: batch.maxTimestamp)
-        }
-        // A record's own offset is what its producer wrote.
-        return records.first {
-            $0.timestamp >= timestamp && $0.offset >= first && $0.offset <= batch.lastOffset
-        }.map { Found(offset: $0.offset, timestamp: $0.timestamp) }
     }
 }

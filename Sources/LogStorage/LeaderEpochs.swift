@@ -14,6 +14,11 @@ package struct LeaderEpochs: Sendable, Equatable {
 
     package var latest: LeaderEpoch { entries.last?.epoch ?? .none }
 
+    /// The epoch of the record at an offset of the log.
+    package func epoch(at offset: Offset) -> LeaderEpoch {
+        entries.last { $0.startOffset <= offset }?.epoch ?? .none
+    }
+
     package mutating func append(_ epoch: LeaderEpoch, startingAt offset: Offset) {
         if let last = entries.last {
             guard epoch > last.epoch else { return }

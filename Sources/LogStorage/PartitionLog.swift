@@ -30,6 +30,8 @@ package final class PartitionLog: @unchecked Sendable {
     private var flushedOffset: Offset
     /// Milliseconds since 1970 at which retention first met what is in memory alone.
     private var unflushedSince: Int64?
+    private var segmentGrowth = LastGrowth()
+    private var logGrowth = LastGrowth()
     private var isFlushing = false
     /// A snapshot is about to take the place of everything.
     private var isReplacing = false
@@ -245,27 +247,40 @@ package final class PartitionLog: @unchecked Sendable {
         return nil
     }
 
-    package enum TimeResult {
-        case found(TimeLookup.Found?)
-        /// Look in segments first; in memory only if they have none.
-        case cold(TimeLookup, otherwise: TimeLookup.Found?)
-    }
-
-    /// The first record with at least that timestamp.
-    package func lookUp(timestamp: Int64) -> TimeResult {
-        let inMemory = tail.firstRecord(from: timestamp, logStart: logStartOffset)
+    /// A search for the first record with at least that timestamp, at `offset` or later.
+    package func lookUp(timestamp: Int64, from offset: Offset = .zero) -> TimeLookup {
+        let start = max(offset, logStartOffset)
         let first = tail.firstOffset ?? logEndOffset
         let older = segments.filter {
-            $0.maxTimestamp >= timestamp && $0.nextOffset > logStartOffset && $0.baseOffset < first
+            $0.maxTimestamp >= timestamp && $0.nextOffset > start
+                && max($0.baseOffset, start) < first
         }
-        guard !older.isEmpty else { return .found(inMemory) }
-        return .cold(
-            TimeLookup(segments: older, timestamp: timestamp, logStart: logStartOffset),
-            otherwise: inMemory
+        return TimeLookup(
+            segments: older,
+            batch: tail.firstBatch(from: start, reaching: timestamp),
+            timestamp: timestamp,
+            start: start
         )
     }
 
-    /// The largest timestamp in the log, and the last offset of its batch.
+    /// A search for the largest timestamp that leaves deleted records out.
+    package func lookUpLargestTimestamp() -> LargestTimestampLookup {
+        let start = logStartOffset
+        let cutBatch = tail.firstBatch(from: start, reaching: .min)
+            .flatMap { $0.baseOffset < start ? $0 : nil }
+        let whole = segments.lazy.filter { $0.baseOffset >= start }.map(\.maxTimestamp).max()
+        let inMemory = tail.batchOfMaxTimestamp(from: cutBatch?.nextOffset ?? start)?.maxTimestamp
+        return LargestTimestampLookup(
+            known: max(whole ?? RecordBatch.noTimestamp, inMemory ?? RecordBatch.noTimestamp),
+            segment: segments.first { $0.baseOffset < start && start < $0.nextOffset },
+            batch: cutBatch,
+            start: start
+        )
+    }
+
+    /// The largest timestamp that a header states, and the last offset of its batch.
+    ///
+    /// The record itself may lie below the log's start.
     package var maxTimestamp: TimeLookup.Found? {
         var best: TimeLookup.Found?
         for segment in segments where segment.nextOffset > logStartOffset {
@@ -309,6 +324,7 @@ package final class PartitionLog: @unchecked Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .producersForgotten { checkpoint.producers = [:] }
         #endif
+        segmentGrowth.observe(logEndOffset, at: now)
         var batches = tail.unflushed
         // What was deleted before it got to a segment never does, where that leaves no gap.
         if segments.isEmpty { batches.removeAll { $0.nextOffset <= logStartOffset } }
@@ -381,11 +397,13 @@ package final class PartitionLog: @unchecked Sendable {
         }
     }
 
-    /// Cuts padding off; for a clean stop, after the last flush.
-    package func trim() {
-        var checkpoint = Checkpoint()
-        checkpoint.segments = segments
-        writer.trim(checkpoint)
+    /// Work that cuts the padding off the newest segment, so that Kafka's tools can read it.
+    ///
+    /// It must be given to the worker that performs the flushes, before another is begun. `nil`
+    /// while one is under way, whose batches it would cut off.
+    package func beginTrim() -> (@Sendable () -> Void)? {
+        guard mayFlush, !segments.isEmpty else { return nil }
+        return { [writer, checkpoint] in writer.trim(checkpoint) }
     }
 
     // MARK: Snapshots
@@ -478,8 +496,10 @@ package final class PartitionLog: @unchecked Sendable {
             logStart: logStartOffset,
             total: byteCount,
             configuration,
+            lastWritten: segmentGrowth.observe(flushedOffset, at: now),
             now: now
         )
+        logGrowth.observe(logEndOffset, at: now)
         if expires { producers.expire(before: now - configuration.producerMilliseconds) }
         let removed = Array(segments[..<drop])
         segments.removeFirst(drop)
@@ -496,58 +516,11 @@ package final class PartitionLog: @unchecked Sendable {
 
     private func startWithoutSegments(_ configuration: LogConfiguration, _ now: Int64) -> Offset {
         let newest = tail.batchOfMaxTimestamp(from: max(flushedOffset, logStartOffset))
-        guard let newest, let unflushedSince,
-            Retention.isTooOld(newest.maxTimestamp, unflushedSince, configuration, now: now)
+        let written = logGrowth.observe(logEndOffset, at: now)
+        guard let newest,
+            Retention.isTooOld(newest.maxTimestamp, lastWritten: written, configuration, now: now)
         else { return flushedOffset }
         return logEndOffset
-    }
-}
-
-/// Which segments have outlived their topic's configuration.
-enum Retention {
-    /// How many of the oldest go; the newest never does for its size.
-    static func segmentsToDrop(
-        _ segments: [Segment],
-        logStart: Offset,
-        total: Int,
-        _ configuration: LogConfiguration,
-        now: Int64
-    ) -> Int {
-        var left = total
-        var count = 0
-        // Some clock was ahead: a segment is no younger than the one begun after it.
-        var ends = segments.dropFirst().map(\.created) + [now]
-        for place in ends.indices.dropLast().reversed() {
-            ends[place] = min(ends[place], ends[place + 1])
-        }
-        for segment in segments {
-            let isDeleted = segment.nextOffset <= logStart
-            let isTooMuch =
-                count < segments.count - 1 && configuration.retentionBytes >= 0
-                && left - segment.size >= Int(configuration.retentionBytes)
-            let isTooOld = isTooOld(
-                segment.maxTimestamp > now ? ends[count] : segment.maxTimestamp,
-                min(segment.created, ends[count]),
-                configuration,
-                now: now
-            )
-            guard isDeleted || isTooMuch || isTooOld else { break }
-            left -= segment.size
-            count += 1
-        }
-        return count
-    }
-
-    /// Whether the newest record is; those without a timestamp are as old as what holds them.
-    static func isTooOld(
-        _ maxTimestamp: Int64,
-        _ created: Int64,
-        _ configuration: LogConfiguration,
-        now: Int64
-    ) -> Bool {
-        configuration.retentionMilliseconds >= 0
-            && now - (maxTimestamp >= 0 ? maxTimestamp : created)
-                > configuration.retentionMilliseconds
     }
 }
 

@@ -10,6 +10,13 @@ package struct ProducerTable: Sendable, Equatable {
         package let baseSequence: Int32
         package let lastSequence: Int32
         package let baseOffset: Offset
+        /// The time that the broker stamped it with, or -1; a checkpoint does not keep it.
+        package var logAppendTime = RecordBatch.noTimestamp
+
+        package static func == (a: Batch, b: Batch) -> Bool {
+            (a.baseSequence, a.lastSequence, a.baseOffset)
+                == (b.baseSequence, b.lastSequence, b.baseOffset)
+        }
     }
 
     package struct Producer: Sendable, Equatable {
@@ -36,10 +43,12 @@ package struct ProducerTable: Sendable, Equatable {
     package enum Verdict: Equatable {
         case new
         /// Committed before, at this offset.
-        case duplicate(Offset)
+        case duplicate(Offset, logAppendTime: Int64 = RecordBatch.noTimestamp)
         /// Appended before at this offset, and not yet committed.
-        case duplicatePending(Offset)
+        case duplicatePending(Offset, logAppendTime: Int64 = RecordBatch.noTimestamp)
         case rejected(ErrorCode)
+        /// The producer may have outlived an earlier topic: the batch is taken if it comes again.
+        case sendAgain
     }
 
     package static let batchesKept = 5
@@ -53,8 +62,8 @@ package struct ProducerTable: Sendable, Equatable {
     package private(set) var forgottenThrough: Int64 = noneForgotten
     package static let noneForgotten: Int64 = -1
     private var staged: [Int64: Staged] = [:]
-    /// The first batch of each producer that may have been forgotten, where it was refused for a
-    /// while: what was sent behind it must not overtake it.
+    /// The lowest batch of each unknown producer that was refused for now: what was sent behind it
+    /// must not overtake it.
     private var refused: [Int64: (epoch: Int16, sequence: Int32)] = [:]
     /// Since when producers that are not known have come with something else than their beginning.
     private var strangers: [Int64: (epoch: Int16, since: Int64)] = [:]
@@ -77,8 +86,13 @@ package struct ProducerTable: Sendable, Equatable {
 
     /// Whether a batch is the producer's next, or one it sent before.
     ///
-    /// `now` is in milliseconds since 1970.
-    package mutating func check(_ batch: RecordBatch, now: Int64) -> Verdict {
+    /// `now` is in milliseconds since 1970. Producers below `firstNewProducerID` may have written to
+    /// an earlier topic of the same name.
+    package mutating func check(
+        _ batch: RecordBatch,
+        now: Int64,
+        firstNewProducerID: Int64 = 0
+    ) -> Verdict {
         guard batch.hasProducer else { return .new }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .duplicateTaken { return .new }
@@ -88,8 +102,11 @@ package struct ProducerTable: Sendable, Equatable {
         guard let epoch = pending?.epoch ?? committed?.epoch else {
             // Its first batch was sent and is not here: what was sent behind it must not be first.
             if batch.producerID > forgottenThrough {
-                return batch.baseSequence == 0 || isLongStrange(batch, now: now)
-                    ? .new : .rejected(.outOfOrderSequenceNumber)
+                if batch.baseSequence == 0 || isLongStrange(batch, now: now) { return .new }
+                guard batch.producerID < firstNewProducerID else {
+                    return .rejected(.outOfOrderSequenceNumber)
+                }
+                return checkOutliving(batch)
             }
             guard let first = refused[batch.producerID], first.epoch == batch.producerEpoch,
                 batch.baseSequence > first.sequence
@@ -101,15 +118,25 @@ package struct ProducerTable: Sendable, Equatable {
             return batch.baseSequence == 0 ? .new : .rejected(.outOfOrderSequenceNumber)
         }
         if let known = pending?.batches.first(where: { Self.same($0, batch) }) {
-            return .duplicatePending(known.baseOffset)
+            return .duplicatePending(known.baseOffset, logAppendTime: known.logAppendTime)
         }
         let recent = committed?.epoch == epoch ? committed?.recent ?? [] : []
         if let known = recent.first(where: { Self.same($0, batch) }) {
-            return .duplicate(known.baseOffset)
+            return .duplicate(known.baseOffset, logAppendTime: known.logAppendTime)
         }
         guard let last = pending?.batches.last ?? recent.last else { return .new }
         return batch.baseSequence == RecordBatch.sequence(last.lastSequence, plus: 1)
             ? .new : .rejected(.outOfOrderSequenceNumber)
+    }
+
+    /// Clients retry from their oldest batch on, so the lowest batch that comes twice is their first.
+    private mutating func checkOutliving(_ batch: RecordBatch) -> Verdict {
+        let first = refused[batch.producerID]
+        if first?.epoch == batch.producerEpoch, first?.sequence == batch.baseSequence {
+            return .new
+        }
+        noteRefusal(of: batch)
+        return .sendAgain
     }
 
     private mutating func isLongStrange(_ batch: RecordBatch, now: Int64) -> Bool {
@@ -128,8 +155,12 @@ package struct ProducerTable: Sendable, Equatable {
     /// A batch was refused that its producer will send again.
     package mutating func refuse(_ batch: RecordBatch) {
         let id = batch.producerID
-        guard batch.hasProducer, id <= forgottenThrough, producers[id] == nil, staged[id] == nil
-        else { return }
+        guard batch.hasProducer, producers[id] == nil, staged[id] == nil else { return }
+        noteRefusal(of: batch)
+    }
+
+    private mutating func noteRefusal(of batch: RecordBatch) {
+        let id = batch.producerID
         if let known = refused[id],
             (batch.producerEpoch, -batch.baseSequence) <= (known.epoch, -known.sequence)
         {
@@ -214,7 +245,8 @@ package struct ProducerTable: Sendable, Equatable {
         Batch(
             baseSequence: batch.baseSequence,
             lastSequence: batch.lastSequence,
-            baseOffset: batch.baseOffset
+            baseOffset: batch.baseOffset,
+            logAppendTime: batch.usesLogAppendTime ? batch.maxTimestamp : RecordBatch.noTimestamp
         )
     }
 }

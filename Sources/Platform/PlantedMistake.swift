@@ -22,6 +22,8 @@ package enum PlantedMistake: Sendable {
     case logStartGoesBack
     /// A batch is acknowledged when it is appended.
     case acknowledgedAtAppend
+    /// A batch that is checked on its loop is appended before those that wait for the worker.
+    case batchOvertakesBacklog
     /// A read begins one batch too late, now and then.
     case fetchSkips
     /// A commit of offsets is acknowledged whatever became of its record.

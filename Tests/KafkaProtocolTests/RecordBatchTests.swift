@@ -43,7 +43,8 @@ import Testing
     func `a length that cannot be is refused`(length: Int32) {
         let bytes = BatchFixture.altered { $0.patchBigEndian(length, at: 8) }
         #expect(problem(bytes) == .length(length))
-        #expect(problem(bytes)?.errorCode == .corruptMessage)
+        // As in Kafka, which finds no batch at all where the length is one that a message can have.
+        #expect(problem(bytes)?.errorCode == (length < 14 ? .corruptMessage : .invalidRecord))
     }
 
     @Test func `a length one byte off is refused`() {
@@ -57,7 +58,7 @@ import Testing
     func `message formats other than 2 are refused`(magic: Int8) {
         let bytes = BatchFixture.altered { $0.patchBigEndian(magic, at: 16) }
         #expect(problem(bytes) == .magic(magic))
-        #expect(problem(bytes)?.errorCode == .unsupportedForMessageFormat)
+        #expect(problem(bytes)?.errorCode == .invalidRecord)
     }
 
     @Test func `an old message set shorter than a header is told by its magic`() {
@@ -121,7 +122,7 @@ import Testing
         #expect(problem(control) == .control)
         let transactional = BatchFixture.altered { $0.patchBigEndian(Int16(0x10), at: 21) }
         #expect(problem(transactional) == .transactional)
-        #expect(problem(transactional)?.errorCode == .invalidTxnState)
+        #expect(problem(transactional)?.errorCode == .transactionalIdAuthorizationFailed)
     }
 
     @Test func `two batches in one are refused`() {

@@ -78,10 +78,7 @@ import Testing
                 try fixture.log.replay.forEachBatch { _ in }
             }
             #expect(throws: (any Error).self) {
-                guard case .cold(let lookup, _) = fixture.log.lookUp(timestamp: 4_000) else {
-                    return
-                }
-                _ = try lookup.perform()
+                _ = try fixture.log.lookUp(timestamp: 4_000).perform()
             }
         }
     }
@@ -139,9 +136,7 @@ import Testing
                 _ = try? fixture.read(from: offset, maxBytes: 500)
             }
             try? fixture.log.replay.forEachBatch { _ in }
-            if case .cold(let lookup, _) = fixture.log.lookUp(timestamp: 5_000) {
-                _ = try? lookup.perform()
-            }
+            _ = try? fixture.log.lookUp(timestamp: 5_000).perform()
         }
     }
 }

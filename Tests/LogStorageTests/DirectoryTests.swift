@@ -74,7 +74,7 @@ import Testing
             Issue.record("what was appended cannot be read")
             return
         }
-        log.trim()
+        log.beginTrim()?()
         #expect(log.snapshot.byteCount > 0 && log.replay.isEmpty)
         #expect(!files.exists(Self.path))
         try Self.flush(log)

@@ -21,7 +21,7 @@ import Testing
         #expect(padded.count % FileSystem.directAlignment == 0)
         #expect(padded.prefix(bytes.count) == bytes)
         #expect(padded.dropFirst(bytes.count).array.allSatisfy { $0 == 0 })
-        fixture.log.trim()
+        fixture.log.beginTrim()?()
         #expect(try LogFixture.realFiles.readAll(fixture.path(name), limit: 1 << 20) == bytes)
         fixture.append(count: 5)
         try fixture.flush()
@@ -39,7 +39,7 @@ import Testing
             try many.flush()
         }
         try one.flush()
-        for fixture in [one, many] { fixture.log.trim() }
+        for fixture in [one, many] { fixture.log.beginTrim()?() }
         for ending in ["log", "index", "timeindex"] {
             let name = LogFixture.name(0, ending)
             let whole = try LogFixture.realFiles.readAll(one.path(name), limit: 1 << 20)

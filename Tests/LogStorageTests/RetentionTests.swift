@@ -117,6 +117,22 @@ import Testing
         #expect(fixture.log.logStartOffset == Offset(8))
     }
 
+    @Test(arguments: [Int64.max, 100_000, -1], [false, true])
+    func `without a plausible timestamp the newest records age from when they were written`(
+        timestamp: Int64,
+        isFlushed: Bool
+    ) throws {
+        let fixture = try LogFixture(configuration: LogConfiguration(retentionMilliseconds: 5_000))
+        for now in [10_000, 14_000, 18_000] as [Int64] {
+            fixture.append(LogFixture.batch(timestamp: timestamp))
+            if isFlushed { try fixture.flush(now: now) }
+            #expect(try !retain(fixture, now: now))
+        }
+        #expect(try !retain(fixture, now: 23_000))
+        #expect(try retain(fixture, now: 23_001))
+        #expect(fixture.log.logStartOffset == Offset(3))
+    }
+
     @Test func `an old segment goes though there are newer records in memory`() throws {
         let fixture = try fixture(batches: 4, retentionMilliseconds: 5_000)
         fixture.append(count: 2, from: 9_000)
@@ -168,7 +184,7 @@ import Testing
         try fixture.checkAll()
     }
 
-    @Test func `records without a timestamp age from when their segment was begun`() throws {
+    @Test func `records without a timestamp age from when their segment was written`() throws {
         let fixture = try LogFixture(
             configuration: LogConfiguration(
                 segmentBytes: Self.batchBytes * 2,
@@ -275,7 +291,7 @@ import Testing
         for n in 0..<20 {
             fixture.append(LogFixture.batch(timestamp: Int64(n) * 1_000), term: Int32(n / 3))
         }
-        try fixture.flush()
+        try fixture.flush(now: 16_000)
         #expect(try retain(fixture, now: 16_000))
         #expect(fixture.log.logStartOffset == Offset(16))
         #expect(fixture.log.epochs.entries.map(\.epoch.rawValue) == [5, 6])

@@ -8,10 +8,13 @@ import Testing
 /// The first record of at least a timestamp.
 @Suite struct TimeLookupTests {
     private func lookUp(_ fixture: LogFixture, _ timestamp: Int64) throws -> TimeLookup.Found? {
-        switch fixture.log.lookUp(timestamp: timestamp) {
-        case .found(let found): found
-        case .cold(let lookup, let otherwise): try lookup.perform() ?? otherwise
+        var next: Offset? = .zero
+        while let start = next {
+            let lookup = fixture.log.lookUp(timestamp: timestamp, from: start)
+            if let found = try lookup.perform() { return found }
+            next = lookup.continuation
         }
+        return nil
     }
 
     /// The answer by looking at every record.
@@ -23,6 +26,10 @@ import Testing
             }
         }
         return nil
+    }
+
+    private static func checksum(_ batch: RecordBatch) -> UInt32 {
+        batch.bytes.dropFirst(21).withUnsafeBytes { CRC32C.checksum($0) }
     }
 
     private func fixture() throws -> LogFixture {
@@ -113,6 +120,7 @@ import Testing
             (61..<70).first { batch.bytes[$0] == 0 && batch.bytes[$0 + 1] == 0 }
         )
         batch.bytes.patchBigEndian(UInt8(80), at: place + 2)
+        batch.bytes.patchBigEndian(Self.checksum(batch), at: 17)
         #expect(try batch.records()[0].offset == Offset(41))
         for _ in 0..<2 {
             #expect(try lookUp(fixture, 150) == .init(offset: Offset(2), timestamp: 201))
@@ -121,11 +129,13 @@ import Testing
         }
     }
 
-    @Test func `of a compressed batch its first offset is the answer`() throws {
+    @Test func `of a stored batch that does not decompress, its first offset is the answer`() throws
+    {
         let fixture = try fixture()
         fixture.append(LogFixture.batch(timestamp: 100))
         let batch = LogFixture.batch(records: 5, timestamp: 200)
         batch.bytes.patchBigEndian(Int16(4), at: 21)
+        batch.bytes.patchBigEndian(Self.checksum(batch), at: 17)
         fixture.append(batch)
         for flushed in [false, true] {
             let found = try lookUp(fixture, 203)
@@ -135,6 +145,28 @@ import Testing
         }
         fixture.log.deleteRecords(before: Offset(3))
         #expect(try lookUp(fixture, 203)?.offset == Offset(3))
+    }
+
+    @Test func `the largest timestamp leaves deleted records out`() throws {
+        let fixture = try fixture()
+        var generator = SeededGenerator(seed: 4)
+        for n in Int64(0)..<60 {
+            var builder = RecordBatchBuilder(baseTimestamp: 0)
+            for _ in 0..<3 {
+                let timestamp = 10_000 - 100 * n + Int64(generator.below(400))
+                builder.append(key: nil, value: ByteSlice(Array(0..<99)), timestamp: timestamp)
+            }
+            fixture.append(builder.finish())
+            guard n == 40 else { continue }
+            try fixture.flush()
+            try fixture.reopen()
+        }
+        let timestamps = try fixture.batches.flatMap { try $0.records().map(\.timestamp) }
+        for start in 0...timestamps.count {
+            fixture.log.deleteRecords(before: Offset(Int64(start)))
+            let found = try fixture.log.lookUpLargestTimestamp().perform()
+            #expect(found == timestamps[start...].max() ?? -1, "from \(start)")
+        }
     }
 
     @Test func `the largest timestamp is known wherever it is`() throws {

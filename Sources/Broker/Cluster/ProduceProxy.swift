@@ -221,7 +221,8 @@ private final class Lane {
 /// A produce on the wire between nodes: the version of Kafka's messages, i16, and the request; the
 /// same for its answer.
 enum ForwardedProduce {
-    private static let version: Int16 = ProduceHandler.versions.upperBound
+    /// The newest that release 0.1.0 reads; later ones name topics by id.
+    static let version: Int16 = 11
 
     static func encode(_ request: ProduceRequest) throws(EncodingProblem) -> ByteRope {
         try encode(message: request)
@@ -252,7 +253,9 @@ enum ForwardedProduce {
     private static func decode<M: KafkaMessage>(_ bytes: ByteSlice) throws(MalformedBytes) -> M {
         var reader = ByteReader(bytes)
         let version: Int16 = try reader.read()
-        guard ProduceHandler.versions.contains(version) else { throw .unsupportedVersion(version) }
+        guard (ProduceHandler.versions.lowerBound...Self.version).contains(version) else {
+            throw .unsupportedVersion(version)
+        }
         return try M(from: &reader, version: version)
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import Compression
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -34,14 +35,17 @@ final class AppendPlan: @unchecked Sendable {
         var bytes = 0
     }
 
-    private let request: ProduceRequest
+    /// In versions that name topics by id, ``prepare(_:passing:)`` fills in their names.
+    private(set) var request: ProduceRequest
+    private let version: Int16
     private let loop: EventLoop
     private var targets: [Target] = []
     private var unanswered = 0
     private var done: ((AppendPlan) -> Void)?
 
-    init(_ request: ProduceRequest, on loop: EventLoop) {
+    init(_ request: ProduceRequest, version: Int16, on loop: EventLoop) {
         self.request = request
+        self.version = version
         self.loop = loop
         for (topic, data) in request.topicData.enumerated() {
             for partition in data.partitionData.indices {
@@ -59,10 +63,19 @@ final class AppendPlan: @unchecked Sendable {
     /// Checks every batch; what is wrong with one partition does not stop the others.
     func prepare(_ broker: BrokerServices, passing proxy: ProduceProxy?) {
         let bytes = targets.indices.reduce(0) { $0 + (part($1).records?.count ?? 0) }
+        if version >= Self.topicIDVersion { nameTopics(broker.image) }
         for index in targets.indices {
-            let name = request.topicData[targets[index].topic].name
-            let part = part(index)
-            guard let group = broker.group(of: name, part.index) else {
+            let topic = request.topicData[targets[index].topic]
+            let (name, part) = (topic.name, part(index))
+            let group = broker.group(of: name, part.index)
+            // The name may have passed to another topic since it was looked up.
+            if version >= Self.topicIDVersion,
+                name.isEmpty || group.map({ $0.topicID != topic.topicId }) == true
+            {
+                targets[index].result = AppendResult(error: .unknownTopicId)
+                continue
+            }
+            guard let group else {
                 targets[index].result = AppendResult(error: .unknownTopicOrPartition)
                 continue
             }
@@ -71,6 +84,10 @@ final class AppendPlan: @unchecked Sendable {
                     error: .invalidTopicException,
                     message: "'\(name)' is the broker's own topic"
                 )
+                continue
+            }
+            if version < Self.zstdVersion, Self.isZstd(part.records) {
+                targets[index].result = AppendResult(error: .unsupportedCompressionType)
                 continue
             }
             let id = TopicPartition(topic: name, partition: part.index)
@@ -86,15 +103,30 @@ final class AppendPlan: @unchecked Sendable {
                 targets[index].item = AppendItem(
                     partition: id,
                     groupID: group.id,
-                    batch: batch
+                    batch: batch,
+                    firstNewProducerID: group.firstNewProducerID
                 )
                 targets[index].place = .loop(
                     Placement.loop(of: group.id, of: broker.shards.count)
                 )
             } catch {
-                targets[index].result = AppendResult(error: error.errorCode, message: "\(error)")
+                targets[index].result = AppendResult(error)
             }
         }
+    }
+
+    private static let zstdVersion: Int16 = 7
+    private static let topicIDVersion: Int16 = 13
+
+    private func nameTopics(_ image: MetadataImage) {
+        for index in request.topicData.indices {
+            request.topicData[index].name =
+                image.topic(request.topicData[index].topicId)?.name ?? ""
+        }
+    }
+
+    private static func isZstd(_ records: ByteRope?) -> Bool {
+        records?.joined().flatMap { try? RecordBatch.framed($0) }?.compression == .zstd
     }
 
     /// One a shard, and one or several to each other node: short ones go together.
@@ -234,6 +266,7 @@ final class AppendPlan: @unchecked Sendable {
         for topic in request.topicData {
             var answer = ProduceResponse.TopicProduceResponse()
             answer.name = topic.name
+            answer.topicId = topic.topicId
             answer.partitionResponses.reserveCapacity(topic.partitionData.count)
             for partition in topic.partitionData {
                 answer.partitionResponses.append(
@@ -260,6 +293,12 @@ final class AppendPlan: @unchecked Sendable {
         answer.logAppendTimeMs = result.logAppendTime
         answer.logStartOffset = result.logStartOffset
         answer.errorMessage = result.message
+        if let rejected = result.rejectedRecord {
+            var error = ProduceResponse.BatchIndexAndErrorMessage()
+            error.batchIndex = rejected
+            error.batchIndexErrorMessage = result.message
+            answer.recordErrors = [error]
+        }
         if let leader = result.leader, let id = leader.id {
             answer.currentLeader.leaderId = id
             answer.currentLeader.leaderEpoch = leader.epoch
@@ -311,6 +350,7 @@ extension AppendResult {
         baseOffset = answer.baseOffset
         logAppendTime = answer.logAppendTimeMs
         logStartOffset = answer.logStartOffset
+        rejectedRecord = answer.recordErrors.first?.batchIndex
         if answer.currentLeader.leaderId >= 0 {
             leader = KnownLeader(
                 id: answer.currentLeader.leaderId,

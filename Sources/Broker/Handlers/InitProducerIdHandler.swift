@@ -5,7 +5,7 @@ import Platform
 
 /// InitProducerId: an id for an idempotent producer, never given out twice.
 struct InitProducerIdHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...4
+    static let versions: ClosedRange<Int16> = 0...5
     let broker: BrokerServices
 
     func handle(
@@ -15,6 +15,13 @@ struct InitProducerIdHandler: RequestHandler {
         var response = InitProducerIdResponse()
         response.producerId = -1
         response.producerEpoch = -1
+        // A producer states both its id and its epoch, or neither.
+        guard request.transactionalId != "",
+            (request.producerId == -1) == (request.producerEpoch == -1)
+        else {
+            response.errorCode = ErrorCode.invalidRequest.rawValue
+            return response
+        }
         guard request.transactionalId == nil else {
             response.errorCode = ErrorCode.transactionalIdAuthorizationFailed.rawValue
             return response

@@ -4,7 +4,7 @@ import KafkaProtocol
 
 /// ListOffsets: earliest, latest, by timestamp, and of the largest timestamp.
 struct ListOffsetsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...9
+    static let versions: ClosedRange<Int16> = 0...11
     let broker: BrokerServices
 
     func handle(
@@ -13,11 +13,31 @@ struct ListOffsetsHandler: RequestHandler {
     ) async -> ListOffsetsResponse? {
         var response = ListOffsetsResponse()
         let image = broker.image
+        var mentions: [TopicPartition: Int] = [:]
+        for topic in request.topics {
+            for partition in topic.partitions {
+                let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                mentions[id, default: 0] += 1
+            }
+        }
         for topic in request.topics {
             var answer = ListOffsetsResponse.ListOffsetsTopicResponse()
             answer.name = topic.name
+            let known = image.topic(topic.name)
             for partition in topic.partitions {
-                var entry = await look(up: partition, in: image.topic(topic.name))
+                let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                // A repeated partition gets one error, so that no request repeats a search.
+                guard let count = mentions.removeValue(forKey: id) else { continue }
+                let found =
+                    count > 1
+                    ? OffsetLookup(error: .invalidRequest)
+                    : await look(up: partition, in: known, version: context.apiVersion)
+                var entry = ListOffsetsResponse.ListOffsetsPartitionResponse()
+                entry.partitionIndex = partition.partitionIndex
+                entry.errorCode = found.error.rawValue
+                entry.offset = found.offset
+                entry.timestamp = found.timestamp
+                entry.leaderEpoch = found.leaderEpoch
                 // Version 0 asks for a list, of which there is never more than one.
                 if context.apiVersion == 0, entry.offset >= 0 {
                     entry.oldStyleOffsets = [entry.offset]
@@ -31,25 +51,21 @@ struct ListOffsetsHandler: RequestHandler {
 
     private func look(
         up asked: ListOffsetsRequest.ListOffsetsPartition,
-        in topic: MetadataImage.Topic?
-    ) async -> ListOffsetsResponse.ListOffsetsPartitionResponse {
-        var answer = ListOffsetsResponse.ListOffsetsPartitionResponse()
-        answer.partitionIndex = asked.partitionIndex
-        guard let topic, let partition = topic.partitions[checked: asked.partitionIndex] else {
-            answer.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
-            return answer
+        in topic: MetadataImage.Topic?,
+        version: Int16
+    ) async -> OffsetLookup {
+        guard let query = OffsetQuery(timestamp: asked.timestamp, version: version) else {
+            return OffsetLookup(error: .unsupportedVersion)
         }
-        let found = await broker.shard(of: partition).offset(
+        guard let topic, let partition = topic.partitions[checked: asked.partitionIndex] else {
+            return OffsetLookup(error: .unknownTopicOrPartition)
+        }
+        return await broker.shard(of: partition).offset(
             of: TopicPartition(topic: topic.name, partition: partition.index),
             group: partition.groupID,
-            timestamp: asked.timestamp,
+            query,
             clientEpoch: asked.currentLeaderEpoch
         )
-        answer.errorCode = found.error.rawValue
-        answer.offset = found.offset
-        answer.timestamp = found.timestamp
-        answer.leaderEpoch = found.leaderEpoch
-        return answer
     }
 }
 
@@ -59,6 +75,8 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
     let broker: BrokerServices
 
     private typealias Entry = OffsetForLeaderEpochResponse.EpochEndOffset
+    /// Each takes a task, which is far larger than its entry in the request.
+    private static let concurrentLookups = 1_024
 
     func handle(
         _ request: OffsetForLeaderEpochRequest,
@@ -71,10 +89,15 @@ struct OffsetForLeaderEpochHandler: RequestHandler {
             answer.partitions = topic.partitions.map { _ in Entry() }
             return answer
         }
-        // Each leader asks the others whether it still leads: all at the same time.
+        // Each leader asks the others whether it still leads: many at the same time.
         await withTaskGroup(of: (topic: Int, place: Int, entry: Entry).self) { group in
+            var started = 0
             for (number, topic) in request.topics.enumerated() {
                 for (place, asked) in topic.partitions.enumerated() {
+                    started += 1
+                    if started > Self.concurrentLookups, let found = await group.next() {
+                        response.topics[found.topic].partitions[found.place] = found.entry
+                    }
                     group.addTask { (number, place, await look(up: asked, in: topic.topic)) }
                 }
             }

@@ -13,7 +13,7 @@ import Platform
 ///
 /// What another node leads is refused, or passed on to that node where there is a ``ProduceProxy``.
 struct ProduceHandler: CallbackHandler {
-    static let versions: ClosedRange<Int16> = 3...11
+    static let versions: ClosedRange<Int16> = 3...13
 
     let broker: BrokerServices
 
@@ -22,7 +22,8 @@ struct ProduceHandler: CallbackHandler {
         _ context: RequestContext,
         _ answer: Answer<ProduceRequest>
     ) {
-        append(request, on: context.client.loop, passing: broker.proxy) { [broker] plan in
+        let plan = AppendPlan(request, version: context.apiVersion, on: context.client.loop)
+        append(plan, passing: broker.proxy) { [broker] plan in
             if request.acks != 0 {
                 var response = plan.response(broker.image)
                 if context.apiVersion < 4 { response.translateErrors() }
@@ -40,31 +41,24 @@ struct ProduceHandler: CallbackHandler {
     /// `loop` is the one it is called on.
     func appendForwarded(_ request: ProduceRequest, on loop: EventLoop) async -> ProduceResponse {
         await withUnsafeContinuation { continuation in
-            append(request, on: loop, passing: nil) { [broker] plan in
+            let plan = AppendPlan(request, version: ForwardedProduce.version, on: loop)
+            append(plan, passing: nil) { [broker] plan in
                 continuation.resume(returning: plan.response(broker.image))
             }
         }
     }
 
     private func append(
-        _ request: ProduceRequest,
-        on loop: EventLoop,
+        _ plan: AppendPlan,
         passing proxy: ProduceProxy?,
         done: @escaping (AppendPlan) -> Void
     ) {
-        let plan = AppendPlan(request, on: loop)
-        if let refusal = refusal(of: request) {
-            plan.settleAll(AppendResult(error: refusal))
+        guard (-1...1).contains(plan.request.acks) else {
+            plan.settleAll(AppendResult(error: .invalidRequiredAcks))
             return done(plan)
         }
         plan.prepare(broker, passing: proxy)
         plan.append(broker, passing: proxy, done: done)
-    }
-
-    private func refusal(of request: ProduceRequest) -> ErrorCode? {
-        if ![-1, 0, 1].contains(request.acks) { return .invalidRequiredAcks }
-        if request.transactionalId != nil { return .transactionalIdAuthorizationFailed }
-        return nil
     }
 }
 

@@ -14,9 +14,6 @@ import RaftRuntime
 final class Partition: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
 
-    /// What is appended must fit into one message to the other replicas, whatever is configured.
-    private static let longestBatch = 64 << 20
-
     let id: TopicPartition
     let topicID: KafkaUUID
     let groupID: UInt64
@@ -124,7 +121,8 @@ final class Partition: @unchecked Sendable {
     /// than commit it, "committed" is when they do.
     func append(
         _ batch: RecordBatch,
-        maxBytes: Int,
+        maxBytes: Int = .max,
+        firstNewProducerID: Int64 = 0,
         until point: AppendPoint = .committed,
         to wait: ProduceWait,
         slot: Int
@@ -132,7 +130,10 @@ final class Partition: @unchecked Sendable {
         let isDemanding = demand > 0 && point == .committed
         do {
             if isDemanding { try checkInSync(batch) }
-            try append(batch, maxBytes: maxBytes) { result, lastOffset, index in
+            try append(batch, maxBytes: maxBytes, firstNewProducerID: firstNewProducerID) {
+                result,
+                lastOffset,
+                index in
                 #if CHRONIK_PLANT
                 if PlantedMistake.inForce == .acknowledgedAtAppend {
                     return wait.settle(slot, result)
@@ -172,6 +173,7 @@ final class Partition: @unchecked Sendable {
     private func append(
         _ batch: RecordBatch,
         maxBytes: Int,
+        firstNewProducerID: Int64,
         appended: (AppendResult, _ lastOffset: Int64, LogIndex?) -> Void,
         duplicate: (AppendResult) -> Void
     ) throws(AppendProblem) {
@@ -181,7 +183,7 @@ final class Partition: @unchecked Sendable {
         guard let epoch = leaderEpoch, replica.takesProposals(in: Term(UInt64(epoch))) else {
             throw AppendProblem(.notLeaderOrFollower)
         }
-        let maxBytes = min(maxBytes, Self.longestBatch)
+        let maxBytes = min(maxBytes, RecordRules.longestBatch)
         guard batch.bytes.count <= maxBytes else {
             throw AppendProblem(
                 .messageTooLarge,
@@ -189,22 +191,27 @@ final class Partition: @unchecked Sendable {
             )
         }
         let now = clock.wallMilliseconds
-        try checkTimestamp(batch, now: now)
-        switch log.producers.check(batch, now: now) {
+        switch log.producers.check(batch, now: now, firstNewProducerID: firstNewProducerID) {
         case .new: break
-        case .duplicate(let offset):
+        case .duplicate(let offset, let time):
             CoverageMark.duplicateAnswered.hit()
-            duplicate(result(baseOffset: offset.rawValue, now: now))
+            duplicate(result(baseOffset: offset.rawValue, logAppendTime: time))
             return
-        case .duplicatePending(let offset):
+        case .duplicatePending(let offset, let time):
             CoverageMark.duplicatePendingAnswered.hit()
             appended(
-                result(baseOffset: offset.rawValue, now: now),
+                result(baseOffset: offset.rawValue, logAppendTime: time),
                 offset.rawValue + Int64(batch.lastOffsetDelta),
                 nil
             )
             sortPendingProduces()
             return
+        case .sendAgain:
+            // Every client retries this error, and takes it to mean that nothing was written.
+            throw AppendProblem(
+                .notEnoughReplicas,
+                "the topic was created anew and does not know this producer; send the batch again"
+            )
         case .rejected(let code):
             CoverageMark.sequenceRefused.hit()
             throw AppendProblem(code)
@@ -221,28 +228,16 @@ final class Partition: @unchecked Sendable {
         log.producers.stage(batch, now: now)
         let base = nextOffset
         nextOffset += Int64(batch.lastOffsetDelta) + 1
-        appended(result(baseOffset: base, now: now), nextOffset - 1, index)
+        let time = configuration.usesLogAppendTime ? now : RecordBatch.noTimestamp
+        appended(result(baseOffset: base, logAppendTime: time), nextOffset - 1, index)
     }
 
-    private func result(baseOffset: Int64, now: Int64) -> AppendResult {
+    private func result(baseOffset: Int64, logAppendTime: Int64) -> AppendResult {
         AppendResult(
             baseOffset: baseOffset,
-            logAppendTime: configuration.usesLogAppendTime ? now : -1,
+            logAppendTime: logAppendTime,
             logStartOffset: log.logStartOffset.rawValue
         )
-    }
-
-    private func checkTimestamp(_ batch: RecordBatch, now: Int64) throws(AppendProblem) {
-        guard !configuration.usesLogAppendTime, batch.maxTimestamp >= 0 else { return }
-        let (age, ahead) = (now &- batch.baseTimestamp, batch.maxTimestamp &- now)
-        guard age <= configuration.timestampBeforeMaxMilliseconds,
-            ahead <= configuration.timestampAfterMaxMilliseconds
-        else {
-            throw AppendProblem(
-                .invalidTimestamp,
-                "the timestamps lie outside what the topic allows"
-            )
-        }
     }
 
     /// Whether nobody else can have led before this was asked.
@@ -255,7 +250,9 @@ final class Partition: @unchecked Sendable {
     private func sortPendingProduces() { pendingProduces.sort { $0.lastOffset < $1.lastOffset } }
 
     /// Answers the requests whose time is up; their batches may still be committed.
-    func expireProduces(at now: Int64) {
+    func expireProduces(at time: Int64) {
+        // A request's timeout is for other replicas. Without any, it only bounds a stalled disk.
+        let now = replica.isAlone ? time - ProduceWait.diskTimeout : time
         let expired =
             pendingProduces.filter { $0.wait.deadline <= now }
             + (pendingWrites + demandingProduces).map(\.produce)

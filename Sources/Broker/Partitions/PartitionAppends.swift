@@ -1,3 +1,4 @@
+import Bytes
 import ClusterMetadata
 import KafkaProtocol
 import LogStorage
@@ -10,6 +11,8 @@ struct AppendItem: Sendable {
     let partition: TopicPartition
     let groupID: UInt64
     let batch: RecordBatch
+    /// Producers below this id may have written to an earlier topic of the same name.
+    var firstNewProducerID: Int64 = 0
 }
 
 extension PartitionShard {
@@ -35,30 +38,59 @@ extension PartitionShard {
         timeoutMilliseconds: Int32,
         done: @escaping @Sendable ([AppendResult]) -> Void
     ) {
-        let deadline =
-            loop.clock.monotonicNanoseconds + .milliseconds(Int64(max(0, timeoutMilliseconds)))
-        let wait = ProduceWait(count: items.count, deadline: deadline)
+        var timeout = Int64.milliseconds(Int64(max(0, timeoutMilliseconds)))
+        // A request's timeout is for other replicas, for which acks=1 does not wait.
+        if point == .written { timeout += ProduceWait.diskTimeout }
+        let wait = ProduceWait(
+            count: items.count,
+            deadline: loop.clock.monotonicNanoseconds + timeout
+        )
+        var inlineBatches = BatchIntake.inlineBatchesPerRequest
         for (slot, item) in items.enumerated() {
             guard let partition = partition(item.partition, of: item.groupID) else {
                 wait.settle(slot, AppendResult(error: .notLeaderOrFollower))
                 continue
             }
-            // Who does not lead says so, and where to go: there may be room.
-            if partition.leaderEpoch != nil, let problem = refusal(to: partition) {
-                partition.log.producers.refuse(item.batch)
-                wait.settle(slot, problem.result)
-                continue
-            }
-            partition.append(
-                item.batch,
-                // The limit is for producers, which do not write to the broker's own topics.
-                maxBytes: partition.isInternal ? .max : partition.configuration.maxMessageBytes,
-                until: point,
-                to: wait,
-                slot: slot
-            )
+            let entry = BatchIntake.Entry(item: item, point: point, wait: wait, slot: slot)
+            // The broker's own batches need no check, nor do those that a follower refuses.
+            let checked =
+                partition.isInternal || partition.leaderEpoch == nil
+                ? .success(item.batch)
+                : intake.check(entry, for: partition, inlineBatches: &inlineBatches)
+            if let checked { append(entry, checked: checked, to: partition) }
         }
         wait.whenDone { done(self.resultsWithLeaders($0, items)) }
+    }
+
+    /// Appends a batch whose records were checked, or reports why not.
+    func append(
+        _ entry: BatchIntake.Entry,
+        checked: Result<RecordBatch, InvalidBatch>,
+        to partition: Partition
+    ) {
+        let batch: RecordBatch
+        do { batch = try checked.get() } catch {
+            var result = AppendResult(error)
+            result.logStartOffset = partition.log.logStartOffset.rawValue
+            return entry.wait.settle(entry.slot, result)
+        }
+        // The request that is counted in memory may be far smaller than its recompressed batches.
+        let outgrowsMemory =
+            batch.bytes.count > entry.item.batch.bytes.count && environment.budget.isFullOfBatches
+        // Who does not lead says so, and where to go: there may be room.
+        if partition.leaderEpoch != nil,
+            let problem = outgrowsMemory ? Self.memoryFull : refusal(to: partition)
+        {
+            partition.log.producers.refuse(batch)
+            return entry.wait.settle(entry.slot, problem.result)
+        }
+        partition.append(
+            batch,
+            firstNewProducerID: entry.item.firstNewProducerID,
+            until: entry.point,
+            to: entry.wait,
+            slot: entry.slot
+        )
     }
 
     /// Tells those who came to the wrong node where to go.
@@ -96,6 +128,10 @@ extension PartitionShard {
     }
 
     private static let diskFull = AppendProblem(.kafkaStorageError, "the disk is full")
+    private static let memoryFull = AppendProblem(
+        .requestTimedOut,
+        "no memory is free for the recompressed batch"
+    )
     /// That passes, and some clients give a batch up for an error of the disk.
     private static let overLimit = AppendProblem(
         .requestTimedOut,

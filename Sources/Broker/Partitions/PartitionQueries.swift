@@ -10,22 +10,34 @@ struct OffsetLookup: Sendable {
     var leaderEpoch: Int32 = -1
 }
 
-extension PartitionShard {
-    /// The special timestamps of ListOffsets.
-    private enum Moment {
-        static let latest: Int64 = -1
-        static let earliest: Int64 = -2
-        static let largestTimestamp: Int64 = -3
-        /// KIP-405: the earliest on the local disk, which here is the earliest there is.
-        static let earliestLocal: Int64 = -4
-        /// KIP-1005: the latest in tiered storage, where nothing is.
-        static let latestTiered: Int64 = -5
-    }
+/// What the timestamp of a ListOffsets request asks for.
+enum OffsetQuery: Sendable {
+    case latest
+    case earliest
+    case largestTimestamp
+    /// An offset of tiered storage, where nothing is.
+    case tiered
+    case time(Int64)
 
+    /// `nil` for a special timestamp that the request's version does not have.
+    init?(timestamp: Int64, version: Int16) {
+        switch (timestamp, version) {
+        case (0..., _): self = .time(timestamp)
+        case (-1, _): self = .latest
+        // -4 is the earliest on the local disk (KIP-405), which is the earliest there is.
+        case (-2, _), (-4, 8...): self = .earliest
+        case (-3, 7...): self = .largestTimestamp
+        case (-5, 9...), (-6, 11...): self = .tiered
+        default: return nil
+        }
+    }
+}
+
+extension PartitionShard {
     func offset(
         of id: TopicPartition,
         group: UInt64,
-        timestamp: Int64,
+        _ query: OffsetQuery,
         clientEpoch: Int32
     ) async -> OffsetLookup {
         guard let partition = partition(id, of: group) else {
@@ -34,45 +46,62 @@ extension PartitionShard {
         if let error = partition.checkLeadership(clientEpoch: clientEpoch) {
             return OffsetLookup(error: error)
         }
-        var answer = OffsetLookup(error: .none)
-        answer.leaderEpoch = partition.leaderEpoch ?? -1
         let log = partition.log
-        switch timestamp {
-        case Moment.latest: answer.offset = log.logEndOffset.rawValue
-        case Moment.earliest, Moment.earliestLocal: answer.offset = log.logStartOffset.rawValue
-        case Moment.largestTimestamp:
-            if let found = log.maxTimestamp {
-                answer.offset = found.offset.rawValue
-                answer.timestamp = found.timestamp
-            }
-        case Moment.latestTiered: answer.leaderEpoch = -1
-        case ..<0: answer.error = .unsupportedVersion
-        default:
-            do {
-                guard let found = try await find(timestamp, in: log) else { break }
-                answer.offset = found.offset.rawValue
-                answer.timestamp = found.timestamp
-            } catch {
-                answer.error = cannotRead(partition, from: log.logStartOffset, error)
-            }
+        func result(_ offset: Offset, timestamp: Int64 = -1) -> OffsetLookup {
+            let epoch =
+                offset < log.logEndOffset
+                ? log.epochs.epoch(at: offset).rawValue : partition.leaderEpoch ?? -1
+            return OffsetLookup(
+                error: .none,
+                offset: offset.rawValue,
+                timestamp: timestamp,
+                leaderEpoch: epoch
+            )
         }
-        return answer
+        while true {
+            let start = log.logStartOffset
+            do {
+                let found: TimeLookup.Found?
+                switch query {
+                case .latest: return result(log.logEndOffset)
+                case .earliest: return result(start)
+                case .tiered: found = nil
+                case .largestTimestamp: found = try await findNewest(in: log)
+                case .time(let timestamp): found = try await find(timestamp, in: log)
+                }
+                guard let found else { return OffsetLookup(error: .none) }
+                if found.offset >= log.logStartOffset {
+                    return result(found.offset, timestamp: found.timestamp)
+                }
+            } catch {
+                guard log.logStartOffset > start else {
+                    return OffsetLookup(error: cannotRead(partition, from: start, error))
+                }
+            }
+            // Retention was faster than the search, which is repeated on what is left.
+        }
     }
 
     private func find(_ timestamp: Int64, in log: PartitionLog) async throws -> TimeLookup.Found? {
-        while true {
-            let start = log.logStartOffset
-            switch log.lookUp(timestamp: timestamp) {
-            case .found(let found): return found
-            case .cold(let lookup, let otherwise):
-                let found: Result<TimeLookup.Found?, any Error> = await coldReader.run {
-                    Result { try lookup.perform() }
-                }
-                // Retention was faster: what is left is looked through.
-                if case .failure = found, log.logStartOffset > start { continue }
-                return try found.get() ?? otherwise
-            }
+        var next: Offset? = log.logStartOffset
+        while let start = next {
+            let lookup = log.lookUp(timestamp: timestamp, from: start)
+            guard !lookup.isEmpty else { return nil }
+            let found = try await coldReader.run { Result { try lookup.perform() } }.get()
+            if let found { return found }
+            next = lookup.continuation
         }
+        return nil
+    }
+
+    /// The first record with the largest timestamp.
+    private func findNewest(in log: PartitionLog) async throws -> TimeLookup.Found? {
+        guard let stated = log.maxTimestamp?.timestamp else { return nil }
+        if let found = try await find(stated, in: log) { return found }
+        // The record with that timestamp is deleted.
+        let lookup = log.lookUpLargestTimestamp()
+        let largest = try await coldReader.run { Result { try lookup.perform() } }.get()
+        return largest < 0 ? nil : try await find(largest, in: log)
     }
 
     /// Where an epoch ended; a consumer goes back to there.

@@ -24,6 +24,11 @@ actor PartitionShard: LoopActor {
     private let cache: TailCache
     private(set) var partitions: [TopicPartition: Partition] = [:]
     private(set) var flusher: SegmentFlusher
+    private(set) lazy var intake = BatchIntake(
+        loop: loop,
+        worker: environment.codecWorker,
+        shard: self
+    )
     private let firstCampaigns: FirstCampaigns
     private var sweepTimer: LoopTimer?
 
@@ -384,8 +389,16 @@ actor PartitionShard: LoopActor {
             ($1.log.unflushedBytes, $0.groupID) < ($0.log.unflushedBytes, $1.groupID)
         }
         for partition in mostFirst {
-            guard loop.clock.monotonicNanoseconds - began < nanoseconds else { return }
+            guard loop.clock.monotonicNanoseconds - began < nanoseconds else { break }
             await flusher.flushAndWait(partition)
+        }
+        let trims = mostFirst.compactMap { $0.log.beginTrim() }
+        await withUnsafeContinuation { continuation in
+            // Queued without a suspension, so that no later flush gets ahead of it.
+            environment.segmentWriter.execute {
+                for trim in trims { trim() }
+                continuation.resume()
+            }
         }
     }
 

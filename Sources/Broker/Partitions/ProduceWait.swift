@@ -1,10 +1,14 @@
 import KafkaProtocol
+import Platform
 
 /// A produce request waiting for its batches to be committed.
 ///
 /// Confined to the loop of the shard that appended them. One object a request and shard, however
 /// many partitions it has.
 final class ProduceWait {
+    /// How long a batch may wait for this node's own disk, however short the request's timeout is.
+    static let diskTimeout = Int64.seconds(5)
+
     private(set) var results: [AppendResult]
     private var remaining = 0
     private var done: (([AppendResult]) -> Void)?
@@ -30,13 +34,20 @@ final class ProduceWait {
     /// One expected batch is committed, or will never be.
     func finish(_ slot: Int, error: ErrorCode? = nil) {
         if let error { results[slot] = AppendResult(error: error) }
+        release()
+    }
+
+    /// Keeps the request waiting until ``release()``, for a batch that is settled or expected later.
+    func hold() { remaining += 1 }
+
+    func release() {
         remaining -= 1
         guard remaining == 0, let done else { return }
         self.done = nil
         done(results)
     }
 
-    /// Calls `done` once nothing is waited for any more; no batch may be added after this.
+    /// Calls `done` once nothing is waited for any more; only held batches may be added later.
     func whenDone(_ done: @escaping ([AppendResult]) -> Void) {
         if isDone { done(results) } else { self.done = done }
     }
@@ -65,10 +76,17 @@ struct AppendResult: Sendable {
     var logStartOffset: Int64 = -1
     /// Who leads instead, where the client came to the wrong node.
     var leader: KnownLeader?
+    /// The record for which the batch was refused, by its place in the batch.
+    var rejectedRecord: Int32?
 
     init(error: ErrorCode, message: String? = nil) {
         self.error = error
         self.message = message
+    }
+
+    init(_ invalid: InvalidBatch) {
+        self.init(error: invalid.errorCode, message: "\(invalid)")
+        rejectedRecord = invalid.rejectedRecord
     }
 
     init(baseOffset: Int64, logAppendTime: Int64, logStartOffset: Int64) {

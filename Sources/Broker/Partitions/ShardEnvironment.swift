@@ -15,6 +15,8 @@ struct ShardEnvironment: Sendable {
     let wal: GroupCommitWAL
     /// Segments are written and partitions opened here, those of each loop on a worker of its own.
     var segmentWriter: Worker
+    /// Produced batches are decompressed here; loops may share one.
+    var codecWorker: CodecWorker
     /// Segments and the WAL are read here.
     let coldReader: Worker
     let readBuffers: ReadBuffers

@@ -71,7 +71,7 @@ final class BrokerServices: Sendable {
     /// The metadata as this node has committed it.
     var image: MetadataImage { published.current }
 
-    func group(of topic: String, _ index: Int32) -> (id: UInt64, isInternal: Bool)? {
+    func group(of topic: String, _ index: Int32) -> MetadataImage.PartitionGroup? {
         published.read { $0.group(of: topic, index) }
     }
 

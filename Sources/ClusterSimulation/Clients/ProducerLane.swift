@@ -1,4 +1,5 @@
 import Bytes
+import Compression
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -137,7 +138,7 @@ final class ProducerLane: @unchecked Sendable {
     }
 
     private func send(_ batch: Batch, _ node: Int32, _ connection: WireConnection) async {
-        let answer = await produce(batch, at: node, connection, isAgain: false)
+        let answer = await produce(batch, at: node, connection)
         settle(batch, answer)
         inFlight -= 1
         changed()
@@ -148,7 +149,7 @@ final class ProducerLane: @unchecked Sendable {
         while let batch = pending.first {
             await findWay()
             guard let way else { continue }
-            let answer = await produce(batch, at: way.node, way.connection, isAgain: true)
+            let answer = await produce(batch, at: way.node, way.connection)
             settle(batch, answer)
             if pending.first?.baseSequence == batch.baseSequence {
                 await client.pause(upTo: .milliseconds(200))
@@ -198,8 +199,7 @@ final class ProducerLane: @unchecked Sendable {
     private func produce(
         _ batch: Batch,
         at node: Int32,
-        _ connection: WireConnection,
-        isAgain: Bool
+        _ connection: WireConnection
     ) async -> Answer {
         let request = request(for: batch)
         if producer.acks == .none {
@@ -216,13 +216,12 @@ final class ProducerLane: @unchecked Sendable {
             world.report(.wrongAnswer, "\(producer.name): no answer for \(place)")
             return .nothing
         }
-        return meaning(of: part, batch, isAgain: isAgain)
+        return meaning(of: part, batch)
     }
 
     private func meaning(
         of part: ProduceResponse.PartitionProduceResponse,
-        _ batch: Batch,
-        isAgain: Bool
+        _ batch: Batch
     ) -> Answer {
         let error = ErrorCode(rawValue: part.errorCode) ?? .unknownServerError
         world.counts.count(produce: error)
@@ -236,11 +235,11 @@ final class ProducerLane: @unchecked Sendable {
             // A node that has not heard of the topic yet.
             return .retry
         case .outOfOrderSequenceNumber where producer.isIdempotent:
-            // One sent behind another that was refused.
-            if isAgain && pending.first?.baseSequence == batch.baseSequence {
+            // Right only behind a batch that is not acknowledged.
+            if pending.first?.baseSequence == batch.baseSequence {
                 world.report(
                     .wrongAnswer,
-                    "\(producer.name) sends \(place) sequence \(batch.baseSequence) again and"
+                    "\(producer.name) sends \(place) its oldest batch, \(batch.baseSequence), and"
                         + " gets \(error)"
                 )
                 return .refused
@@ -271,7 +270,8 @@ final class ProducerLane: @unchecked Sendable {
         }
         var part = ProduceRequest.PartitionProduceData()
         part.index = place.partition
-        part.records = ByteRope(builder.finish().bytes)
+        let codec = Codec.allCases[client.generator.below(Codec.allCases.count)]
+        part.records = ByteRope(builder.finish(compressedBy: Compressor(codec)).bytes)
         var topic = ProduceRequest.TopicProduceData()
         topic.name = place.topic
         topic.partitionData = [part]

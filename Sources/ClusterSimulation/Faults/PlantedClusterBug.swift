@@ -20,6 +20,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case checkpointBeforeSync = "checkpoint-before-sync"
     case logStartGoesBack = "log-start-goes-back"
     case acknowledgedAtAppend = "acknowledged-at-append"
+    case batchOvertakesBacklog = "batch-overtakes-backlog"
     case fetchSkips = "fetch-skips"
     case offsetsNotAwaited = "offsets-not-awaited"
     case followersDoNotReplay = "followers-do-not-replay"
@@ -65,6 +66,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .checkpointBeforeSync: .checkpointBeforeSync
         case .logStartGoesBack: .logStartGoesBack
         case .acknowledgedAtAppend: .acknowledgedAtAppend
+        case .batchOvertakesBacklog: .batchOvertakesBacklog
         case .fetchSkips: .fetchSkips
         case .offsetsNotAwaited: .offsetsNotAwaited
         case .followersDoNotReplay: .followersDoNotReplay

@@ -31,7 +31,7 @@ struct ReplicaContent {
                 return
             }
             batches.append(batch)
-            if batch.isControl || batch.codec != 0 { return }
+            if batch.isControl { return }
             for record in try batch.records() {
                 let offset = record.offset.rawValue
                 guard low <= offset, offset < high else { continue }

@@ -32,6 +32,7 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case retentionDropped = "retention-dropped"
     case snapshotBehindLogStart = "snapshot-behind-log-start"
     // Partitions.
+    case batchCheckedOnWorker = "batch-checked-on-worker"
     case duplicateAnswered = "duplicate-answered"
     case duplicatePendingAnswered = "duplicate-pending-answered"
     case sequenceRefused = "sequence-refused"

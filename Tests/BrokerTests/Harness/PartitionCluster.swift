@@ -284,6 +284,7 @@ final class PartitionNode: @unchecked Sendable {
             dataDirectory: "/data",
             wal: wal,
             segmentWriter: platform.makeWorker(name: "segments"),
+            codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
             coldReader: platform.makeWorker(name: "cold-reads"),
             readBuffers: ReadBuffers(limit: 2),
             replicaID: replicaID,

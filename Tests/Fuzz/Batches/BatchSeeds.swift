@@ -1,4 +1,5 @@
 import Bytes
+import Compression
 import FuzzDriver
 import KafkaProtocol
 
@@ -14,10 +15,15 @@ enum BatchSeeds {
         for (name, batch) in plain {
             seeds.append(("sent-" + name, [0] + batch))
             seeds.append(("corrected-" + name, [1] + batch))
-            for codec in 1...4 where name == "one-record" {
-                var packed = batch
-                packed[22] = UInt8(codec)
-                seeds.append(("codec-\(codec)", [1] + packed))
+            let whole = RecordBatch(committed: ByteSlice(batch))
+            let records = whole.bytes.dropFirst(RecordBatch.headerBytes)
+            for codec in Codec.allCases.dropFirst() where name == "forty-records" {
+                let payload = records.withUnsafeBytes(Compressor(codec).compress)
+                let packed = whole.replacingPayload(with: payload, codec: codec)
+                seeds.append(("codec-\(codec.rawValue)", [1] + packed.bytes.array))
+                guard codec == .snappy else { continue }
+                let raw = whole.replacingPayload(with: payload.dropFirst(20), codec: codec)
+                seeds.append(("raw-snappy", [1] + raw.bytes.array))
             }
         }
         seeds.append(("chain", [2] + plain.flatMap { $0.1 }))

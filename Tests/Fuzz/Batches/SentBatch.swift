@@ -4,7 +4,7 @@ import KafkaProtocol
 
 /// What a producer sends for a partition: refused, or as good as its checks say.
 enum SentBatch {
-    static func check(_ bytes: ByteSlice) {
+    static func check(_ bytes: ByteSlice, variant: UInt8) {
         guard let batch = try? RecordBatch.validated(bytes) else { return }
         require(
             batch.bytes == bytes,
@@ -17,12 +17,13 @@ enum SentBatch {
         }
         checkRecords(of: batch)
         checkChanges(to: bytes)
+        CheckedBatch.check(batch, variant: variant)
     }
 
     /// The records are malformed, or as many as the batch says, with no byte left over.
     static func checkRecords(of batch: RecordBatch) {
-        guard let records = try? batch.records() else { return }
-        require(batch.codec == 0, "records of a batch with codec \(batch.codec)")
+        // Compressed ones are read by `CheckedBatch`, within a limit that a fuzzer can afford.
+        guard batch.codec == 0, let records = try? batch.records() else { return }
         require(
             records.count == Int(max(0, batch.recordCount)),
             "\(records.count) records instead of \(batch.recordCount)"
@@ -31,7 +32,7 @@ enum SentBatch {
         for record in records {
             least += 7 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
             for header in record.headers {
-                least += 2 + header.key.utf8.count + (header.value?.count ?? 0)
+                least += 2 + header.key.unicodeScalars.count + (header.value?.count ?? 0)
             }
         }
         require(
@@ -59,7 +60,7 @@ enum SentBatch {
         for place in 0..<bytes.count where !isBrokers(place) {
             require(batch.bytes[place] == bytes[place], "byte \(place) changed")
         }
-        if let records = try? stamped.records() {
+        if stamped.codec == 0, let records = try? stamped.records() {
             require(records.allSatisfy { $0.timestamp == .max }, "records with their own time")
         }
     }

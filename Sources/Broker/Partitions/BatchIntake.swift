@@ -1,0 +1,166 @@
+import Bytes
+import ClusterMetadata
+import Compression
+import KafkaProtocol
+import Platform
+
+/// Checks the records of produced batches, and hands them on in the order they came per partition.
+///
+/// Uncompressed and small compressed batches are checked at once, on the loop. Others go to a
+/// ``CodecWorker``, and later batches of their partition queue behind them. A partition has one job
+/// at the worker at a time, so that partitions take turns. Confined to the loop of its shard.
+final class BatchIntake: @unchecked Sendable {
+    // Unchecked: confined to its loop; the worker gets copies of what it checks.
+
+    /// A batch whose records are not checked yet, and who waits for it.
+    struct Entry: @unchecked Sendable {
+        // Unchecked: never leaves the loop.
+        let item: AppendItem
+        let point: AppendPoint
+        let wait: ProduceWait
+        let slot: Int
+    }
+
+    /// How many batches of one request may be decompressed on the loop.
+    static let inlineBatchesPerRequest = 8
+    /// Up to these sizes, compressed and uncompressed, a batch costs less than a trip to the worker.
+    private static let inlineBatchBytes = 4 << 10
+    private static let inlineRecordBytes = 64 << 10
+    private static let batchesPerJob = 64
+
+    private final class Backlog {
+        let partition: Partition
+        var entries: [Entry] = []
+
+        init(_ partition: Partition) { self.partition = partition }
+    }
+
+    private let loop: EventLoop
+    private let worker: CodecWorker
+    private let decoder = RecordDecoder(limit: inlineRecordBytes)
+    /// By Raft group; a partition has one exactly while it has a job at the worker.
+    private var backlogs: [UInt64: Backlog] = [:]
+    private weak var shard: PartitionShard?
+
+    init(loop: EventLoop, worker: CodecWorker, shard: PartitionShard) {
+        self.loop = loop
+        self.worker = worker
+        self.shard = shard
+    }
+
+    /// The outcome of the check, if it is known at once; otherwise the shard gets it later.
+    ///
+    /// `inlineBatches` is what is left of the request's ``inlineBatchesPerRequest``.
+    func check(
+        _ entry: Entry,
+        for partition: Partition,
+        inlineBatches: inout Int
+    ) -> Result<RecordBatch, InvalidBatch>? {
+        let backlog = backlogs.isEmpty ? nil : backlogs[partition.groupID]
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .batchOvertakesBacklog,
+            let result = checkInline(entry.item.batch, for: partition, &inlineBatches)
+        {
+            return result
+        }
+        #endif
+        if backlog == nil,
+            let result = checkInline(entry.item.batch, for: partition, &inlineBatches)
+        {
+            return result
+        }
+        entry.wait.hold()
+        if let backlog {
+            backlog.entries.append(entry)
+        } else {
+            let backlog = Backlog(partition)
+            backlog.entries.append(entry)
+            backlogs[partition.groupID] = backlog
+            startJob(for: backlog)
+        }
+        return nil
+    }
+
+    private func checkInline(
+        _ batch: RecordBatch,
+        for partition: Partition,
+        _ inlineBatches: inout Int
+    ) -> Result<RecordBatch, InvalidBatch>? {
+        let rules = rules(of: partition)
+        guard !rules.recompresses(batch) else { return nil }
+        if batch.codec != 0 {
+            guard inlineBatches > 0, batch.bytes.count <= Self.inlineBatchBytes else { return nil }
+            inlineBatches -= 1
+        }
+        do {
+            return .success(try rules.check(batch, with: decoder).batch)
+        } catch .decompressedTooLarge {
+            return nil
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    private func rules(of partition: Partition) -> RecordRules {
+        RecordRules(partition.configuration, now: loop.clock.wallMilliseconds)
+    }
+
+    private func startJob(for backlog: Backlog) {
+        CoverageMark.batchCheckedOnWorker.hit()
+        let groupID = backlog.partition.groupID
+        worker.check(
+            backlog.entries.prefix(Self.batchesPerJob).map(\.item.batch),
+            against: rules(of: backlog.partition)
+        ) { [self] results in
+            loop.execute { self.finishJob(of: groupID, results) }
+        }
+    }
+
+    private func finishJob(of groupID: UInt64, _ results: [Result<RecordBatch, InvalidBatch>]) {
+        guard let backlog = backlogs[groupID] else {
+            preconditionFailure("checked batches of group \(groupID), which has none waiting")
+        }
+        let finished = Array(backlog.entries.prefix(results.count))
+        backlog.entries.removeFirst(results.count)
+        shard?.onLoop { [partition = backlog.partition] shard in
+            for (entry, result) in zip(finished, results) {
+                shard.append(entry, checked: result, to: partition)
+            }
+        }
+        if backlog.entries.isEmpty { backlogs[groupID] = nil } else { startJob(for: backlog) }
+        // Last, since a response may start the connection's next request.
+        for entry in finished { entry.wait.release() }
+    }
+}
+
+extension RecordRules {
+    /// What is appended must fit into one message to the other replicas, whatever is configured.
+    static let longestBatch = 64 << 20
+
+    /// `now` is in milliseconds since 1970.
+    fileprivate init(_ topic: EffectiveTopicConfiguration, now: Int64) {
+        let before = now.subtractingReportingOverflow(max(0, topic.timestampBeforeMaxMilliseconds))
+        let after = now.addingReportingOverflow(max(0, topic.timestampAfterMaxMilliseconds))
+        let earliest = before.overflow ? .min : before.partialValue
+        let latest = after.overflow ? .max : after.partialValue
+        self.init(
+            timestamps: topic.usesLogAppendTime ? nil : earliest...latest,
+            compressor: Compressor(setting: topic.compression),
+            maxBatchBytes: min(topic.maxMessageBytes, Self.longestBatch)
+        )
+    }
+}
+
+extension Compressor {
+    /// `nil` where batches keep their producer's codec.
+    fileprivate init?(setting: TopicCompression) {
+        switch setting {
+        case .producer: return nil
+        case .uncompressed: self.init(.none)
+        case .gzip(let level): self.init(.gzip, level: level)
+        case .snappy: self.init(.snappy)
+        case .lz4(let level): self.init(.lz4, level: level)
+        case .zstd(let level): self.init(.zstd, level: level)
+        }
+    }
+}

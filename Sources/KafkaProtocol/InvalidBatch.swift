@@ -1,0 +1,69 @@
+/// What is wrong with a batch a client sent.
+package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
+    case truncated(Int)
+    case length(Int32)
+    case magic(Int8)
+    case checksum(found: UInt32, stated: UInt32)
+    case counts(records: Int32, lastOffsetDelta: Int32)
+    case codec(Int)
+    case control
+    case transactional
+    case severalBatches
+    case producer(epoch: Int16, sequence: Int32)
+    case tooLarge(bytes: Int, limit: Int)
+    case decompressedTooLarge(limit: Int)
+    /// The records as a whole cannot be read.
+    case payload(String)
+    case record(index: Int32, String)
+    case timestamp(index: Int32, Int64, allowed: ClosedRange<Int64>)
+    case logAppendTime
+
+    /// Clients retry CORRUPT_MESSAGE, so it is only for what damage in transit explains.
+    package var errorCode: ErrorCode {
+        switch self {
+        case .checksum: .corruptMessage
+        case .length(let length): length < Self.shortestMessage ? .corruptMessage : .invalidRecord
+        case .codec: .unsupportedCompressionType
+        case .transactional: .transactionalIdAuthorizationFailed
+        case .tooLarge, .decompressedTooLarge: .messageTooLarge
+        case .timestamp, .logAppendTime: .invalidTimestamp
+        case .truncated, .magic, .counts, .control, .severalBatches, .producer, .payload, .record:
+            .invalidRecord
+        }
+    }
+
+    /// The smallest length that any message format can state.
+    private static let shortestMessage: Int32 = 14
+
+    /// The record that breaks a rule of the topic; the client may send the others again.
+    package var rejectedRecord: Int32? {
+        if case .timestamp(let index, _, _) = self { index } else { nil }
+    }
+
+    package var description: String {
+        switch self {
+        case .truncated(let count): "\(count) bytes are no record batch"
+        case .length(let length): "the batch states a length of \(length), which it has not"
+        case .magic(let magic): "message format \(magic); only format 2 is accepted"
+        case .checksum: "the batch does not match its CRC-32C"
+        case .counts(let records, let delta):
+            "\(records) records and a last offset delta of \(delta) contradict each other"
+        case .codec(let codec): "unknown compression codec \(codec)"
+        case .control: "control batches are the broker's to write"
+        case .transactional: "transactions are not supported; unset transactional.id"
+        case .severalBatches: "a produce request carries one batch per partition"
+        case .producer(let epoch, let sequence):
+            "a producer id with epoch \(epoch) and sequence \(sequence)"
+        case .tooLarge(let bytes, let limit):
+            "a batch of \(bytes) bytes; the limit is \(limit) (max.message.bytes)"
+        case .decompressedTooLarge(let limit):
+            "the batch decompresses to more than \(limit) bytes; send smaller batches"
+        case .payload(let reason): reason
+        case .record(let index, let reason): "record \(index) of the batch is malformed: \(reason)"
+        case .timestamp(let index, let timestamp, let allowed):
+            "record \(index) has the timestamp \(timestamp), outside \(allowed.lowerBound) to"
+                + " \(allowed.upperBound) (message.timestamp.before.max.ms and after.max.ms)"
+        case .logAppendTime: "a producer must not set the timestamp type LogAppendTime"
+        }
+    }
+}

@@ -1,0 +1,95 @@
+import Bytes
+package import Compression
+
+/// What a topic asks of the records that are produced to it.
+package struct RecordRules: Sendable {
+    /// The timestamps that records may have; `nil` where the broker's time replaces them.
+    package var timestamps: ClosedRange<Int64>?
+    /// How batches are stored; `nil` for as they came.
+    package var compressor: Compressor?
+    /// The largest batch that is stored, in bytes.
+    package var maxBatchBytes: Int
+
+    package init(
+        timestamps: ClosedRange<Int64>? = .min ... .max,
+        compressor: Compressor? = nil,
+        maxBatchBytes: Int = .max
+    ) {
+        self.timestamps = timestamps
+        self.compressor = compressor
+        self.maxBatchBytes = maxBatchBytes
+    }
+
+    /// A batch that passed, and what it took to check it.
+    package struct Checked: Sendable {
+        package let batch: RecordBatch
+        /// Bytes of its records, uncompressed.
+        package let recordBytes: Int
+    }
+
+    /// Whether the batch must be compressed anew to be stored.
+    package func recompresses(_ batch: RecordBatch) -> Bool {
+        compressor.map { $0.codec != batch.compression } ?? false
+    }
+
+    /// Checks every record of a batch that nobody else holds yet, and returns the batch to store.
+    ///
+    /// That is the same bytes, unless the header's largest timestamp is wrong, which is corrected in
+    /// place, or the codec is not the topic's.
+    package func check(
+        _ batch: RecordBatch,
+        with decoder: RecordDecoder
+    ) throws(InvalidBatch) -> Checked {
+        try checkSize(of: batch.bytes.count)
+        guard timestamps != nil || !batch.usesLogAppendTime else { throw .logAppendTime }
+        let records = try decoder.recordBytes(of: batch)
+        let largest = try records.withUnsafeBytes { (bytes) throws(InvalidBatch) in
+            try largestTimestamp(of: batch, in: bytes)
+        }
+        if timestamps != nil, batch.maxTimestamp != largest || batch.usesLogAppendTime {
+            batch.setCreateTime(largest: largest)
+        }
+        guard let compressor, recompresses(batch) else {
+            return Checked(batch: batch, recordBytes: records.count)
+        }
+        let payload =
+            compressor.codec == .none ? records : records.withUnsafeBytes(compressor.compress)
+        try checkSize(of: RecordBatch.headerBytes + payload.count)
+        return Checked(
+            batch: batch.replacingPayload(with: payload, codec: compressor.codec),
+            recordBytes: records.count
+        )
+    }
+
+    private func checkSize(of bytes: Int) throws(InvalidBatch) {
+        guard bytes <= maxBatchBytes else { throw .tooLarge(bytes: bytes, limit: maxBatchBytes) }
+    }
+
+    private func largestTimestamp(
+        of batch: RecordBatch,
+        in records: UnsafeRawBufferPointer
+    ) throws(InvalidBatch) -> Int64 {
+        let allowed = timestamps ?? .min ... .max
+        let (base, count) = (batch.baseTimestamp, batch.recordCount)
+        var walker = RecordWalker(records)
+        var largest = RecordBatch.noTimestamp
+        var index: Int32 = 0
+        while index < count {
+            let record: RecordWalker.Entry
+            do { record = try walker.next() } catch { throw .record(index: index, "\(error)") }
+            guard record.offsetDelta == index else {
+                throw .record(index: index, "its offset delta is \(record.offsetDelta)")
+            }
+            let timestamp = base &+ record.timestampDelta
+            guard allowed.contains(timestamp) || timestamp == RecordBatch.noTimestamp else {
+                throw .timestamp(index: index, timestamp, allowed: allowed)
+            }
+            largest = max(largest, timestamp)
+            index &+= 1
+        }
+        do { try walker.expectEnd() } catch {
+            throw .payload("bytes follow the \(count) records that the batch states")
+        }
+        return largest
+    }
+}

@@ -1,0 +1,68 @@
+import KafkaProtocol
+
+/// Which segments have outlived their topic's configuration.
+enum Retention {
+    /// How many of the oldest go; the newest never does for its size.
+    ///
+    /// `lastWritten` is when the newest segment last grew, or later.
+    static func segmentsToDrop(
+        _ segments: [Segment],
+        logStart: Offset,
+        total: Int,
+        _ configuration: LogConfiguration,
+        lastWritten: Int64,
+        now: Int64
+    ) -> Int {
+        var left = total
+        var count = 0
+        // Some clock was ahead: a segment is no younger than the one begun after it.
+        var ends = segments.dropFirst().map(\.created) + [min(lastWritten, now)]
+        for place in ends.indices.dropLast().reversed() {
+            ends[place] = min(ends[place], ends[place + 1])
+        }
+        for segment in segments {
+            let isDeleted = segment.nextOffset <= logStart
+            let isTooMuch =
+                count < segments.count - 1 && configuration.retentionBytes >= 0
+                && left - segment.size >= Int(configuration.retentionBytes)
+            let isTooOld = isTooOld(
+                segment.maxTimestamp,
+                lastWritten: ends[count],
+                configuration,
+                now: now
+            )
+            guard isDeleted || isTooMuch || isTooOld else { break }
+            left -= segment.size
+            count += 1
+        }
+        return count
+    }
+
+    /// Whether the newest record is too old.
+    ///
+    /// Records without a timestamp, or with one in the future, age from when they were written.
+    static func isTooOld(
+        _ maxTimestamp: Int64,
+        lastWritten: Int64,
+        _ configuration: LogConfiguration,
+        now: Int64
+    ) -> Bool {
+        guard configuration.retentionMilliseconds >= 0 else { return false }
+        let isPlausible = maxTimestamp >= 0 && maxTimestamp <= now
+        return now - (isPlausible ? maxTimestamp : lastWritten)
+            > configuration.retentionMilliseconds
+    }
+}
+
+/// An upper bound for when a log last grew, kept without reading a clock per append.
+struct LastGrowth {
+    private var last: (end: Offset, time: Int64)?
+
+    /// When the log was first seen to end at `end`, in milliseconds since 1970.
+    @discardableResult
+    mutating func observe(_ end: Offset, at now: Int64) -> Int64 {
+        if let last, last.end == end, last.time <= now { return last.time }
+        last = (end, now)
+        return now
+    }
+}

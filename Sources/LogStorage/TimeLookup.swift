@@ -1,0 +1,127 @@
+import Bytes
+package import KafkaProtocol
+import Platform
+
+/// A search for the first record with at least a timestamp, to be performed where blocking is allowed.
+///
+/// Batch headers and the time index narrow the search; only batches that may hold the record are
+/// decompressed.
+package struct TimeLookup: Sendable {
+    /// The segments that may hold the record, oldest first.
+    let segments: [Segment]
+    /// The first batch after them, in memory, that may hold it.
+    let batch: RecordBatch?
+    let timestamp: Int64
+    /// Records below this offset do not count.
+    let start: Offset
+
+    package struct Found: Sendable, Equatable {
+        package let offset: Offset
+        package let timestamp: Int64
+    }
+
+    /// Where to search on if this finds nothing; `nil` when no later batch can hold the record.
+    package var continuation: Offset? { batch?.nextOffset }
+
+    package var isEmpty: Bool { segments.isEmpty && batch == nil }
+
+    /// - Throws: `FileError` when a segment cannot be read or is damaged.
+    package func perform() throws -> Found? {
+        let decoder = RecordDecoder()
+        for segment in segments {
+            let near = try SegmentIndex(segment: segment).position(beforeTimestamp: timestamp)
+            var scan = try BatchScan(segment, from: near)
+            while let header = try scan.next() {
+                guard header.maxTimestamp >= timestamp, header.lastOffset >= start else { continue }
+                if let found = first(in: try segment.batch(at: header), decoder) { return found }
+            }
+        }
+        return batch.flatMap { first(in: $0, decoder) }
+    }
+
+    private func first(in batch: RecordBatch, _ decoder: RecordDecoder) -> Found? {
+        var found: Found?
+        batch.forEachTimestamp(from: start, decoder) { record in
+            if found == nil, record.timestamp >= timestamp { found = record }
+        }
+        return found
+    }
+}
+
+/// A search for the largest timestamp of a log whose start lies inside a segment or a batch.
+///
+/// Their own largest timestamp may be that of a deleted record. To be performed where blocking is
+/// allowed.
+package struct LargestTimestampLookup: Sendable {
+    /// The largest timestamp of the segments and batches that lie wholly in the log.
+    let known: Int64
+    let segment: Segment?
+    let batch: RecordBatch?
+    let start: Offset
+
+    /// Negative when no record has a timestamp.
+    ///
+    /// - Throws: `FileError` when the segment cannot be read or is damaged.
+    package func perform() throws -> Int64 {
+        var largest = known
+        let decoder = RecordDecoder()
+        func take(_ batch: RecordBatch) {
+            batch.forEachTimestamp(from: start, decoder) { largest = max(largest, $0.timestamp) }
+        }
+        if let batch { take(batch) }
+        guard let segment, segment.maxTimestamp > largest else { return largest }
+        let near = try SegmentIndex(segment: segment).position(before: start)
+        var scan = try BatchScan(segment, from: near)
+        while let header = try scan.next() {
+            guard header.maxTimestamp > largest, header.lastOffset >= start else { continue }
+            if header.baseOffset >= start {
+                largest = header.maxTimestamp
+            } else {
+                take(try segment.batch(at: header))
+            }
+        }
+        return largest
+    }
+}
+
+extension Segment {
+    fileprivate func batch(at header: BatchScan.Header) throws(FileError) -> RecordBatch {
+        let file = try files.log()
+        let batch = RecordBatch(committed: try file.read(header.byteCount, at: header.position))
+        guard batch.isIntact else {
+            throw FileError(
+                .inputOutput,
+                operation: "verify the batch at \(header.position) of",
+                path: file.path
+            )
+        }
+        return batch
+    }
+}
+
+extension RecordBatch {
+    /// Calls `body` with the offset and timestamp of each record from `start` on.
+    ///
+    /// Release 0.1.0 stored records unchecked. Those that cannot be read count as one record, with
+    /// the batch's first offset and largest timestamp; those with an offset outside it are skipped.
+    fileprivate func forEachTimestamp(
+        from start: Offset,
+        _ decoder: RecordDecoder,
+        _ body: (TimeLookup.Found) -> Void
+    ) {
+        let first = max(baseOffset, start)
+        do {
+            try decoder.recordBytes(of: self).withUnsafeBytes { records in
+                var walker = RecordWalker(records)
+                for _ in 0..<max(0, recordCount) {
+                    let record = try walker.next()
+                    let offset = offset(of: record)
+                    guard offset >= first, offset <= lastOffset else { continue }
+                    body(TimeLookup.Found(offset: offset, timestamp: timestamp(of: record)))
+                }
+            }
+        } catch {
+            body(TimeLookup.Found(offset: first, timestamp: maxTimestamp))
+        }
+    }
+}
