@@ -89,8 +89,12 @@ def test_the_reference_is_the_server_s_own():
     assert (ROOT / "docs/configuration.md").read_text() == reference()[0]
 
 
+# The reference names these to say that they are no settings here.
+KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
+
+
 def test_settings_that_are_named_exist(broker):
-    known = set(reference()[1]) | topic_settings(broker) | CLIENT_PROPERTIES
+    known = set(reference()[1]) | topic_settings(broker) | CLIENT_PROPERTIES | KAFKA_ONLY
     for page in PAGES:
         named = set()
         for code in re.findall(r"`([^`\n]+)`", page.read_text()):
