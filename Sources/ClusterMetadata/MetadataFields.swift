@@ -5,8 +5,13 @@ package import Bytes
 /// Integers have the most significant byte first; a text is a u16 length and UTF-8, the length
 /// 0xffff standing for none; a list is a u32 count and its elements; a flag is a byte, 0 or 1.
 extension ByteWriter {
+    /// Writes a text, cut to what its length field can say.
+    ///
+    /// Only a client's string of over 21,844 bytes, which take up to three each here, is that long.
+    /// No name or value may be, so the command that carries it is refused either way.
     package mutating func write(text: String) {
-        precondition(text.utf8.count < Int(UInt16.max), "a text of \(text.utf8.count) bytes")
+        var text = text
+        while text.utf8.count >= Int(UInt16.max) { text.unicodeScalars.removeLast() }
         write(UInt16(text.utf8.count))
         write(utf8: text)
     }

@@ -34,6 +34,13 @@ extension ByteReader {
         return length == -1 ? nil : length
     }
 
+    private mutating func readWireString(_ length: Int) throws(MalformedBytes) -> String {
+        try readSlice(length).withUnsafeBytes { bytes in
+            bytes.allSatisfy { $0 < 0x80 }
+                ? String(decoding: bytes, as: UTF8.self) : String(wireBytes: bytes)
+        }
+    }
+
     package mutating func readString(
         flexible: Bool,
         nullable: Bool,
@@ -43,7 +50,7 @@ extension ByteReader {
             guard nullable else { throw .unexpectedNull(field: "\(field)") }
             return nil
         }
-        return try readUTF8(length)
+        return try readWireString(length)
     }
 
     package mutating func readString(
@@ -53,7 +60,7 @@ extension ByteReader {
         guard let length = try readStringLength(flexible: flexible) else {
             throw .unexpectedNull(field: "\(field)")
         }
-        return try readUTF8(length)
+        return try readWireString(length)
     }
 
     package mutating func readBytes(

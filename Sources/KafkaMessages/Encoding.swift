@@ -23,14 +23,16 @@ extension ByteWriter {
     }
 
     package mutating func writeString(_ text: String, flexible: Bool) throws(EncodingProblem) {
-        let length = text.utf8.count
+        let unescaped = text.mayHaveEscapes ? text.wireBytes : nil
+        let length = unescaped?.count ?? text.utf8.count
         if flexible {
             writeUnsignedVarint(UInt32(length) + 1)
         } else {
             guard length <= Int(Int16.max) else { throw .stringTooLong(length) }
             write(Int16(length))
         }
-        write(utf8: text)
+        guard let unescaped else { return write(utf8: text) }
+        unescaped.withUnsafeBytes { write(contentsOf: $0) }
     }
 
     package mutating func writeBytes(_ bytes: ByteSlice, flexible: Bool) {

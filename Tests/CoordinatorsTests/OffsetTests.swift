@@ -65,7 +65,7 @@ import Testing
         (ErrorCode.notLeaderOrFollower, ErrorCode.notCoordinator),
         (.messageTooLarge, .invalidCommitOffsetSize),
         (.requestTimedOut, .coordinatorNotAvailable),
-        (.kafkaStorageError, .coordinatorNotAvailable),
+        (.kafkaStorageError, .notCoordinator),
     ])
     func `a commit that cannot be written says so, and leaves no group behind`(
         _ cause: ErrorCode,
@@ -108,13 +108,13 @@ import Testing
         #expect(coordinator.offset("t") == 5)
     }
 
-    @Test func `a generation of a group that is not there is illegal, and no name invalid`() throws
-    {
+    @Test func `a generation of a group that is not there is illegal; no name is a name`() throws {
         let token = coordinator.askToCommit([("t", 0, 5)], member: "x", generation: 1)
         #expect(try coordinator.commitCodes(token) == [.illegalGeneration])
-        let unnamed = coordinator.askToCommit([("t", 0, 5)], group: "")
-        #expect(try coordinator.commitCodes(unnamed) == [.invalidGroupId])
         #expect(coordinator.shard.list().isEmpty && coordinator.log.isEmpty)
+        let unnamed = coordinator.askToCommit([("t", 0, 5)], group: "")
+        #expect(try coordinator.commitCodes(unnamed) == [ErrorCode.none])
+        #expect(coordinator.offset("t", group: "") == 5)
     }
 
     @Test func `partitions are refused one by one`() throws {
@@ -188,6 +188,13 @@ import Testing
         coordinator.askToCommit([("t", 0, 5)])
         _ = try coordinator.formGroup([Joiner(type: "connect")])
         #expect(try deleteOffsets(["t"]).code == .nonEmptyGroup)
+        #expect(coordinator.offset("t") == 5)
+    }
+
+    @Test func `consumers whose subscriptions cannot be read may read any topic`() throws {
+        coordinator.askToCommit([("t", 0, 5)])
+        _ = try coordinator.formGroup([Joiner()])
+        #expect(try deleteOffsets(["t"]).partitions == [.groupSubscribedToTopic])
         #expect(coordinator.offset("t") == 5)
     }
 

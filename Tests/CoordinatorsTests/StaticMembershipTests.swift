@@ -107,7 +107,7 @@ import Testing
         let new = try coordinator.joined(coordinator.join(Joiner(instance: "a", version: 9)))
         #expect(new.skipAssignment && new.leader == new.memberId && new.members.count == 2)
         let old = try coordinator.joined(coordinator.join(Joiner(instance: "a", version: 5)))
-        #expect(!old.skipAssignment && old.leader != old.memberId && old.members.isEmpty)
+        #expect(!old.skipAssignment && old.leader == new.memberId && old.members.isEmpty)
         #expect(coordinator.state() == "Stable")
     }
 

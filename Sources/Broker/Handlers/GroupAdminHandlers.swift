@@ -1,3 +1,4 @@
+import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaMessages
@@ -6,8 +7,11 @@ import Platform
 
 /// FindCoordinator: makes `__consumer_offsets` when the first group asks.
 struct FindCoordinatorHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...4
-    private static let groupKey: Int8 = 0
+    static let versions: ClosedRange<Int16> = 0...6
+
+    private enum KeyType: Int8 {
+        case group, transaction, share
+    }
 
     let broker: BrokerServices
 
@@ -16,9 +20,9 @@ struct FindCoordinatorHandler: RequestHandler {
         _ context: RequestContext
     ) async -> FindCoordinatorResponse? {
         var response = FindCoordinatorResponse()
-        let problem = await problem(keyType: request.keyType)
+        let problem = await problem(keyType: request.keyType, version: context.apiVersion)
         if context.apiVersion >= 4 {
-            response.coordinators = request.coordinatorKeys.map { key in
+            response.coordinators = request.coordinatorKeys.distinct(by: \.self).map { key in
                 var entry = FindCoordinatorResponse.Coordinator()
                 entry.key = key
                 switch place(of: key, problem) {
@@ -68,13 +72,22 @@ struct FindCoordinatorHandler: RequestHandler {
         return .success(Place(id: id, host: other.host, port: Int32(other.port)))
     }
 
-    private func problem(keyType: Int8) async -> MetadataProblem? {
-        guard keyType == Self.groupKey else {
+    private func problem(keyType: Int8, version: Int16) async -> MetadataProblem? {
+        switch KeyType(rawValue: keyType) {
+        case .group: break
+        case .transaction:
             // Of all refusals the one that librdkafka does not take for a reason to ask again.
             return .init(
                 .clusterAuthorizationFailed,
                 "this broker has no transactions; it coordinates consumer groups only"
             )
+        case .share where version >= 6:
+            return .init(
+                .clusterAuthorizationFailed,
+                "this broker has no share groups; it coordinates consumer groups only"
+            )
+        case .share, nil:
+            return .init(.invalidRequest, "version \(version) has no key type \(keyType)")
         }
         let name = InternalTopic.consumerOffsets.rawValue
         if broker.image.topic(name) != nil { return nil }
@@ -100,7 +113,7 @@ struct ListGroupsHandler: RequestHandler {
         _ context: RequestContext
     ) async -> ListGroupsResponse? {
         var response = ListGroupsResponse()
-        let states = Set(request.statesFilter.map { $0.lowercased() })
+        let states = Set(request.statesFilter.map(Self.stateName))
         let types = Set(request.typesFilter.map { $0.lowercased() })
         guard types.isEmpty || types.contains("classic") else { return response }
         guard let groups = await broker.groups.readAll({ $0.list() }) else {
@@ -119,29 +132,55 @@ struct ListGroupsHandler: RequestHandler {
         response.groups.sort { $0.groupId < $1.groupId }
         return response
     }
+
+    /// A filter's state in lower case, without the white space around it.
+    private static func stateName(_ filter: String) -> String {
+        var name = filter.drop(while: \.isWhitespace)
+        while name.last?.isWhitespace == true { name.removeLast() }
+        return name.lowercased()
+    }
 }
 
 /// DescribeGroups: states and members.
 struct DescribeGroupsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...5
+    static let versions: ClosedRange<Int16> = 0...6
     let broker: BrokerServices
 
     func handle(
         _ request: DescribeGroupsRequest,
         _ context: RequestContext
-    ) async -> DescribeGroupsResponse? {
+    ) async throws(ConnectionEnd) -> DescribeGroupsResponse? {
         var response = DescribeGroupsResponse()
+        var size = ResponseSize(limit: context.limits.maxResponseBytes)
         for id in request.groups.distinct(by: \.self) {
-            if let described = await broker.groups.read(group: id, { $0.describe(id) }) {
-                response.groups.append(described)
-            } else {
-                var entry = DescribeGroupsResponse.DescribedGroup()
-                entry.groupId = id
-                entry.errorCode = await broker.groups.refusal(group: id).rawValue
-                response.groups.append(entry)
+            var group = await describe(id, version: context.apiVersion)
+            if request.includeAuthorizedOperations && group.errorCode == ErrorCode.none.rawValue {
+                group.authorizedOperations = AuthorizedOperations.group
             }
+            for member in group.members {
+                try size.add(member.memberId.wireByteCount + member.clientId.wireByteCount)
+                try size.add(member.memberMetadata.count + member.memberAssignment.count)
+            }
+            response.groups.append(group)
         }
         return response
+    }
+
+    private func describe(
+        _ id: String,
+        version: Int16
+    ) async -> DescribeGroupsResponse.DescribedGroup {
+        guard var group = await broker.groups.read(group: id, { $0.describe(id) }) else {
+            var refused = DescribeGroupsResponse.DescribedGroup()
+            refused.groupId = id
+            refused.errorCode = await broker.groups.refusal(group: id).rawValue
+            return refused
+        }
+        if version >= 6 && group.groupState == GroupState.dead.rawValue {
+            group.errorCode = ErrorCode.groupIdNotFound.rawValue
+            group.errorMessage = "the group does not exist"
+        }
+        return group
     }
 }
 
@@ -155,7 +194,7 @@ struct DeleteGroupsHandler: RequestHandler {
         _ context: RequestContext
     ) async -> DeleteGroupsResponse? {
         var response = DeleteGroupsResponse()
-        for id in request.groupsNames {
+        for id in request.groupsNames.distinct(by: \.self) {
             let reply = await broker.groups.request(group: id) { coordinator, token, now in
                 coordinator.delete(id, token: token, now: now)
             }

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
@@ -9,8 +10,27 @@ struct JoinGroupHandler: RequestHandler {
 
     func handle(_ request: JoinGroupRequest, _ context: RequestContext) async -> JoinGroupResponse?
     {
+        var response = await join(request, context)
+        // No protocol is an empty name before version 7, and null from then on.
+        if response.protocolName?.isEmpty ?? true {
+            response.protocolName = context.apiVersion >= 7 ? nil : ""
+        }
+        return response
+    }
+
+    private func join(
+        _ request: JoinGroupRequest,
+        _ context: RequestContext
+    ) async -> JoinGroupResponse {
+        var refused = JoinGroupResponse()
+        refused.memberId = request.memberId
+        let level = GroupRecordLevel(broker.image.featureLevel)
+        if let code = request.groupId.isEmpty ? .invalidGroupId : level.refusal(of: request) {
+            refused.errorCode = code.rawValue
+            return refused
+        }
         let client = GroupClient(
-            clientID: context.clientID,
+            clientID: level.storable(text: context.clientID),
             host: "/" + context.client.host,
             version: context.apiVersion
         )
@@ -21,11 +41,8 @@ struct JoinGroupHandler: RequestHandler {
             coordinator.join(request, client, token: token, now: now)
         }
         if case .join(let response) = reply { return response }
-        var response = JoinGroupResponse()
-        response.errorCode = await broker.groups.refusal(group: request.groupId).rawValue
-        response.memberId = request.memberId
-        response.protocolName = ""
-        return response
+        refused.errorCode = await broker.groups.refusal(group: request.groupId).rawValue
+        return refused
     }
 }
 
@@ -43,9 +60,9 @@ struct SyncGroupHandler: RequestHandler {
             coordinator.sync(request, token: token, now: now)
         }
         if case .sync(let response) = reply { return response }
-        let refusal = await broker.groups.refusal(group: request.groupId)
+        let refusal = await broker.groups.refusal(ofMemberIn: request.groupId)
         var response = SyncGroupResponse()
-        // Like Kafka: clients do not expect to hear of loading here, and join again at the same node.
+        // Old clients do not expect to hear of loading here; they join again at the same node.
         response.errorCode =
             (refusal == .coordinatorLoadInProgress ? .rebalanceInProgress : refusal).rawValue
         return response
@@ -63,7 +80,7 @@ struct HeartbeatHandler: RequestHandler {
             coordinator.heartbeat(request, token: token, now: now)
         }
         if case .heartbeat(let response) = reply { return response }
-        let refusal = await broker.groups.refusal(group: request.groupId)
+        let refusal = await broker.groups.refusal(ofMemberIn: request.groupId)
         var response = HeartbeatResponse()
         // Like Kafka: clients do not expect to hear of loading here, and their sessions begin anew.
         response.errorCode = (refusal == .coordinatorLoadInProgress ? .none : refusal).rawValue
@@ -86,7 +103,14 @@ struct LeaveGroupHandler: RequestHandler {
         }
         if case .leave(let response) = reply { return response }
         var response = LeaveGroupResponse()
-        response.errorCode = await broker.groups.refusal(group: request.groupId).rawValue
+        response.errorCode = await broker.groups.refusal(ofMemberIn: request.groupId).rawValue
         return response
+    }
+}
+
+extension GroupService {
+    /// No group with members has the empty id, whichever node is asked.
+    fileprivate func refusal(ofMemberIn group: String) async -> ErrorCode {
+        group.isEmpty ? .invalidGroupId : await refusal(group: group)
     }
 }

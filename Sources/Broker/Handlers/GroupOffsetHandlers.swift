@@ -6,212 +6,54 @@ import Platform
 
 /// OffsetCommit: durable before it is answered.
 struct OffsetCommitHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 2...9
+    static let versions: ClosedRange<Int16> = 2...10
     let broker: BrokerServices
 
+    /// Does not suspend before the coordinator has the request: commits of one connection are begun
+    /// side by side, and must keep their order.
     func handle(
-        _ request: OffsetCommitRequest,
+        _ original: OffsetCommitRequest,
         _ context: RequestContext
     ) async -> OffsetCommitResponse? {
-        let image = broker.image
+        let (image, version) = (broker.image, context.apiVersion)
+        let level = GroupRecordLevel(image.featureLevel)
+        var request = level.storable(original)
         var refused: [TopicPartition: ErrorCode] = [:]
         var topicIDs: [String: KafkaUUID] = [:]
-        for topic in request.topics {
-            let known = image.topic(topic.name)
-            topicIDs[topic.name] = known?.id
-            let count = known?.partitions.count ?? 0
-            for partition in topic.partitions
-            where partition.partitionIndex < 0 || Int(partition.partitionIndex) >= count {
-                refused[TopicPartition(topic: topic.name, partition: partition.partitionIndex)] =
-                    .unknownTopicOrPartition
+        var hasKnownPartition = false
+        for (place, topic) in request.topics.enumerated() {
+            let known = version >= 10 ? image.topic(topic.topicId) : image.topic(topic.name)
+            // Unknown ids all keep the empty name, which no topic has.
+            let name = known?.name ?? topic.name
+            if version >= 10 { request.topics[place].name = name }
+            topicIDs[name] = known?.id
+            for partition in topic.partitions {
+                if known?.hasPartition(partition.partitionIndex) == true {
+                    hasKnownPartition = true
+                } else {
+                    refused[TopicPartition(topic: name, partition: partition.partitionIndex)] =
+                        known == nil && version >= 10 ? .unknownTopicId : .unknownTopicOrPartition
+                }
             }
         }
-        let (ids, problems) = (topicIDs, refused)
-        let reply = await broker.groups.request(group: request.groupId) { coordinator, token, now in
+        guard hasKnownPartition else { return OffsetCommitResponse(request, refused, else: .none) }
+        guard level.canStore(name: request.groupId) else {
+            return OffsetCommitResponse(request, refused, else: .invalidGroupId)
+        }
+        let reply = await broker.groups.request(group: request.groupId) {
+            [request, topicIDs, refused] coordinator, token, now in
             coordinator.commitOffsets(
                 request,
-                topicIDs: ids,
-                refused: problems,
+                version: version,
+                topicIDs: topicIDs,
+                refused: refused,
                 token: token,
                 now: now
             )
         }
         if case .offsetCommit(let response) = reply { return response }
-        let refusal = await broker.groups.refusal(group: request.groupId).rawValue
-        var response = OffsetCommitResponse()
-        response.topics = request.topics.map { topic in
-            var answer = OffsetCommitResponse.OffsetCommitResponseTopic()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.map { partition in
-                var entry = OffsetCommitResponse.OffsetCommitResponsePartition()
-                entry.partitionIndex = partition.partitionIndex
-                entry.errorCode = refusal
-                return entry
-            }
-            return answer
-        }
-        return response
-    }
-}
-
-/// OffsetFetch: of some partitions or all, of one group or from version 8 several.
-struct OffsetFetchHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 1...9
-    let broker: BrokerServices
-
-    private struct Asked: Sendable {
-        var topic: String
-        var partitions: [Int32]
-    }
-
-    private struct Answer: Sendable {
-        var topic: String
-        var partitions: [(index: Int32, offset: CommittedOffset?)]
-
-        /// Whether an offset is not in the topic that has the name now.
-        func hasStale(in image: MetadataImage) -> Bool {
-            let id = image.topic(topic)?.id
-            return partitions.contains { Self.isStale($0.offset, id) }
-        }
-
-        func withoutStale(in image: MetadataImage) -> Answer {
-            let id = image.topic(topic)?.id
-            var answer = self
-            for place in partitions.indices where Self.isStale(partitions[place].offset, id) {
-                answer.partitions[place].offset = nil
-            }
-            return answer
-        }
-
-        private static func isStale(_ offset: CommittedOffset?, _ id: KafkaUUID?) -> Bool {
-            guard let offset, offset.topicID != .zero else { return false }
-            return offset.topicID != id
-        }
-    }
-
-    func handle(
-        _ request: OffsetFetchRequest,
-        _ context: RequestContext
-    ) async -> OffsetFetchResponse? {
-        var response = OffsetFetchResponse()
-        if context.apiVersion >= 8 {
-            for group in request.groups.distinct(by: \.groupId) {
-                let asked = group.topics?.map {
-                    Asked(topic: $0.name, partitions: $0.partitionIndexes)
-                }
-                if let answers = await offsets(of: group.groupId, asked) {
-                    response.groups.append(Self.describe(group.groupId, answers))
-                } else {
-                    var refused = OffsetFetchResponse.OffsetFetchResponseGroup()
-                    refused.groupId = group.groupId
-                    refused.errorCode = await broker.groups.refusal(group: group.groupId).rawValue
-                    response.groups.append(refused)
-                }
-            }
-            return response
-        }
-        let asked = request.topics?.map { Asked(topic: $0.name, partitions: $0.partitionIndexes) }
-        guard let answers = await offsets(of: request.groupId, asked) else {
-            let code = await broker.groups.refusal(group: request.groupId).rawValue
-            if context.apiVersion >= 2 { response.errorCode = code }
-            response.topics = (asked ?? []).map { topic in
-                Self.topic(
-                    Answer(topic: topic.topic, partitions: topic.partitions.map { ($0, nil) }),
-                    error: code
-                )
-            }
-            return response
-        }
-        response.topics = answers.map { Self.topic($0, error: 0) }
-        return response
-    }
-
-    /// `nil` when this node is not the group's coordinator, or cannot tell which topics there are.
-    private func offsets(of group: String, _ asked: [Asked]?) async -> [Answer]? {
-        guard let found = await committed(of: group, asked) else { return nil }
-        var image = broker.image
-        guard found.contains(where: { $0.hasStale(in: image) }) else { return found }
-        // Either the topic was deleted or this node has not heard of it yet.
-        do { image = try await broker.metadata.linearizableImage() } catch { return nil }
-        let answers = found.map { $0.withoutStale(in: image) }
-        guard asked == nil else { return answers }
-        // Who asks for all is told of what there is: tools go on to ask for the ends of its logs.
-        return answers.compactMap { answer in
-            var answer = answer
-            answer.partitions.removeAll { $0.offset == nil }
-            return answer.partitions.isEmpty ? nil : answer
-        }
-    }
-
-    private func committed(of group: String, _ asked: [Asked]?) async -> [Answer]? {
-        // The client may have sent a commit right before, and not waited for the answer.
-        _ = await broker.groups.request(group: group) { coordinator, token, _ in
-            coordinator.awaitCommits(of: group, token: token)
-        }
-        // Another may coordinate the group by now, and have later commits.
-        guard await broker.groups.confirmsLead(group: group) else { return nil }
-        return await broker.groups.read(group: group) { coordinator in
-            if let asked {
-                return asked.map { topic in
-                    Answer(
-                        topic: topic.topic,
-                        partitions: topic.partitions.map { index in
-                            (
-                                index,
-                                coordinator.committedOffset(
-                                    group: group,
-                                    topic: topic.topic,
-                                    partition: index
-                                )
-                            )
-                        }
-                    )
-                }
-            }
-            return coordinator.committedOffsets(group: group).map { topic, partitions in
-                Answer(topic: topic, partitions: partitions.map { ($0.partition, $0.offset) })
-            }
-        }
-    }
-
-    private static func topic(
-        _ answer: Answer,
-        error: Int16
-    ) -> OffsetFetchResponse.OffsetFetchResponseTopic {
-        var topic = OffsetFetchResponse.OffsetFetchResponseTopic()
-        topic.name = answer.topic
-        topic.partitions = answer.partitions.map { partition in
-            var entry = OffsetFetchResponse.OffsetFetchResponsePartition()
-            entry.partitionIndex = partition.index
-            entry.committedOffset = partition.offset?.offset ?? -1
-            entry.committedLeaderEpoch = partition.offset?.leaderEpoch ?? -1
-            entry.metadata = partition.offset?.metadata ?? ""
-            entry.errorCode = error
-            return entry
-        }
-        return topic
-    }
-
-    private static func describe(
-        _ id: String,
-        _ answers: [Answer]
-    ) -> OffsetFetchResponse.OffsetFetchResponseGroup {
-        var group = OffsetFetchResponse.OffsetFetchResponseGroup()
-        group.groupId = id
-        group.topics = answers.map { answer in
-            var topic = OffsetFetchResponse.OffsetFetchResponseTopics()
-            topic.name = answer.topic
-            topic.partitions = answer.partitions.map { partition in
-                var entry = OffsetFetchResponse.OffsetFetchResponsePartitions()
-                entry.partitionIndex = partition.index
-                entry.committedOffset = partition.offset?.offset ?? -1
-                entry.committedLeaderEpoch = partition.offset?.leaderEpoch ?? -1
-                entry.metadata = partition.offset?.metadata ?? ""
-                return entry
-            }
-            return topic
-        }
-        return group
+        let refusal = await broker.groups.refusal(group: request.groupId)
+        return OffsetCommitResponse(request, refused, else: refusal)
     }
 }
 
@@ -224,12 +66,25 @@ struct OffsetDeleteHandler: RequestHandler {
         _ request: OffsetDeleteRequest,
         _ context: RequestContext
     ) async -> OffsetDeleteResponse? {
+        var response = OffsetDeleteResponse()
+        guard !request.groupId.isEmpty else {
+            response.errorCode = ErrorCode.invalidGroupId.rawValue
+            return response
+        }
+        let image = broker.image
         let reply = await broker.groups.request(group: request.groupId) { coordinator, token, now in
-            coordinator.deleteOffsets(request, token: token, now: now)
+            coordinator.deleteOffsets(request, token: token, now: now) { topic, partition in
+                image.topic(topic)?.hasPartition(partition) == true
+            }
         }
         if case .offsetDelete(let response) = reply { return response }
-        var response = OffsetDeleteResponse()
         response.errorCode = await broker.groups.refusal(group: request.groupId).rawValue
         return response
+    }
+}
+
+extension MetadataImage.Topic {
+    fileprivate func hasPartition(_ index: Int32) -> Bool {
+        index >= 0 && Int(index) < partitions.count
     }
 }

@@ -49,7 +49,7 @@ struct RequestOrigin: Sendable {
 
     /// Shortened, and quoted so that it cannot pass for other fields of the line.
     var quotedClientID: String {
-        JSONText.quoted(String(decoding: clientID.utf8.prefix(200), as: UTF8.self))
+        JSONText.quoted(String(decoding: clientID.wireBytes.prefix(200), as: UTF8.self))
     }
 }
 

@@ -74,6 +74,14 @@ package struct CommittedOffset: Equatable, Sendable {
     package var commitTimestamp: Int64
     /// Zero if it is not known: another topic may have the name by now.
     package var topicID = KafkaUUID.zero
+    /// When it expires, if the commit named a retention time; milliseconds since 1970.
+    package var expireTimestamp: Int64?
+
+    /// Whether its own retention time is over, or without one the broker's, counted from `start`.
+    func isExpired(at now: Int64, retention: Int64, since start: Int64 = .min) -> Bool {
+        if let expireTimestamp { return now >= expireTimestamp }
+        return now - max(start, commitTimestamp) > retention
+    }
 }
 
 /// The earliest deadline of all groups of a coordinator, or a time before it: of what is put off it

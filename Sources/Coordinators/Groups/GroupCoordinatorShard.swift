@@ -60,11 +60,12 @@ package final class GroupCoordinatorShard {
 
     /// The whole must fit into a string of the log, however long the prefix.
     func memberID(prefix: String) -> String {
-        String(String.UnicodeScalarView(prefix.unicodeScalars.prefix(255))) + "-" + memberSuffix()
+        let start = String(String.UnicodeScalarView(prefix.wireText.unicodeScalars.prefix(255)))
+        return String(wireBytes: start.utf8) + "-" + memberSuffix()
     }
 
     static func isValid(groupID: String) -> Bool {
-        !groupID.isEmpty && groupID.utf8.count <= GroupRecords.maxNameBytes
+        !groupID.isEmpty && groupID.wireByteCount <= GroupRecords.maxNameBytes
     }
 
     func group(_ id: String) -> Group? { groups[id] }
@@ -103,7 +104,7 @@ package final class GroupCoordinatorShard {
     private static func translated(_ code: ErrorCode) -> ErrorCode {
         switch code {
         case .none: .none
-        case .notLeaderOrFollower: .notCoordinator
+        case .notLeaderOrFollower, .kafkaStorageError: .notCoordinator
         case .messageTooLarge: .invalidCommitOffsetSize
         default: .coordinatorNotAvailable
         }
@@ -354,7 +355,7 @@ package final class GroupCoordinatorShard {
                 }
                 let left = tombstones(of: group) { topic, _, offset in
                     !read.contains(topic)
-                        && now - offset.commitTimestamp > settings.offsetsRetention
+                        && offset.isExpired(at: now, retention: settings.offsetsRetention)
                 }
                 if !left.isEmpty { _ = write(left, &effects) { _, _, _ in } }
                 continue
@@ -362,7 +363,7 @@ package final class GroupCoordinatorShard {
             // A simple consumer's group has no state that changes: its commits keep it alive.
             let since = group.protocolType == nil ? Int64.min : group.stateSince
             var records = tombstones(of: group) { _, _, offset in
-                now - max(since, offset.commitTimestamp) > settings.offsetsRetention
+                offset.isExpired(at: now, retention: settings.offsetsRetention, since: since)
             }
             let kept = group.offsets.values.reduce(0) { $0 + $1.count } - records.count
             if kept == 0 { records.append(GroupRecords.groupRemoved(group.id)) }
@@ -413,7 +414,7 @@ package enum OffsetsPartitioner {
     /// Java's hash of the group id, without its sign, modulo the number of partitions.
     package static func partition(of group: String, count: Int32) -> Int32 {
         var hash: Int32 = 0
-        for unit in group.utf16 { hash = hash &* 31 &+ Int32(unit) }
+        for unit in group.wireText.utf16 { hash = hash &* 31 &+ Int32(unit) }
         return (hash == Int32.min ? 0 : abs(hash)) % count
     }
 }

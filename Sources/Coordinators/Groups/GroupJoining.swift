@@ -42,9 +42,9 @@ private struct Joining {
 
     var hasStorableNames: Bool {
         let limit = GroupRecords.maxNameBytes
-        return client.clientID.utf8.count <= limit && request.protocolType.utf8.count <= limit
-            && request.groupInstanceId?.utf8.count ?? 0 <= limit
-            && protocols.allSatisfy { $0.name.utf8.count <= limit }
+        return client.clientID.wireByteCount <= limit && request.protocolType.wireByteCount <= limit
+            && request.groupInstanceId?.wireByteCount ?? 0 <= limit
+            && protocols.allSatisfy { $0.name.wireByteCount <= limit }
     }
 
     /// Without the request around them.
@@ -85,9 +85,9 @@ extension GroupCoordinatorShard {
             protocols: request.protocols.map { ($0.name, $0.metadata) }
         )
         if let code = join(joining, &effects) {
-            effects.replies.append(
-                (token, .join(Self.joinFailure(code, memberID: request.memberId)))
-            )
+            // The id that a full group had given out is void.
+            let id = code == .groupMaxSizeReached ? "" : request.memberId
+            effects.replies.append((token, .join(Self.joinFailure(code, memberID: id))))
         }
         return effects
     }
@@ -301,7 +301,7 @@ extension GroupCoordinatorShard {
                 with: group,
                 member: id,
                 &effects,
-                namesLeader: wasLeader && knowsSkip,
+                formerLeader: wasLeader && !knowsSkip ? old.id : nil,
                 skipsAssignment: wasLeader && knowsSkip
             )
         }
@@ -373,7 +373,7 @@ extension GroupCoordinatorShard {
         with group: Group,
         member id: String,
         _ effects: inout GroupEffects,
-        namesLeader: Bool? = nil,
+        formerLeader: String? = nil,
         skipsAssignment: Bool = false
     ) {
         var response = JoinGroupResponse()
@@ -383,7 +383,11 @@ extension GroupCoordinatorShard {
         response.leader = group.leader ?? ""
         response.memberId = id
         response.skipAssignment = skipsAssignment
-        if group.leader == id, namesLeader ?? true {
+        if let formerLeader {
+            // Before version 9 a restarted static leader would assign again: it is told that its
+            // old id leads, and fetches its old assignment.
+            response.leader = formerLeader
+        } else if group.leader == id {
             response.members = group.members.map { member in
                 var entry = JoinGroupResponse.JoinGroupResponseMember()
                 entry.memberId = member.id
@@ -391,10 +395,6 @@ extension GroupCoordinatorShard {
                 entry.metadata = member.metadata(of: group.protocolName ?? "")
                 return entry
             }
-        } else if group.leader == id, !skipsAssignment {
-            // Before version 9 a restarted static leader would assign again: it is not told that
-            // it leads, and fetches its old assignment.
-            response.leader = ""
         }
         effects.replies.append((token, .join(response)))
     }

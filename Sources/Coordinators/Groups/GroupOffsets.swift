@@ -7,65 +7,32 @@ extension GroupCoordinatorShard {
     /// Of the records that one request becomes: the group's name is in each.
     private static let maxCommitBytes = 16 << 20
 
+    /// Of the group's name over all its offsets: deleting the group takes a record for each.
+    private static let maxRepeatedNameBytes = 32 << 20
+
     /// Commits offsets, but for those in `refused`, for the reason given there.
     package func commitOffsets(
         _ request: OffsetCommitRequest,
+        version: Int16 = 8,
         topicIDs: [String: KafkaUUID] = [:],
         refused: [TopicPartition: ErrorCode] = [:],
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
         var effects = GroupEffects()
-        if let code = checkCommit(request, now) {
+        let failure = checkCommit(request, version, now)
+        guard failure == nil, let records = commitRecords(request, topicIDs, refused) else {
+            let code = failure ?? .invalidCommitOffsetSize
             effects.replies.append(
-                (token, .offsetCommit(Self.commitResponse(request) { _, _ in code }))
+                (token, .offsetCommit(OffsetCommitResponse(request, refused, else: code)))
             )
             return effects
         }
-        let commitTimestamp = wallMilliseconds()
-        var refused = refused
-        var records: [CoordinatorRecord] = []
-        var bytes = 0
-        for topic in request.topics {
-            for partition in topic.partitions {
-                let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
-                guard refused[id] == nil else { continue }
-                let metadata = partition.committedMetadata ?? ""
-                let limit = min(settings.offsetMetadataMaxBytes, GroupRecords.maxNameBytes)
-                guard metadata.utf8.count <= limit else {
-                    refused[id] = .offsetMetadataTooLarge
-                    continue
-                }
-                let offset = CommittedOffset(
-                    offset: partition.committedOffset,
-                    leaderEpoch: partition.committedLeaderEpoch,
-                    metadata: metadata,
-                    commitTimestamp: commitTimestamp,
-                    topicID: topicIDs[topic.name] ?? .zero
-                )
-                records.append(
-                    GroupRecords.offset(
-                        group: request.groupId,
-                        topic: topic.name,
-                        partition: partition.partitionIndex,
-                        offset
-                    )
-                )
-                bytes += records[records.count - 1].byteCount
-                guard bytes <= Self.maxCommitBytes else {
-                    let code = ErrorCode.invalidCommitOffsetSize
-                    effects.replies.append(
-                        (token, .offsetCommit(Self.commitResponse(request) { _, _ in code }))
-                    )
-                    return effects
-                }
-            }
-        }
-        let problems = refused
-        let respond = { (code: ErrorCode) in
+        let respond = { [settings] (code: ErrorCode) in
             GroupReply.offsetCommit(
-                Self.commitResponse(request) { topic, partition in
-                    problems[TopicPartition(topic: topic, partition: partition)] ?? code
+                OffsetCommitResponse(request, refused) { partition in
+                    settings.allows(metadata: partition.committedMetadata ?? "")
+                        ? code : .offsetMetadataTooLarge
                 }
             )
         }
@@ -84,11 +51,62 @@ extension GroupCoordinatorShard {
         return effects
     }
 
-    private func checkCommit(_ request: OffsetCommitRequest, _ now: Int64) -> ErrorCode? {
+    /// The records of the offsets that are accepted; `nil` when they are beyond a limit.
+    private func commitRecords(
+        _ request: OffsetCommitRequest,
+        _ topicIDs: [String: KafkaUUID],
+        _ refused: [TopicPartition: ErrorCode]
+    ) -> [CoordinatorRecord]? {
+        let now = wallMilliseconds()
+        let (end, overflows) = now.addingReportingOverflow(request.retentionTimeMs)
+        let expiry: Int64? = request.retentionTimeMs == -1 ? nil : overflows ? .max : max(0, end)
+        let stored = group(request.groupId)?.offsets ?? [:]
+        var records: [CoordinatorRecord] = []
+        var (bytes, added) = (0, 0)
+        for topic in request.topics {
+            for partition in topic.partitions {
+                let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                let metadata = partition.committedMetadata ?? ""
+                guard refused[id] == nil, settings.allows(metadata: metadata) else { continue }
+                let offset = CommittedOffset(
+                    offset: partition.committedOffset,
+                    leaderEpoch: partition.committedLeaderEpoch,
+                    metadata: metadata,
+                    commitTimestamp: now,
+                    topicID: topicIDs[topic.name] ?? .zero,
+                    expireTimestamp: expiry
+                )
+                let record = GroupRecords.offset(
+                    group: request.groupId,
+                    topic: topic.name,
+                    partition: partition.partitionIndex,
+                    offset
+                )
+                bytes += record.byteCount
+                guard bytes <= Self.maxCommitBytes else { return nil }
+                records.append(record)
+                if stored[topic.name]?[partition.partitionIndex] == nil { added += 1 }
+            }
+        }
+        guard added > 0 else { return records }
+        let count = stored.values.reduce(added) { $0 + $1.count }
+        return count * request.groupId.wireByteCount <= Self.maxRepeatedNameBytes ? records : nil
+    }
+
+    private func checkCommit(
+        _ request: OffsetCommitRequest,
+        _ version: Int16,
+        _ now: Int64
+    ) -> ErrorCode? {
         let generation = request.generationIdOrMemberEpoch
         guard let group = group(request.groupId) else {
-            guard generation < 0 else { return .illegalGeneration }
-            guard Self.isValid(groupID: request.groupId) else { return .invalidGroupId }
+            guard generation < 0 else {
+                return version >= 9 ? .groupIdNotFound : .illegalGeneration
+            }
+            // The empty id is allowed here, for consumers that assign their own partitions.
+            guard request.groupId.wireByteCount <= GroupRecords.maxNameBytes else {
+                return .invalidGroupId
+            }
             // The group comes into being with the record.
             return groups.count < settings.maxGroups ? nil : .coordinatorNotAvailable
         }
@@ -101,25 +119,6 @@ extension GroupCoordinatorShard {
         guard generation == group.generation else { return .illegalGeneration }
         group.update(request.memberId) { $0.sessionDeadline = now + $0.sessionTimeout }
         return group.state == .completingRebalance ? .rebalanceInProgress : nil
-    }
-
-    private static func commitResponse(
-        _ request: OffsetCommitRequest,
-        _ code: (String, Int32) -> ErrorCode
-    ) -> OffsetCommitResponse {
-        var response = OffsetCommitResponse()
-        response.topics = request.topics.map { topic in
-            var answer = OffsetCommitResponse.OffsetCommitResponseTopic()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.map { partition in
-                var entry = OffsetCommitResponse.OffsetCommitResponsePartition()
-                entry.partitionIndex = partition.partitionIndex
-                entry.errorCode = code(topic.name, partition.partitionIndex).rawValue
-                return entry
-            }
-            return answer
-        }
-        return response
     }
 
     // MARK: OffsetFetch
@@ -158,7 +157,8 @@ extension GroupCoordinatorShard {
     package func deleteOffsets(
         _ request: OffsetDeleteRequest,
         token: ReplyToken,
-        now: Int64
+        now: Int64,
+        exists: (_ topic: String, _ partition: Int32) -> Bool = { _, _ in true }
     ) -> GroupEffects {
         var effects = GroupEffects()
         var response = OffsetDeleteResponse()
@@ -168,7 +168,7 @@ extension GroupCoordinatorShard {
             return effects
         }
         let subscribed = subscribedTopics(of: group)
-        guard group.isEmpty || subscribed != nil else {
+        guard group.isEmpty || group.protocolType == "consumer" else {
             response.errorCode = ErrorCode.nonEmptyGroup.rawValue
             effects.replies.append((token, .offsetDelete(response)))
             return effects
@@ -178,11 +178,14 @@ extension GroupCoordinatorShard {
         for topic in request.topics {
             var answer = OffsetDeleteResponse.OffsetDeleteResponseTopic()
             answer.name = topic.name
-            let isSubscribed = subscribed?.contains(topic.name) == true
+            // Consumers whose subscriptions are not known may read any topic.
+            let isSubscribed = subscribed?.contains(topic.name) ?? true
             for partition in topic.partitions {
                 var entry = OffsetDeleteResponse.OffsetDeleteResponsePartition()
                 entry.partitionIndex = partition.partitionIndex
-                if isSubscribed {
+                if !exists(topic.name, partition.partitionIndex) {
+                    entry.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
+                } else if isSubscribed {
                     entry.errorCode = ErrorCode.groupSubscribedToTopic.rawValue
                 } else if group.offsets[topic.name]?[partition.partitionIndex] != nil,
                     deleted.insert(
@@ -230,5 +233,45 @@ extension GroupCoordinatorShard {
             topics.formUnion(own)
         }
         return topics
+    }
+}
+
+extension GroupSettings {
+    /// Kafka holds the number of UTF-16 units against `offset.metadata.max.bytes`, not of bytes.
+    fileprivate func allows(metadata: String) -> Bool {
+        metadata.wireByteCount <= GroupRecords.maxNameBytes
+            && metadata.wireText.utf16.count <= offsetMetadataMaxBytes
+    }
+}
+
+extension OffsetCommitResponse {
+    /// Answers the partitions in `refused` with their errors, and all others with `code`.
+    package init(
+        _ request: OffsetCommitRequest,
+        _ refused: [TopicPartition: ErrorCode],
+        else code: ErrorCode
+    ) {
+        self.init(request, refused) { _ in code }
+    }
+
+    fileprivate init(
+        _ request: OffsetCommitRequest,
+        _ refused: [TopicPartition: ErrorCode],
+        code: (OffsetCommitRequest.OffsetCommitRequestPartition) -> ErrorCode
+    ) {
+        self.init()
+        topics = request.topics.map { topic in
+            var answer = OffsetCommitResponseTopic()
+            answer.name = topic.name
+            answer.topicId = topic.topicId
+            answer.partitions = topic.partitions.map { partition in
+                let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                var entry = OffsetCommitResponsePartition()
+                entry.partitionIndex = partition.partitionIndex
+                entry.errorCode = (refused[id] ?? code(partition)).rawValue
+                return entry
+            }
+            return answer
+        }
     }
 }

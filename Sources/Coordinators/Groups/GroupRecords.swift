@@ -31,7 +31,9 @@ enum GroupRecords {
             value.leaderEpoch = offset.leaderEpoch
             value.metadata = offset.metadata
             value.commitTimestamp = offset.commitTimestamp
-            return encode(value, version: 3)
+            value.expireTimestamp = offset.expireTimestamp ?? -1
+            // Only version 1 has an expiry; requests that set one have no leader epoch.
+            return encode(value, version: offset.expireTimestamp == nil ? 3 : 1)
         }
         return CoordinatorRecord(
             key: encode(key, version: 1),
@@ -121,10 +123,11 @@ enum GroupRecords {
             offset: value.offset,
             leaderEpoch: value.leaderEpoch,
             metadata: value.metadata,
-            commitTimestamp: value.commitTimestamp
+            commitTimestamp: value.commitTimestamp,
+            topicID: value.topicId,
+            expireTimestamp: value.expireTimestamp == -1 ? nil : value.expireTimestamp
         )
-        let header = headers.first { $0.key == topicIDName }?.value
-        if let id = header ?? value.unknownTaggedFields.first(where: { $0.tag == 0 })?.data {
+        if let id = headers.first(where: { $0.key == topicIDName })?.value {
             var reader = ByteReader(id)
             offset.topicID = try reader.readUUID()
         }
