@@ -17,6 +17,7 @@ import time
 import urllib.request
 
 import pytest
+import zstandard
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 import record_batches
@@ -182,6 +183,18 @@ def batch_bytes_in_the_largest_request(broker):
     assert first_partition_error(ask(broker, produce("large", batch))) == 10
 
 
+def decompressed_bytes(broker):
+    length = 1536 * MIB
+    head = b"\0\0\0\1" + record_batches.zigzag(length)
+    packer = zstandard.ZstdCompressor().compressobj()
+    payload = packer.compress(record_batches.zigzag(len(head) + length + 1) + head)
+    payload += b"".join(packer.compress(bytes(MIB)) for _ in range(length // MIB))
+    payload += packer.compress(b"\0") + packer.flush()
+    tail = pack("hiqqqhii", 4, 0, 0, 0, -1, -1, -1, 1) + payload
+    batch = pack("qiibI", 0, 9 + len(tail), -1, 2, record_batches.crc32c(tail)) + tail
+    assert first_partition_error(ask(broker, produce("large", batch))) == 10
+
+
 def unknown_topics(count, name_bytes=32_000):
     """A fetch whose response repeats every name."""
     topics = (
@@ -323,6 +336,7 @@ def records_of_one_commit(broker):
     [
         request_bytes,
         batch_bytes_in_the_largest_request,
+        decompressed_bytes,
         bytes_of_another_request,
         list_elements,
         response_bytes,
