@@ -13,7 +13,7 @@ final class ProducerLane: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private struct Batch {
         let ids: [Int]
-        let values: [String]
+        let records: RecordBatch
         let baseSequence: Int32
     }
 
@@ -130,7 +130,7 @@ final class ProducerLane: @unchecked Sendable {
                 )
             )
         }
-        let batch = Batch(ids: ids, values: values, baseSequence: nextSequence)
+        let batch = Batch(ids: ids, records: encode(ids, values), baseSequence: nextSequence)
         nextSequence += Int32(count)
         if producer.isIdempotent { pending.append(batch) }
         inFlight += 1
@@ -165,7 +165,7 @@ final class ProducerLane: @unchecked Sendable {
                 end(.ok, id, offset < 0 ? -1 : offset + Int64(index))
             }
             if producer.acks != .none && offset >= 0 {
-                world.acknowledged(producer, batch.ids[0], batch.values[0], place)
+                world.acknowledged(producer, batch.ids[0], batch.records, place)
             }
             pending.removeAll { $0.baseSequence == batch.baseSequence }
         case .known:
@@ -255,23 +255,27 @@ final class ProducerLane: @unchecked Sendable {
         }
     }
 
-    private func request(for batch: Batch) -> ProduceRequest {
+    private func encode(_ ids: [Int], _ values: [String]) -> RecordBatch {
         var builder = RecordBatchBuilder(baseTimestamp: client.loop.clock.wallMilliseconds)
         if producer.isIdempotent {
             builder.producerID = producer.producerID
             builder.producerEpoch = 0
-            builder.baseSequence = batch.baseSequence
+            builder.baseSequence = nextSequence
         }
-        for (id, value) in zip(batch.ids, batch.values) {
+        for (id, value) in zip(ids, values) {
             builder.append(
                 key: ByteSlice(Array("\(producer.name):\(id)".utf8)),
                 value: ByteSlice(Array(value.utf8))
             )
         }
+        let codec = Codec.allCases[client.generator.below(Codec.allCases.count)]
+        return builder.finish(compressedBy: Compressor(codec))
+    }
+
+    private func request(for batch: Batch) -> ProduceRequest {
         var part = ProduceRequest.PartitionProduceData()
         part.index = place.partition
-        let codec = Codec.allCases[client.generator.below(Codec.allCases.count)]
-        part.records = ByteRope(builder.finish(compressedBy: Compressor(codec)).bytes)
+        part.records = ByteRope(batch.records.bytes)
         var topic = ProduceRequest.TopicProduceData()
         topic.name = place.topic
         topic.partitionData = [part]

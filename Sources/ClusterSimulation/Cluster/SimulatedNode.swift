@@ -1,6 +1,7 @@
 import Broker
 import Bytes
 import ClusterMetadata
+import Compression
 import Coordinators
 import KafkaProtocol
 import Platform
@@ -179,8 +180,8 @@ struct ClusterShape {
     /// Topics without a retention of their own keep less on some nodes than on others.
     var keepsLittle: [Bool] = [false, false, false]
     var retentionCheckMilliseconds: Int64 = 2_000
-    /// With a codec named, batches of the others go to a worker, and those of that one do not.
-    var compressionType = "producer"
+    /// The codec that all batches are stored in; those sent in another go to a worker.
+    var codec: Codec?
 
     /// What the seed makes of it.
     ///
@@ -212,7 +213,7 @@ struct ClusterShape {
             shape.keepAlive = [least, .seconds(3), .seconds(10), .seconds(10)][generator.below(4)]
         }
         shape.raft.promotionLag = generator.chance(1, in: 2) ? 10 : 1_000
-        if generator.chance(1, in: 2) { shape.compressionType = "lz4" }
+        if generator.chance(1, in: 2) { shape.codec = .lz4 }
         return shape
     }
 
@@ -227,7 +228,7 @@ struct ClusterShape {
         broker.recoveryBytes = [0, 16 << 10, nil][Int(id) % 3]
         broker.autoCreateTopics = false
         broker.retentionCheckMilliseconds = retentionCheckMilliseconds
-        broker.brokerConfigs["compression.type"] = compressionType
+        broker.brokerConfigs["compression.type"] = codec.map { "\($0)" }
         if keepsLittle[Int(id) % keepsLittle.count] {
             broker.brokerConfigs["log.retention.bytes"] = "20000"
             broker.brokerConfigs["log.segment.bytes"] = "16384"

@@ -1,4 +1,6 @@
+import Bytes
 import ClusterMetadata
+import Compression
 import KafkaHistory
 import KafkaProtocol
 import Platform
@@ -51,6 +53,7 @@ final class ClusterWorld: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let plan: ClusterPlan
     let faults: ClusterFaults
+    private let storedCodec: Codec?
     let simulation: Simulation
     let clients: SimulatedPlatform
     private(set) var nodes: [SimulatedNode] = []
@@ -94,6 +97,7 @@ final class ClusterWorld: @unchecked Sendable {
         var generator = simulation.makeGenerator()
         faults = plan.faults ?? ClusterFaults.draw(&generator)
         let shape = ClusterShape.draw(&generator, for: plan)
+        storedCodec = shape.codec
         clients = SimulatedPlatform(simulation, host: "clients")
         probeGenerator = generator.fork()
         retention = generator.chance(1, in: 3) ? 900_000 : 604_800_000
@@ -230,7 +234,7 @@ final class ClusterWorld: @unchecked Sendable {
     func acknowledged(
         _ producer: SimulatedProducer,
         _ id: Int,
-        _ value: String,
+        _ batch: RecordBatch,
         _ place: TopicPartition
     ) {
         counts.acknowledged += 1
@@ -239,7 +243,12 @@ final class ClusterWorld: @unchecked Sendable {
             !faults.contains(.damage),
             staysPut(place.topic), topics.contains(where: { $0.name == place.topic })
         else { return }
-        let key = Array(value.utf8.prefix { $0 != UInt8(ascii: ";") }) + [UInt8(ascii: ";")]
+        // The CRC and the header fields it covers identify the batch, in the codec it is stored in.
+        let rules = RecordRules(compressor: storedCodec.map { Compressor($0) })
+        guard let stored = try? rules.check(batch, with: RecordDecoder()).batch else {
+            return report(.wrongAnswer, "\(producer.name): a malformed batch was acknowledged")
+        }
+        let key = stored.bytes[17..<RecordBatch.headerBytes].array
         let endings = [".wal", ".log"]
         let holders = nodes.count { $0.disk.durablyHolds(key, inFilesEndingWith: endings) }
         record(
