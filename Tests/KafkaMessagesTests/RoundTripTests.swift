@@ -58,15 +58,15 @@ import Testing
     }
 
     @Test func `what a version cannot carry is refused in a request`() {
-        var request = ProduceRequest()
-        request.transactionalId = "t"
+        var request = OffsetCommitRequest()
+        request.groupInstanceId = "i"
         let problem = EncodingProblem.fieldNotInVersion(
-            message: "ProduceRequest",
-            field: "TransactionalId",
-            version: 2
+            message: "OffsetCommitRequest",
+            field: "GroupInstanceId",
+            version: 6
         )
-        #expect(throws: problem) { try request.encoded(version: 2) }
-        #expect(throws: Never.self) { try request.encoded(version: 3) }
+        #expect(throws: problem) { try request.encoded(version: 6) }
+        #expect(throws: Never.self) { try request.encoded(version: 7) }
     }
 
     @Test func `a text too long for its length is refused, not cut`() {
