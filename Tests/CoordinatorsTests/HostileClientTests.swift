@@ -65,6 +65,15 @@ import Testing
         #expect(try join("h").code == ErrorCode.none)
     }
 
+    @Test func `instance ids count as members' memory`() throws {
+        let coordinator = Coordinator { $0.memberBytes = 50_000 }
+        let instance = String(repeating: "i", count: 20_000)
+        let codes = try ["a", "b", "c"].map { group in
+            try coordinator.joined(coordinator.join(Joiner(group: group, instance: instance))).code
+        }
+        #expect(codes == [ErrorCode.none, ErrorCode.none, .coordinatorNotAvailable])
+    }
+
     @Test func `a leader assigns no more than there is memory for`() throws {
         let coordinator = Coordinator { $0.memberBytes = 10_000 }
         let joined = try coordinator.joined(coordinator.join(Joiner()))

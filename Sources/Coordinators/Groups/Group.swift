@@ -35,7 +35,8 @@ struct GroupMember {
 
     /// What it tells of itself, and what it is given.
     var byteCount: Int {
-        id.utf8.count + clientID.utf8.count + assignment.count + Self.byteCount(of: protocols)
+        let names = id.utf8.count + clientID.utf8.count + (instanceID?.utf8.count ?? 0)
+        return names + assignment.count + Self.byteCount(of: protocols)
     }
 
     static func byteCount(of protocols: [(name: String, metadata: ByteSlice)]) -> Int {

@@ -33,7 +33,10 @@ private struct Joining {
     private static let maxProtocols = 100
     private static let maxMetadataBytes = 1 << 20
 
-    var byteCount: Int { client.clientID.utf8.count + GroupMember.byteCount(of: protocols) }
+    var byteCount: Int {
+        let names = client.clientID.utf8.count + (request.groupInstanceId?.utf8.count ?? 0)
+        return names + GroupMember.byteCount(of: protocols)
+    }
 
     var isOfSaneSize: Bool {
         protocols.count <= Self.maxProtocols

@@ -64,7 +64,10 @@ extension GroupCoordinatorShard {
         _ effects: inout GroupEffects
     ) {
         var assignments: [String: ByteSlice] = [:]
-        for entry in given { assignments[entry.memberId] = entry.assignment.copied() }
+        let members = Set(group.members.map(\.id))
+        for entry in given where members.contains(entry.memberId) {
+            assignments[entry.memberId] = entry.assignment.copied()
+        }
         let generation = group.generation
         let record = GroupRecords.group(group, assignments: assignments)
         let id = write([record], &effects) { [unowned self] code, effects, now in
