@@ -101,7 +101,8 @@ import Testing
         description = coordinator.shard.describe("g")
         #expect(description.groupState == "PreparingRebalance")
         #expect(description.members.map(\.groupInstanceId) == [nil, "i"])
-        #expect(description.members.allSatisfy { $0.memberAssignment.isEmpty })
+        #expect(description.members[0].memberAssignment == ByteSlice("of " + first))
+        #expect(description.members.allSatisfy { $0.memberMetadata.isEmpty })
     }
 
     @Test func `the list has every group with its type and state, sorted`() throws {

@@ -396,10 +396,8 @@ package final class GroupCoordinatorShard {
             entry.groupInstanceId = member.instanceID
             entry.clientId = member.clientID
             entry.clientHost = member.clientHost
-            if isSettled {
-                entry.memberMetadata = member.metadata(of: group.protocolName ?? "")
-                entry.memberAssignment = member.assignment
-            }
+            entry.memberAssignment = member.assignment
+            if isSettled { entry.memberMetadata = member.metadata(of: group.protocolName ?? "") }
             return entry
         }
         return description

@@ -407,6 +407,7 @@ extension GroupCoordinatorShard {
     func prepareRebalance(_ group: Group, _ now: Int64, _ effects: inout GroupEffects) {
         guard group.state != .preparingRebalance, group.state != .dead else { return }
         failSyncs(of: group, .rebalanceInProgress, now, &effects)
+        if group.state == .completingRebalance { group.updateAll { $0.assignment = ByteSlice() } }
         group.assignmentWrite = nil
         group.syncDeadline = nil
         let wasEmpty = group.state == .empty

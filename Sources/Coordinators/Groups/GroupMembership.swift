@@ -32,7 +32,7 @@ extension GroupCoordinatorShard {
         if let type = request.protocolType, type != group.protocolType {
             return .inconsistentGroupProtocol
         }
-        if let name = request.protocolName, name != group.protocolName {
+        if let name = request.protocolName, let chosen = group.protocolName, name != chosen {
             return .inconsistentGroupProtocol
         }
         group.update(id) { $0.sessionDeadline = now + $0.sessionTimeout }
