@@ -58,6 +58,16 @@ def test_the_table_of_modules_has_every_library_module():
     assert names_in("ARCHITECTURE.md", "Modules") == sorted(modules)
 
 
+def test_the_page_of_topic_keys_has_every_key_and_says_which_have_no_effect():
+    entries = source("TopicConfiguration.swift").split("        .init(\n")[1:]
+    keys = {"Keys": [], "Keys without effect": []}
+    for entry in entries:
+        name = entry.split(",")[0].strip(' "').replace("minInSyncReplicas", "min.insync.replicas")
+        keys["Keys without effect" if re.search(r"support: \.?no", entry) else "Keys"].append(name)
+    for heading, names in keys.items():
+        assert names_in("docs/topic-configuration.md", heading) == sorted(names)
+
+
 @pytest.mark.parametrize(
     ("page", "heading", "file", "pattern"),
     [

@@ -91,10 +91,12 @@ def test_the_reference_is_the_server_s_own():
 
 # The reference names these to say that they are no settings here.
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
+# The feature's name in ApiVersions, and a topic key that is described only where it is set.
+UNLISTED = {"chronik.version", "internal.segment.bytes"}
 
 
 def test_settings_that_are_named_exist(broker):
-    known = set(reference()[1]) | topic_settings(broker) | CLIENT_PROPERTIES | KAFKA_ONLY
+    known = set(reference()[1]) | topic_settings(broker) | CLIENT_PROPERTIES | KAFKA_ONLY | UNLISTED
     for page in PAGES:
         named = set()
         for code in re.findall(r"`([^`\n]+)`", page.read_text()):
@@ -153,13 +155,13 @@ def test_the_table_of_apis_is_what_the_broker_answers(broker):
     source = (ROOT / "Sources/KafkaMessages/Generated/APIKey.swift").read_text()
     names = {int(n): name for name, n in re.findall(r"case (\w+) = (\d+)", source)}
     shown = []
-    for key, name, versions in manual.rows("docs/protocol.md"):
+    for key, name, versions in manual.rows("docs/protocol.md", "APIs"):
         assert name[0].lower() + name[1:] == names[int(key)]
         low, _, high = versions.partition("–")
         shown.append((int(key), int(low), int(high or low)))
     # Produce is named from 0 on, as the page says below.
-    assert shown[0] == (0, 3, 11)
-    assert [(0, 0, 11), *shown[1:]] == sorted(api_versions(broker))
+    assert shown[0] == (0, 3, 13)
+    assert [(0, 0, 13), *shown[1:]] == sorted(api_versions(broker))
 
 
 # MARK: Files
