@@ -1,7 +1,6 @@
 /// A place where blocking calls are allowed: a thread that runs what it is given, in order.
 ///
-/// The write-ahead log writer, segment writers and cold reads each have one, so that no blocking
-/// call ever runs on an ``EventLoop``.
+/// It keeps blocking calls off event loops, except small WAL syncs on a fast disk (decision 14).
 open class Worker: @unchecked Sendable {
     // Unchecked: `execute` and `execute(after:)` may be called from any thread; implementations
     // synchronise.
