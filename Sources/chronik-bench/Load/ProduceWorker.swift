@@ -31,7 +31,8 @@ actor ProduceWorker: LoopActor {
     func add(_ number: Int) async throws(BenchError) {
         let leader = plan.layout.leaders[number % plan.layout.leaders.count]
         let connection = try await BrokerConnection.connect(to: leader.address, on: loop)
-        let version = try connection.version(of: ProduceRequest.self)
+        // Later versions name topics by id.
+        let version = try connection.version(of: ProduceRequest.self, limit: 12)
         var producer: (id: Int64, epoch: Int16) = (-1, -1)
         if plan.isIdempotent {
             var request = InitProducerIdRequest()
