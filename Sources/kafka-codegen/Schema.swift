@@ -174,7 +174,9 @@ struct Schema {
                 }
             )
         }
-        let missing = Set(Self.paths(of: replaced?.fields ?? [])).subtracting(Self.paths(of: fields))
+        let missing = Set(Self.paths(of: replaced?.fields ?? [])).subtracting(
+            Self.paths(of: fields)
+        )
         guard missing.isEmpty else {
             throw SchemaProblem("\(file.path) lacks fields of newer versions: \(missing.sorted())")
         }
