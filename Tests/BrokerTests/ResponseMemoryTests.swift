@@ -120,6 +120,49 @@ import WriteAheadLog
         #expect(closedCount == 0)
     }
 
+    @Test func `a reader that trickles does not keep its share of a full pool`() throws {
+        for _ in 0..<2 { _ = try cluster.ask(ProduceRequest(Self.value, to: "t", 0), version: 9) }
+        let client = try stall(1)[0]
+        try cluster.eventually("the response is counted") { budget.responses.bytes > 0 }
+        budget.addResponses(budget.responses.limit)
+        let total = try cluster.perform { loop in
+            let storage = ByteStorage(capacity: 32 << 10)
+            let buffer = UnsafeMutableRawBufferPointer(
+                start: storage.start,
+                count: storage.capacity
+            )
+            var total = 0
+            while total < 4_000_000, let n = try? await client.socket.read(into: buffer), n > 0 {
+                total += n
+                await loop.sleep(nanoseconds: .milliseconds(125))
+            }
+            withExtendedLifetime(storage) {}
+            return total
+        }
+        // Ten seconds of reading: it was not taken for a stalled reader.
+        #expect(total > 2_500_000)
+        #expect(total < 4_000_000 && closedCount == 1)
+    }
+
+    @Test func `a consumer of many partitions is not closed while producers fill the memory`()
+        throws
+    {
+        var request = FetchRequest("t", Int32(0), from: Int64(Self.batches))
+        (request.minBytes, request.maxWaitMs) = (1, 500)
+        // Tagged fields count as list elements do.
+        request.unknownTaggedFields = (10..<300).map { TaggedField(tag: $0, data: ByteSlice()) }
+        try cluster.perform { [address, budget, request] loop in
+            let client = try await TestClient.open(address, on: loop)
+            for _ in 0..<20 {
+                try await client.post(request, version: 12)
+                await loop.sleep(nanoseconds: .milliseconds(5))
+                budget.add(1 << 30)
+                _ = try await client.response(to: FetchRequest.self, version: 12)
+                budget.add(-(1 << 30))
+            }
+        }
+    }
+
     @Test func `a fetch waits for memory, and is answered without records if none comes`() throws {
         budget.addResponses(budget.responses.limit)
         let empty = try cluster.ask(Self.everything, version: 11).partitions[0]

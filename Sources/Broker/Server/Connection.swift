@@ -35,13 +35,17 @@ actor Connection: LoopActor, ResponseOwner {
     private var stallTimer: LoopTimer?
     /// How often the timer has found the writer in the same chunk.
     private var stalledChecks = 0
-    /// How often in a row it has found large requests waiting while the node's memory is exhausted.
+    /// How often it has found the writer in the same responses.
+    private var slowChecks = 0
+    /// How often in a row it has found the same large requests waiting while memory is exhausted.
     private var exhaustedChecks = 0
     /// The length of the request that is read and waits for its turn.
     private var waitingBytes = 0
 
     /// Checks come once a second, so a stall has lasted two seconds at least.
     private static let checksOfAStall = 3
+    /// A reader that is slow but not stalled keeps its share of a full pool for ten seconds at least.
+    private static let checksOfASlowWrite = 11
     /// Fewer list elements than this are not worth counting as memory.
     private static let leastCountedElements = 64
     /// A request up to this length starts even while the node's memory is exhausted.
@@ -158,6 +162,7 @@ actor Connection: LoopActor, ResponseOwner {
     private func finish(_ response: PendingResponse) {
         router.budget.add(-response.requestBytes)
         response.latency?.record(loop.clock.monotonicNanoseconds - response.arrived)
+        exhaustedChecks = 0
         admit(response)
         while firstSlot < slots.count, let done = slots[firstSlot].outcome {
             inFlightBytes -= slots[firstSlot].requestBytes
@@ -287,7 +292,10 @@ actor Connection: LoopActor, ResponseOwner {
         stallTimer = nil
         let budget = router.budget
         exhaustedChecks = holdsLargeRequests && budget.isExhausted ? exhaustedChecks + 1 : 0
-        if output.isBeingWritten { stalledChecks += 1 }
+        if output.isBeingWritten {
+            stalledChecks += 1
+            slowChecks += 1
+        }
         if exhaustedChecks >= Self.checksOfAStall {
             abort(
                 "requests of \(inFlightBytes + waitingBytes) bytes wait while memory is exhausted"
@@ -299,6 +307,9 @@ actor Connection: LoopActor, ResponseOwner {
             abort(
                 "the client does not read \(output.bytes) bytes of responses while memory is short"
             )
+        } else if output.isCharged, slowChecks >= Self.checksOfASlowWrite, budget.responses.isFull {
+            router.stalledReaders.increment()
+            abort("the client reads \(output.bytes) bytes of responses too slowly; memory is full")
         } else if output.isCharged || holdsLargeRequests {
             scheduleStallCheck()
         }
@@ -341,6 +352,7 @@ actor Connection: LoopActor, ResponseOwner {
                 socket.close()
                 return dropOutput()
             }
+            slowChecks = 0
             output.releaseTaken()
             output.updateBudget()
             resumeReader()

@@ -8,7 +8,7 @@ import Synchronization
 /// |---|---|
 /// | any | a fetch reads at most half of what is free |
 /// | three quarters: short | connections that have stopped reading are closed |
-/// | all: full | fetches read no records |
+/// | all: full | fetches read no records; connections that read very slowly are closed |
 /// | one and a half times: overdrawn | a large response of another kind closes its connection |
 ///
 /// A response is counted once it exists, so each event loop can pass a threshold by one response.
