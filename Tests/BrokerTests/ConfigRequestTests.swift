@@ -177,6 +177,20 @@ import Testing
         #expect(refused.compactMap(\.errorMessage).count == 1)
     }
 
+    @Test func `a resource is looked up a limited number of times per request`() throws {
+        let cluster = try NodeCluster(1, seed: 53)
+        var request = DescribeConfigsRequest()
+        request.resources = (0..<1_500).map {
+            var resource = DescribeConfigsRequest.DescribeConfigsResource()
+            (resource.resourceType, resource.resourceName) = (4, "1")
+            resource.configurationKeys = ["unknown.\($0)"]
+            return resource
+        }
+        let codes = try cluster.ask(request, version: 4).results.map(\.errorCode)
+        #expect(codes.prefix { $0 == 0 }.count == 1_001)
+        #expect(codes.count { $0 == ErrorCode.policyViolation.rawValue } == 499)
+    }
+
     @Test func `descriptions stop at the response's limit, and the rest is refused`() throws {
         let cluster = try NodeCluster(1, seed: 53)
         try cluster.createTopic("t", on: [[1]])

@@ -11,6 +11,9 @@ struct DescribeConfigsHandler: RequestHandler {
     private typealias ResourceResult = DescribeConfigsResponse.DescribeConfigsResult
     private typealias Entry = DescribeConfigsResponse.DescribeConfigsResourceResult
 
+    /// Each lookup goes through all keys of its resource, however few of them are asked for.
+    private static let maxRepeats = 1_000
+
     private struct Asked: Hashable {
         let resource: ConfigResource.Name
         let keys: [String]?
@@ -42,9 +45,15 @@ struct DescribeConfigsHandler: RequestHandler {
         let limit = context.limits.maxResponseBytes / 2
         var bytes = 0
         var response = DescribeConfigsResponse()
-        for resource in resources {
+        var seen: Set<ConfigResource.Name> = []
+        for (index, resource) in resources.enumerated() {
             var result = ResourceResult()
-            if bytes <= limit {
+            let isRepeat = !seen.insert(Self.name(of: resource)).inserted
+            if isRepeat && index + 1 - seen.count > Self.maxRepeats {
+                result.errorCode = ErrorCode.policyViolation.rawValue
+                result.errorMessage =
+                    "too many repeats; ask for all keys of a resource in one entry"
+            } else if bytes <= limit {
                 result = describe(resource, of: request, in: image)
                 bytes += Self.encodedBytes(of: result)
                 if bytes > limit {
