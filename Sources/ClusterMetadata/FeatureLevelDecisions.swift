@@ -21,8 +21,8 @@ extension MetadataController {
             throw .init(.invalidRegistration, finalized.refusal(of: broker.id, supports: supported))
         }
         // Release 0.1.0 has no Raft id for node 0.
-        guard broker.id == 0 else { return }
         let others = decided.brokers.map(\.registration).filter { $0.id != broker.id }
+        guard ([broker] + others).contains(where: { $0.id == 0 }) else { return }
         if let old = ([broker] + others).first(where: { $0.supportedLevel < .level2 }) {
             throw .init(
                 .invalidRegistration,

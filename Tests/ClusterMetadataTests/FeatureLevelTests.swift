@@ -95,6 +95,7 @@ import Testing
         try cluster.register(1, .level2)
         #expect(throws: MetadataProblem.self) { try cluster.register(0, .initial) }
         try cluster.register(0, .level2)
+        #expect(throws: MetadataProblem.self) { try cluster.register(2, .initial) }
         #expect(cluster.controller.decided.brokers.map(\.id) == [0, 1])
     }
 
