@@ -121,7 +121,8 @@ import Testing
     @Test(arguments: [
         ("[memory]\r\nbytes = 2GiB # two\r\n", "\"2GiB\""), ("a = True", "\"True\""),
         ("a = “low”", "\"low\""), ("a = C:\\data", "'C:\\data'"),
-        ("ssl.key.password=hunter2", "the value"),
+        ("ssl.key.password=hunter2", "the value"), ("KAFKA_SSL_PASSWORD=hunter2", "the value"),
+        ("ssl.keystore.key=hunter2", "the value"),
     ])
     func `a value without quotes is told to get them`(_ text: String, _ example: String) {
         let error = #expect(throws: ConfigurationError.self) { _ = try entries(text) }

@@ -55,7 +55,9 @@ enum TOMLFile {
             Bool(value) == nil
         else { return "" }
         // It may be a Kafka file under another name, and those hold passwords.
-        let isSecret = ["password", "secret", "jaas"].contains { parts[0].contains($0) }
+        let key = parts[0].lowercased()
+        let isSecret = ["pass", "secret", "jaas", "key", "token", "credential", "auth"]
+            .contains { key.contains($0) }
         let bare = value.filter { !"“”‘’".contains($0) }
         let quote = bare.contains("\\") ? "'" : "\""
         let example = isSecret || bare.count > 100 ? "the value" : quote + bare + quote
