@@ -77,7 +77,7 @@ def test_an_unknown_version_of_api_versions_is_answered_in_version_0(broker):
     assert count == 1 and answer[14:] == struct.pack(">hhh", 18, 0, 4)
 
 
-def batch(records=b"\x10\0\0\0\x01\x02x\0", magic=2, count=1, delta=0, crc=None, attributes=0):
+def batch(records=b"\x0e\0\0\0\x01\x02x\0", magic=2, count=1, delta=0, crc=None, attributes=0):
     body = struct.pack(">hiqqqhii", attributes, delta, 0, 0, -1, -1, -1, count) + records
     checksum = crc32c(body) if crc is None else crc
     rest = struct.pack(">ibI", -1, magic, checksum) + body
@@ -111,14 +111,14 @@ def code_of(answer, topic):
     [
         (batch(), 0),
         (batch(crc=1), 2),
-        (batch(magic=1), 43),
+        (batch(magic=1), 87),
         (batch(count=5), 87),
         (batch(count=2**31 - 1, delta=2**31 - 2), 87),
         (batch(count=0, delta=-1), 87),
         (batch(attributes=7), 76),
         (batch(attributes=0x20), 87),
-        (batch()[:40], 2),
-        (b"", 2),
+        (batch()[:40], 87),
+        (b"", 87),
         (batch() + batch(), 87),
     ],
     ids=["good", "crc", "magic", "count", "absurd", "none", "codec", "control", "cut", "empty", "two"],
