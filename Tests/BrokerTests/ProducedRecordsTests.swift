@@ -119,6 +119,38 @@ import Testing
         #expect(try produce(good, in: cluster).baseOffset == 0)
     }
 
+    @Test func `one request decompresses to a limited number of bytes`() throws {
+        let cluster = try start()
+        let large = Self.batch([0], .zstd, value: ByteSlice([UInt8](repeating: 0, count: 50 << 20)))
+        var request = Self.request(large.bytes)
+        request.topicData[0].partitionData = Array(
+            repeating: request.topicData[0].partitionData[0],
+            count: 200
+        )
+        let results = try cluster.ask(request, version: 9).responses[0].partitionResponses
+        #expect(results.map(\.errorCode) == [0, 0, 0] + [Int16](repeating: 7, count: 197))
+        #expect(try produce(large, in: cluster).baseOffset == 3)
+    }
+
+    @Test func `batches that grow when they are recompressed count as memory`() throws {
+        let cluster = try start(["compression.type": "uncompressed"], nodes: 3)
+        let budget = try #require(cluster.machine(1).node).admin.shards[0].environment.budget
+        let value = ByteSlice([UInt8](repeating: 0, count: 1_000_000))
+        var request = Self.request(Self.batch([0], .zstd, value: value).bytes)
+        request.topicData[0].partitionData = Array(
+            repeating: request.topicData[0].partitionData[0],
+            count: 100
+        )
+        let idle = budget.heldBytes
+        let response = try cluster.ask(request, version: 9)
+        // The node has 32 MiB.
+        #expect(
+            (1...34).contains(response.responses[0].partitionResponses.count { $0.errorCode == 0 })
+        )
+        try cluster.flush(cluster.machine(1))
+        try cluster.eventually("the memory is released") { budget.heldBytes <= idle }
+    }
+
     @Test func `the record with a timestamp out of range is named`() throws {
         let cluster = try start(["log.message.timestamp.before.max.ms": "3600000"])
         let result = try produce(Self.batch([0, 1, -7_200_000, 2], .lz4), in: cluster)

@@ -5,13 +5,16 @@ it. A cgroup would also charge the kernel's send queues, so the tests add those 
 size and hold the sum to the cap.
 """
 
+import collections
 import contextlib
 import itertools
 import pathlib
 import random
 import re
 import resource
+import select
 import shutil
+import socket
 import struct
 import time
 import urllib.request
@@ -41,6 +44,7 @@ CAP = 1024 * MIB
 MEMORY = 256 * MIB
 READERS = 1000
 CONNECTIONS = 1200
+GROUP_SIZE = 3
 # What follows from that memory.
 MESSAGE_BYTES, ELEMENTS, RESPONSE_MEMORY = MEMORY // 8, 131_072, MEMORY // 4
 
@@ -56,6 +60,8 @@ class CappedBroker(Broker):
             "event.loops": 2,
             "max.connections": CONNECTIONS,
             "offsets.topic.num.partitions": 1,
+            "group.max.size": GROUP_SIZE,
+            "wal.total.bytes": 192 * MIB,
         }
         options = [part for key in settings for part in ("--set", f"{key}={settings[key]}")]
         super().__init__(data_dir, *options)
@@ -102,14 +108,14 @@ class CappedBroker(Broker):
             self.stall(request * (3 if number % 10 == 0 else 1))
 
 
-def create_topic(name, partitions=1):
-    configs = array([string("retention.ms") + string("-1")])
+def create_topic(name, partitions, config):
+    configs = array([string(config[0]) + string(config[1])])
     topic = string(name) + pack("ih", partitions, 1) + array([]) + configs
     return frame(19, 2, array([topic]) + pack("ib", 60_000, 0))
 
 
-def creation_error(broker, name, partitions=1):
-    response = ask(broker, create_topic(name, partitions))
+def creation_error(broker, name, partitions=1, config=("retention.ms", "-1")):
+    response = ask(broker, create_topic(name, partitions, config))
     response.take("ii"), response.text()
     return response.take("h")
 
@@ -195,6 +201,20 @@ def decompressed_bytes(broker):
     assert first_partition_error(ask(broker, produce("large", batch))) == 10
 
 
+def recompressed_bytes(broker):
+    """A request of a megabyte, whose batches would be stored as eight gigabytes."""
+    assert creation_error(broker, "plain", 8, ("compression.type", "uncompressed")) == 0
+    tail = pack("h", 4) + BATCH[23:61] + zstandard.compress(BATCH[61:])
+    batch = pack("qiibI", 0, 9 + len(tail), -1, 2, record_batches.crc32c(tail)) + tail
+    batches = of_topic("plain", (pack("i", n % 8) + blob(batch) for n in range(8_000)))
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(RawClient(broker)) for _ in range(8)]
+        for client in clients:
+            client.socket.sendall(frame(0, 7, pack("hhi", -1, -1, 60_000) + batches))
+        for client in clients:
+            assert struct.unpack(">h", client.receive().data[-30:-28]) == (7,)
+
+
 def unknown_topics(count, name_bytes=32_000):
     """A fetch whose response repeats every name."""
     topics = (
@@ -266,6 +286,7 @@ def requests_in_progress(broker):
 
 
 def bytes_in_progress(broker):
+    """They are also more than the write-ahead log holds."""
     with RawClient(broker) as client:
         for _ in range(300):
             client.socket.sendall(produce("large", BATCH))
@@ -309,6 +330,70 @@ def topic_name(broker):
     assert creation_error(broker, "n" * 250) == 17
 
 
+def pipelined(broker, requests):
+    """Their responses; a few are in flight at a time, so that the responses are read."""
+    with RawClient(broker) as client:
+        while window := list(itertools.islice(requests, 200)):
+            client.socket.sendall(b"".join(window))
+            yield from [client.receive() for _ in window]
+
+
+def join_request(group, metadata=b""):
+    protocols = array([string("range") + blob(metadata)])
+    return frame(11, 0, string(group) + pack("i", 600_000) + string("") + string("c") + protocols)
+
+
+def groups(broker):
+    commits = (commit([0], "", f"group-{n}") for n in range(100_010))
+    errors = collections.Counter(map(first_partition_error, pipelined(broker, commits)))
+    # One group was there before.
+    assert errors == {0: 99_999, 15: 11}
+
+
+def group_id(broker):
+    assert first_partition_error(ask(broker, commit([0], "", "g" * 32_001))) == 24
+
+
+def members(broker):
+    assert ask(broker, join_request("full")).take("h") == 0
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(RawClient(broker)) for _ in range(GROUP_SIZE)]
+        for client in clients:
+            client.socket.sendall(join_request("full"))
+        # The others wait for the first member to join again.
+        (refused,), _, _ = select.select([client.socket for client in clients], [], [], 60)
+        assert struct.unpack(">iih", refused.recv(10))[2] == 81
+
+
+def metadata_of_all_members(broker):
+    joins = (join_request(f"large-{n}", bytes(1_000_000)) for n in range(80))
+    errors = [ask(broker, request).take("h") for request in joins]
+    assert errors == [0] * 67 + [15] * 13
+
+
+def producers(broker):
+    assert creation_error(broker, "shared") == 0
+    batches = (record_batches.encode(0, [b"x"], 1, n, 0, 0) for n in range(100_010))
+    responses = pipelined(broker, (produce("shared", batch) for batch in batches))
+    assert set(map(first_partition_error, responses)) == {0}
+
+
+def admin_requests(broker):
+    host, port = broker.admin_address.split(":")
+
+    def status(request):
+        with socket.create_connection((host, int(port)), timeout=60) as connection:
+            connection.sendall(request)
+            return int(connection.recv(12)[9:])
+
+    head = f" HTTP/1.1\r\nHost: {host}\r\n".encode()
+    assert status(b"GET /livez" + head + b"A: " + b"a" * 17_000 + b"\r\n\r\n") == 431
+    with contextlib.ExitStack() as stack:
+        for _ in range(200):
+            stack.enter_context(socket.create_connection((host, int(port)), timeout=60))
+        assert status(b"GET /livez" + head + b"\r\n") == 200
+
+
 def member_metadata(broker):
     def join(protocols):
         head = string("joined") + pack("i", 10_000) + string("") + string("consumer")
@@ -337,6 +422,7 @@ def records_of_one_commit(broker):
         request_bytes,
         batch_bytes_in_the_largest_request,
         decompressed_bytes,
+        recompressed_bytes,
         bytes_of_another_request,
         list_elements,
         response_bytes,
@@ -352,6 +438,12 @@ def records_of_one_commit(broker):
         partitions,
         topics_in_one_request,
         topic_name,
+        producers,
+        groups,
+        group_id,
+        members,
+        metadata_of_all_members,
+        admin_requests,
         member_metadata,
         offset_metadata,
         records_of_one_commit,

@@ -55,7 +55,7 @@ final class BatchIntake: @unchecked Sendable {
         _ entry: Entry,
         for partition: Partition,
         inlineBatches: inout Int
-    ) -> Result<RecordBatch, InvalidBatch>? {
+    ) -> CodecWorker.Outcome? {
         let backlog = backlogs.isEmpty ? nil : backlogs[partition.groupID]
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .batchOvertakesBacklog,
@@ -85,7 +85,7 @@ final class BatchIntake: @unchecked Sendable {
         _ batch: RecordBatch,
         for partition: Partition,
         _ inlineBatches: inout Int
-    ) -> Result<RecordBatch, InvalidBatch>? {
+    ) -> CodecWorker.Outcome? {
         let rules = rules(of: partition)
         guard !rules.recompresses(batch) else { return nil }
         if batch.codec != 0 {
@@ -97,7 +97,7 @@ final class BatchIntake: @unchecked Sendable {
         } catch .decompressedTooLarge {
             return nil
         } catch {
-            return .failure(error)
+            return .failure(.invalid(error))
         }
     }
 
@@ -109,14 +109,14 @@ final class BatchIntake: @unchecked Sendable {
         CoverageMark.batchCheckedOnWorker.hit()
         let groupID = backlog.partition.groupID
         worker.check(
-            backlog.entries.prefix(Self.batchesPerJob).map(\.item.batch),
+            backlog.entries.prefix(Self.batchesPerJob).map { ($0.item.batch, $0.wait.allowance) },
             against: rules(of: backlog.partition)
         ) { [self] results in
             loop.execute { self.finishJob(of: groupID, results) }
         }
     }
 
-    private func finishJob(of groupID: UInt64, _ results: [Result<RecordBatch, InvalidBatch>]) {
+    private func finishJob(of groupID: UInt64, _ results: [CodecWorker.Outcome]) {
         guard let backlog = backlogs[groupID] else {
             preconditionFailure("checked batches of group \(groupID), which has none waiting")
         }

@@ -5,6 +5,22 @@ import Platform
 final class CodecWorker: @unchecked Sendable {
     // Unchecked: `decoder` is used on the worker's thread only.
 
+    /// How much the batches of one request may still decompress to, on one worker.
+    final class Allowance: @unchecked Sendable {
+        // Unchecked: used on the worker's thread only.
+        static let bytesPerRequest = 2 * RecordDecoder.maxRecordBytes
+
+        fileprivate var bytes = bytesPerRequest
+    }
+
+    enum Failure: Error {
+        case invalid(InvalidBatch)
+        /// The batch was not looked at.
+        case allowanceSpent
+    }
+
+    typealias Outcome = Result<RecordBatch, Failure>
+
     /// Uncompressed bytes after which a job ends, so that other partitions get their turn.
     private static let bytesPerJob = 4 << 20
 
@@ -21,25 +37,31 @@ final class CodecWorker: @unchecked Sendable {
 
     /// Checks the first of the batches, at least one, and calls `done` on the worker's thread.
     func check(
-        _ batches: [RecordBatch],
+        _ batches: [(batch: RecordBatch, allowance: Allowance)],
         against rules: RecordRules,
-        done: @escaping @Sendable ([Result<RecordBatch, InvalidBatch>]) -> Void
+        done: @escaping @Sendable ([Outcome]) -> Void
     ) {
         worker.execute { [self] in
-            var results: [Result<RecordBatch, InvalidBatch>] = []
-            var bytes = 0
-            for batch in batches where bytes < Self.bytesPerJob {
+            var outcomes: [Outcome] = []
+            var total = 0
+            for (batch, allowance) in batches where total < Self.bytesPerJob {
+                guard allowance.bytes > 0 else {
+                    outcomes.append(.failure(.allowanceSpent))
+                    continue
+                }
+                // What a bad batch has cost is not known, and counts as the most.
+                var bytes = RecordDecoder.maxRecordBytes
                 do throws(InvalidBatch) {
                     let checked = try rules.check(batch, with: decoder)
-                    results.append(.success(checked.batch))
-                    bytes += checked.recordBytes
+                    outcomes.append(.success(checked.batch))
+                    bytes = checked.recordBytes
                 } catch {
-                    results.append(.failure(error))
-                    // How much was decompressed before the error is not known.
-                    break
+                    outcomes.append(.failure(.invalid(error)))
                 }
+                allowance.bytes -= bytes
+                total += bytes
             }
-            done(results)
+            done(outcomes)
         }
     }
 }

@@ -65,24 +65,30 @@ extension PartitionShard {
     /// Appends a batch whose records were checked, or reports why not.
     func append(
         _ entry: BatchIntake.Entry,
-        checked: Result<RecordBatch, InvalidBatch>,
+        checked: CodecWorker.Outcome,
         to partition: Partition
     ) {
+        func refuseForNow(_ problem: AppendProblem) {
+            partition.log.producers.refuse(entry.item.batch)
+            entry.wait.settle(entry.slot, problem.result)
+        }
         let batch: RecordBatch
-        do { batch = try checked.get() } catch {
-            var result = AppendResult(error)
+        switch checked {
+        case .success(let stored): batch = stored
+        case .failure(.allowanceSpent): return refuseForNow(Self.allowanceSpent)
+        case .failure(.invalid(let invalid)):
+            var result = AppendResult(invalid)
             result.logStartOffset = partition.log.logStartOffset.rawValue
             return entry.wait.settle(entry.slot, result)
         }
-        // The request that is counted in memory may be far smaller than its recompressed batches.
-        let outgrowsMemory =
-            batch.bytes.count > entry.item.batch.bytes.count && environment.budget.isFullOfBatches
         // Who does not lead says so, and where to go: there may be room.
-        if partition.leaderEpoch != nil,
-            let problem = outgrowsMemory ? Self.memoryFull : refusal(to: partition)
-        {
-            partition.log.producers.refuse(batch)
-            return entry.wait.settle(entry.slot, problem.result)
+        if partition.leaderEpoch != nil, let problem = refusal(to: partition) {
+            return refuseForNow(problem)
+        }
+        let growth = batch.bytes.count - entry.item.batch.bytes.count
+        if growth > 0 {
+            guard !environment.budget.isOverLimit else { return refuseForNow(Self.memoryFull) }
+            entry.wait.charge(growth, to: environment.budget)
         }
         partition.append(
             batch,
@@ -128,6 +134,11 @@ extension PartitionShard {
     }
 
     private static let diskFull = AppendProblem(.kafkaStorageError, "the disk is full")
+    private static let allowanceSpent = AppendProblem(
+        .requestTimedOut,
+        "the request decompresses to more than \(CodecWorker.Allowance.bytesPerRequest) bytes;"
+            + " send this batch in another"
+    )
     private static let memoryFull = AppendProblem(
         .requestTimedOut,
         "no memory is free for the recompressed batch"

@@ -13,6 +13,8 @@ final class ProduceWait {
     private var remaining = 0
     private var done: (([AppendResult]) -> Void)?
     let deadline: Int64
+    private(set) lazy var allowance = CodecWorker.Allowance()
+    private var charged: (bytes: Int, budget: MemoryBudget)?
 
     init(count: Int, deadline: Int64) {
         // `Array(repeating:count:)` is not specialized here, and copies through the runtime.
@@ -44,12 +46,24 @@ final class ProduceWait {
         remaining -= 1
         guard remaining == 0, let done else { return }
         self.done = nil
+        complete(done)
+    }
+
+    /// Counts memory that the request's own bytes do not cover, until it is done.
+    func charge(_ bytes: Int, to budget: MemoryBudget) {
+        budget.add(bytes)
+        charged = ((charged?.bytes ?? 0) + bytes, budget)
+    }
+
+    private func complete(_ done: ([AppendResult]) -> Void) {
+        if let charged { charged.budget.add(-charged.bytes) }
+        charged = nil
         done(results)
     }
 
     /// Calls `done` once nothing is waited for any more; only held batches may be added later.
     func whenDone(_ done: @escaping ([AppendResult]) -> Void) {
-        if isDone { done(results) } else { self.done = done }
+        if isDone { complete(done) } else { self.done = done }
     }
 
     func wait() async {

@@ -19,6 +19,7 @@ import Synchronization
 final class MemoryBudget: Sendable {
     let messages: MessageLimits
     let responses: ResponsePool
+    private let limit: Int
     private let heldLimit: Int
     private let batchesLimit: Int
     private let ordinaryLength: Int
@@ -33,6 +34,7 @@ final class MemoryBudget: Sendable {
 
     init(limit: Int) {
         precondition(limit > 0, "a budget of \(limit) bytes")
+        self.limit = limit
         messages = MessageLimits(memoryBytes: limit)
         responses = ResponsePool(limit: max(1, limit / 4))
         heldLimit = max(1, limit * 3 / 4)
@@ -73,6 +75,9 @@ final class MemoryBudget: Sendable {
         stuck.add(isStuck ? 1 : -1, ordering: .relaxed)
         if isStuck { open() }
     }
+
+    /// Past the point where connections stop reading: requests in progress may not grow any more.
+    var isOverLimit: Bool { heldBytes >= limit }
 
     var isExhausted: Bool {
         held.load(ordering: .sequentiallyConsistent) >= heldLimit
