@@ -30,7 +30,7 @@ enum BuiltBatch {
         guard (try? RecordBatch.validated(batch.bytes)) == batch else {
             finding("a built batch is not valid")
         }
-        SentBatch.check(batch.bytes)
+        SentBatch.check(batch.bytes, variant: input.byte())
     }
 
     private static func record(number: Int, _ base: Int64, _ input: inout FuzzInput) -> Record {
