@@ -38,6 +38,7 @@ package final class PartitionLog: @unchecked Sendable {
     /// It is deleted: nothing is written any more, or its directory would come back.
     private var isDiscarded = false
     private var needsCheckpoint = false
+    private var hasUnnamedFiles = false
     private var tail = BatchWindow()
     /// The last checkpoint that was written.
     private var checkpoint: Checkpoint
@@ -57,17 +58,32 @@ package final class PartitionLog: @unchecked Sendable {
     ) throws -> PartitionLog {
         try directory.open()
         let (path, files) = (directory.path, directory.files)
-        let checkpoint = try Checkpoint.read(from: path, files) ?? Checkpoint()
-        if files.exists(path) {
+        let checkpoint = try Checkpoint.read(from: path, files)
+        if let checkpoint {
             try removeStrays(beside: checkpoint, path, files)
             try checkSizes(checkpoint, files)
         }
-        return PartitionLog(
-            checkpoint,
+        let log = PartitionLog(
+            checkpoint ?? Checkpoint(),
             directory: directory,
             configuration: configuration,
             cache: cache
         )
+        log.hasUnnamedFiles = checkpoint == nil && files.exists(path)
+        return log
+    }
+
+    /// Work that removes the files of a directory that has no checkpoint; `nil` if there are none.
+    ///
+    /// Either the first flush did not end, or the checkpoint was lost and they are the only copy of
+    /// their records. So it may run only once the Raft log or another replica is known to have those,
+    /// and before the first flush, on the same worker.
+    package func beginRemovingUnnamedFiles() -> (@Sendable () throws(FileError) -> Void)? {
+        guard hasUnnamedFiles else { return nil }
+        hasUnnamedFiles = false
+        return { [directory] () throws(FileError) in
+            try Self.removeStrays(beside: Checkpoint(), directory.path, directory.files)
+        }
     }
 
     private init(

@@ -226,6 +226,7 @@ actor PartitionShard: LoopActor {
             )
         )
         let storage = try self.storage(for: start, log)
+        removeUnnamedFiles(of: log)
         // From here to `prepare` nothing may be waited for: a replica that is started applies what
         // comes, and those that follow its log must not miss any of it.
         let replayed = start.prepare == nil ? [] : try await replayed(log)
@@ -283,6 +284,15 @@ actor PartitionShard: LoopActor {
             firstCampaigns.begin(replica)
         }
         return partition
+    }
+
+    private func removeUnnamedFiles(of log: PartitionLog) {
+        guard let remove = log.beginRemovingUnnamedFiles() else { return }
+        environment.segmentWriter.execute { [logger = environment.log] in
+            do { try remove() } catch {
+                logger.warning("files of an unfinished flush are left", ["error": "\(error)"])
+            }
+        }
     }
 
     /// A new group's first leader is the one that is preferred.

@@ -1,0 +1,63 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// Segments that no checkpoint names may be the only copy of their records.
+@Suite struct MissingCheckpointTests {
+    private static let directory = "/data/topics/t-0"
+    private static let segment = directory + "/00000000000000000000.log"
+    private static let value = ByteSlice([UInt8](repeating: 7, count: 100_000))
+
+    /// More than the write-ahead log holds.
+    private func fill(_ cluster: NodeCluster, on replicas: [Int32]) throws {
+        try cluster.createTopic("t", on: [replicas])
+        for _ in 0..<40 {
+            let response = try cluster.ask(ProduceRequest(Self.value, to: "t", 0), version: 9)
+            try #require(response.responses[0].partitionResponses[0].errorCode == 0)
+        }
+    }
+
+    private func restart(
+        _ machine: Machine,
+        renaming old: String,
+        to new: String
+    ) throws {
+        try machine.stop()
+        machine.damage = { try $0.rename(Self.directory + old, to: Self.directory + new) }
+        machine.start()
+        try machine.waitReady()
+    }
+
+    @Test func `the only replica keeps its segments, and serves them once the file is back`() throws
+    {
+        let cluster = try NodeCluster(1, seed: 61)
+        let machine = cluster.machine(1)
+        try fill(cluster, on: [1])
+        try restart(machine, renaming: "/checkpoint", to: "/aside")
+        _ = cluster.simulation.run(for: .seconds(10))
+        #expect(machine.disk.contents(Self.segment).count > 40 * Self.value.count)
+        let refused = try cluster.ask(ProduceRequest(Self.value, to: "t", 0), version: 9)
+        #expect(refused.responses[0].partitionResponses[0].errorCode != 0)
+        try restart(machine, renaming: "/aside", to: "/checkpoint")
+        try cluster.eventually("all records can be read", seconds: 10) {
+            machine.partition("t")?.leadership.leader == 1
+                && (try? cluster.content(of: "t", on: machine))?.count == 40
+        }
+    }
+
+    @Test func `one of three replicas is refilled`() throws {
+        let cluster = try NodeCluster(3, seed: 62)
+        let machine = cluster.machine(3)
+        try fill(cluster, on: [1, 2, 3])
+        try restart(machine, renaming: "/checkpoint", to: "/aside")
+        _ = cluster.simulation.run(for: .seconds(10))
+        #expect(try cluster.content(of: "t", on: machine).count == 40)
+        #expect(!machine.disk.exists(Self.segment))
+    }
+}
