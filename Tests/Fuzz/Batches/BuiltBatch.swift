@@ -30,7 +30,7 @@ enum BuiltBatch {
         guard (try? RecordBatch.validated(batch.bytes)) == batch else {
             finding("a built batch is not valid")
         }
-        SentBatch.check(batch.bytes, variant: input.byte())
+        SentBatch.check(batch.bytes, variant: UInt8(truncatingIfNeeded: base))
     }
 
     private static func record(number: Int, _ base: Int64, _ input: inout FuzzInput) -> Record {
