@@ -212,12 +212,12 @@ import Testing
             #expect(isGone)
         }
         let id = cluster.partition
-        for timestamp in [-2, -1] as [Int64] {
+        for query in [.earliest, .latest] as [OffsetQuery] {
             let found = try leader.on {
                 await $0.offset(
                     of: id,
                     group: PartitionCluster.group,
-                    timestamp: timestamp,
+                    query,
                     clientEpoch: -1
                 )
             }
