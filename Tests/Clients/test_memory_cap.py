@@ -5,14 +5,13 @@ it. A cgroup would also charge the kernel's send queues, so the tests add those 
 size and hold the sum to the cap.
 """
 
-import collections
 import contextlib
 import itertools
 import pathlib
 import random
 import re
 import resource
-import select
+import selectors
 import shutil
 import socket
 import struct
@@ -344,10 +343,10 @@ def join_request(group, metadata=b""):
 
 
 def groups(broker):
-    commits = (commit([0], "", f"group-{n}") for n in range(100_010))
-    errors = collections.Counter(map(first_partition_error, pipelined(broker, commits)))
     # One group was there before.
-    assert errors == {0: 99_999, 15: 11}
+    commits = (commit([0], "", f"group-{n}") for n in range(99_999))
+    assert set(map(first_partition_error, pipelined(broker, commits))) == {0}
+    assert first_partition_error(ask(broker, commit([0], "", "one-more"))) == 15
 
 
 def group_id(broker):
@@ -358,11 +357,13 @@ def members(broker):
     assert ask(broker, join_request("full")).take("h") == 0
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(RawClient(broker)) for _ in range(GROUP_SIZE)]
+        selector = stack.enter_context(selectors.DefaultSelector())
         for client in clients:
             client.socket.sendall(join_request("full"))
+            selector.register(client.socket, selectors.EVENT_READ, client)
         # The others wait for the first member to join again.
-        (refused,), _, _ = select.select([client.socket for client in clients], [], [], 60)
-        assert struct.unpack(">iih", refused.recv(10))[2] == 81
+        ((refused, _),) = selector.select(60)
+        assert refused.data.receive().take("h") == 81
 
 
 def metadata_of_all_members(broker):
