@@ -118,7 +118,7 @@ test-compatibility: setup-tests build build-tests ## the stored data and the int
 
 test-cluster: setup-tests build build-sim ## clusters of real processes: killed, cut off, restarted; their logs compared
 	CHRONIK_TRANSPORTS=$${CHRONIK_TRANSPORTS:-framed} \
-		$(PYTEST) -n $(TEST_JOBS) --dist worksteal Tests/Cluster
+		$(PYTEST) -n $(TEST_JOBS) --dist loadgroup Tests/Cluster
 
 test-cluster-long: setup-tests build build-sim ## the same over each transport, and 50 minutes of random faults
 	CHRONIK_CLUSTER_ROUNDS=10 CHRONIK_CLUSTER_TOPICS=2000 CHRONIK_CLUSTER_PARTITIONS=1000 \

@@ -13,6 +13,8 @@ import record_batches
 from load import ConsumerLoad, ProducerLoad, create_topic
 
 TOPIC = "planted"
+# They share the history of the first test, so they run in one process.
+pytestmark = pytest.mark.xdist_group("planted")
 
 
 @pytest.fixture(scope="module")
