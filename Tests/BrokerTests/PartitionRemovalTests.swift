@@ -37,7 +37,7 @@ import WriteAheadLog
         #expect(gone.disk.exists("/data/topics/orders-0") == flushes)
         let term = gone.partition?.replica.info.term
         try Self.change(leader, .init(.removeReplica, gone.replicaID), in: cluster)
-        cluster.run(5_000) { gone.memberships.last?.contains(gone.replicaID) == false }
+        cluster.run(5_000) { gone.membership?.contains(gone.replicaID) == false }
         try gone.retire()
         #expect(!gone.disk.exists("/data/topics/orders-0"))
         #expect(gone.leaders.leader(of: PartitionCluster.group) == nil)
@@ -54,7 +54,7 @@ import WriteAheadLog
         #expect(gone.partition?.replica.info.term ?? .zero >= term ?? .zero)
         #expect(gone.logEnd == 0)
         try Self.change(leader, .init(.addLearner, gone.replicaID), in: cluster)
-        cluster.run(10_000) { gone.memberships.last?.voters.contains(gone.replicaID) == true }
+        cluster.run(10_000) { gone.membership?.voters.contains(gone.replicaID) == true }
         #expect(try gone.content() == leader.content())
         #expect(gone.logEnd == 20)
     }
@@ -70,7 +70,7 @@ import WriteAheadLog
         weak let partition = gone.partition
         #expect(partition != nil)
         try Self.change(leader, .init(.removeReplica, gone.replicaID), in: cluster)
-        cluster.run(5_000) { gone.memberships.last?.contains(gone.replicaID) == false }
+        cluster.run(5_000) { gone.membership?.contains(gone.replicaID) == false }
         try gone.retire()
         cluster.run(5_000) { partition == nil }
         #expect(partition == nil)
@@ -87,7 +87,7 @@ import WriteAheadLog
         let gone = try #require(cluster.followers(of: leader).last)
         try Self.change(leader, .init(.removeReplica, gone.replicaID), in: cluster)
         try leader.produce(.of("10"))
-        cluster.run(5_000) { node.memberships.last?.voters.count == 2 && node.logEnd == 11 }
+        cluster.run(5_000) { node.membership?.voters.count == 2 && node.logEnd == 11 }
         try node.flush()
         cluster.run(1_000)
         node.cutPower()
@@ -117,10 +117,10 @@ import WriteAheadLog
         func hand(from old: PartitionNode, to new: PartitionNode) throws {
             try Self.change(old, .init(.addLearner, new.replicaID), in: cluster)
             let both = Membership(voters: [one.replicaID, two.replicaID])
-            #expect(cluster.run(10_000) { old.memberships.last == both })
+            #expect(cluster.run(10_000) { old.membership == both })
             try Self.change(old, .init(.removeReplica, old.replicaID), in: cluster)
             #expect(cluster.run(10_000) { new.epoch != nil })
-            #expect(cluster.run(10_000) { old.memberships.last?.contains(old.replicaID) == false })
+            #expect(cluster.run(10_000) { old.membership?.contains(old.replicaID) == false })
             try old.retire()
         }
         #expect(cluster.run(10_000) { one.epoch != nil })
@@ -142,7 +142,7 @@ import WriteAheadLog
         try two.beginPartition()
         try two.waitForPartition()
         try Self.change(one, .init(.addLearner, two.replicaID), in: cluster)
-        #expect(cluster.run(10_000) { one.memberships.last?.voters.count == 2 })
+        #expect(cluster.run(10_000) { one.membership?.voters.count == 2 })
         for number in 20..<30 { #expect(try one.produce(.of("\(number)")).error == .none) }
         #expect(cluster.run(10_000) { two.logEnd == 30 })
         #expect(two.epoch == nil && one.epoch != nil)

@@ -421,8 +421,8 @@ import Testing
                 ConfigurationChange([ConfigurationChange.Step(.addLearner, replica)])
             )
         }
-        cluster.run(10_000) { added.memberships.last?.voters.contains(replica) == true }
-        #expect(added.memberships.last?.voters.contains(replica) == true)
+        cluster.run(10_000) { added.membership?.voters.contains(replica) == true }
+        #expect(added.membership?.voters.contains(replica) == true)
         #expect(try added.content() == leader.content())
         // The membership came with the snapshot, and is kept.
         added.cutPower()

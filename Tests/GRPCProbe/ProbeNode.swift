@@ -141,10 +141,7 @@ package final class ProbeNode: @unchecked Sendable {
                 guard let replica = manager.replica(group) else {
                     preconditionFailure("no replica of group \(group)")
                 }
-                replica.onLeadership = { [unowned replica] _, _ in
-                    replica.onLeadership = nil
-                    continuation.resume()
-                }
+                replica.delegate = LeadershipWait(continuation)
                 replica.campaign()
             }
         }
@@ -168,4 +165,15 @@ package final class ProbeNode: @unchecked Sendable {
 
     /// Only on the loop.
     package func info(_ group: UInt64) -> PartitionReplica.Info? { manager.replica(group)?.info }
+}
+
+/// Resumes a task when its replica first leads.
+private final class LeadershipWait: ReplicaDelegate {
+    private var continuation: UnsafeContinuation<Void, Never>?
+
+    init(_ continuation: UnsafeContinuation<Void, Never>) { self.continuation = continuation }
+
+    func replica(_ replica: PartitionReplica, leads: Bool, in term: Term) {
+        continuation.take()?.resume()
+    }
 }

@@ -375,7 +375,7 @@ import Testing
         let isChanged = Box(false)
         try leader.on { found in
             let replica = try #require(found)
-            replica.onMembershipChanged = { membership in
+            replica.script.onMembershipChanged = { membership in
                 for number in 0..<4 where membership.isJoint {
                     let command = MemoryStateMachine.Command.set(key: "a", value: "\(number)")
                     replica.propose(RaftPayload(command.encoded)) { result in

@@ -121,8 +121,8 @@ import Testing
         let replica = try replicas.start(1, leads: false)
         var leads: [Bool] = []
         var leaders: [ReplicaID?] = []
-        replica.onLeadership = { now, _ in leads.append(now) }
-        replica.onLeaderChanged = { leader, _ in leaders.append(leader) }
+        replica.script.onLeadership = { now, _ in leads.append(now) }
+        replica.script.onLeaderChanged = { leader, _ in leaders.append(leader) }
         replica.campaign()
         replicas.machine.settle()
         let info = replica.info

@@ -46,7 +46,7 @@ import WriteAheadLog
     @Test func `leading begins once the term's own entry is applied`() throws {
         let replica = try replicas.start(5, leads: false)
         var told: [String] = []
-        replica.onLeadership = { told.append("\($0) \($1)") }
+        replica.script.onLeadership = { told.append("\($0) \($1)") }
         #expect(error { try replica.propose(set("a")) } == .notLeader(leader: nil))
         replica.campaign()
         machine.loop.turn()
@@ -99,7 +99,7 @@ import WriteAheadLog
     @Test func `the owner is told once a turn of what was applied`() throws {
         let replica = try replicas.start(5)
         var applied: [LogIndex] = []
-        replica.onApplied = { applied.append(replica.info.applied) }
+        replica.script.onApplied = { applied.append(replica.info.applied) }
         for _ in 0..<10 { try replica.propose(set("a")) }
         machine.settle()
         #expect(applied == [LogIndex(11)])
@@ -178,8 +178,8 @@ import WriteAheadLog
         let state = MemoryStateMachine()
         let replica = try replicas.start(5, state)
         var told: [String] = []
-        replica.onLeadership = { leads, _ in told.append("leads: \(leads)") }
-        replica.onStorageFailed = { _ in told.append("failed") }
+        replica.script.onLeadership = { leads, _ in told.append("leads: \(leads)") }
+        replica.script.onStorageFailed = { _ in told.append("failed") }
         try replica.propose(set("a"))
         replicas.files.syncFails = true
         machine.settle()
@@ -237,7 +237,7 @@ import WriteAheadLog
                 stateMachine: MemoryStateMachine()
             )
             await withUnsafeContinuation { (leads: UnsafeContinuation<Void, Never>) in
-                replica.onLeadership = { _, _ in leads.resume() }
+                replica.script.onLeadership = { _, _ in leads.resume() }
                 replica.campaign()
             }
             var answers: [String] = []

@@ -53,7 +53,7 @@ import WriteAheadLog
         let state = MemoryStateMachine()
         let replica = try replicas.start(1, state)
         var isFirst = true
-        replica.onApplied = { [unowned replica] in
+        replica.script.onApplied = { [unowned replica] in
             guard isFirst else { return }
             isFirst = false
             _ = try? replica.propose(set("b"))
@@ -80,8 +80,8 @@ import WriteAheadLog
         #expect(idle.storage.oldestFile == 1)
         let wanted: UInt64 = 3
         var relieved: [UInt64] = []
-        idle.onReleaseWanted = { idle.truncatePrefix(through: idle.info.applied) }
-        busy.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
+        idle.script.onReleaseWanted = { idle.truncatePrefix(through: idle.info.applied) }
+        busy.script.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
         replicas.manager.relieve(below: wanted) { relieved.append($0) }
         machine.settle()
         #expect(relieved.count == 1 && relieved.allSatisfy { $0 >= wanted })
@@ -140,7 +140,7 @@ import WriteAheadLog
             try busy.propose(set("\(number)", bytes: 2_000))
             machine.settle()
         }
-        busy.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
+        busy.script.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
         let wanted: UInt64 = 3
         #expect(stuck.storage.oldestFile < wanted)
         var relieved: [UInt64] = []

@@ -21,8 +21,9 @@ actor CoordinatorLoop: LoopActor {
     /// What a group's deletion takes may be many records.
     private static let writeBatchBytes = 16 << 20
 
-    private final class Hosted: @unchecked Sendable {
+    private final class Hosted: PartitionObserver, @unchecked Sendable {
         // Unchecked: confined to the loop.
+        private unowned let owner: CoordinatorLoop
         let partition: TopicPartition
         let groupID: UInt64
         private(set) weak var log: Partition?
@@ -37,12 +38,13 @@ actor CoordinatorLoop: LoopActor {
         /// Writes that come after the part of a snapshot that is awaited.
         var held: [GroupEffects.Write] = []
 
-        init(_ log: Partition, _ coordinator: GroupCoordinatorShard, _ settings: GroupSettings) {
+        init(_ log: Partition, _ coordinator: GroupCoordinatorShard, owner: CoordinatorLoop) {
+            self.owner = owner
             self.log = log
             partition = log.id
             groupID = log.groupID
             self.coordinator = coordinator
-            snapshot = GroupsSnapshot(leastRecords: settings.snapshotRecords)
+            snapshot = GroupsSnapshot(leastRecords: owner.settings.snapshotRecords)
         }
 
         var logEnd: Int64 { log?.log.logEndOffset.rawValue ?? 0 }
@@ -51,6 +53,19 @@ actor CoordinatorLoop: LoopActor {
         var isElected: Bool {
             guard let log, !log.hasFailed else { return false }
             return log.replica.info.isLeader
+        }
+
+        func batchCommitted(_ batch: RecordBatch) { owner.onLoop { $0.replay(batch, into: self) } }
+
+        func logReplaced(with batches: [RecordBatch]) {
+            owner.onLoop { $0.startOver(self, batches) }
+        }
+
+        func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+            owner.onLoop {
+                $0.leadershipChanged(self, leads: epoch != nil)
+                if partition.isRemoved { $0.forget(self) }
+            }
         }
     }
 
@@ -91,28 +106,11 @@ actor CoordinatorLoop: LoopActor {
     /// | follows | run elsewhere | refused: not the coordinator |
     /// | was elected | | refused: it is loading |
     /// | has applied all that earlier leaders committed | begin anew | served |
-    func follow(
-        _ partition: Partition,
-        _ stateMachine: PartitionStateMachine,
-        _ batches: [RecordBatch]
-    ) {
-        let entry = Hosted(partition, makeCoordinator(), settings)
+    func follow(_ partition: Partition, _ batches: [RecordBatch]) {
+        let entry = Hosted(partition, makeCoordinator(), owner: self)
         hosted[partition.id.partition] = entry
         for batch in batches { replay(batch, into: entry) }
-        stateMachine.onBatch = { [unowned self] batch in
-            self.onLoop { $0.replay(batch, into: entry) }
-        }
-        stateMachine.onRestored = { [unowned self] batches in
-            self.onLoop { $0.startOver(entry, batches) }
-        }
-        let tellOthers = partition.onLeadership
-        partition.onLeadership = { [unowned self, unowned partition] epoch in
-            self.onLoop {
-                $0.leadershipChanged(entry, leads: epoch != nil)
-                if partition.isRemoved { $0.forget(entry) }
-            }
-            tellOthers?(epoch)
-        }
+        partition.observer = entry
     }
 
     private func makeCoordinator() -> GroupCoordinatorShard {

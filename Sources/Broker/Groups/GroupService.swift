@@ -33,10 +33,10 @@ final class GroupService: Sendable {
     func prepare(
         partition: Int32,
         on loop: EventLoop
-    ) -> @Sendable (Partition, PartitionStateMachine, [RecordBatch]) -> Void {
+    ) -> @Sendable (Partition, [RecordBatch]) -> Void {
         let coordinator = loops[loop.index]
-        return { partition, stateMachine, batches in
-            coordinator.onLoop { $0.follow(partition, stateMachine, batches) }
+        return { partition, batches in
+            coordinator.onLoop { $0.follow(partition, batches) }
         }
     }
 

@@ -12,7 +12,7 @@ import WriteAheadLog
 /// it does not, and lets the node follow what is committed.
 ///
 /// Group 0 is the partition `__chronik_metadata`-0. Only committed records change the image.
-actor MetadataService: LoopActor, MetadataStore {
+actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
     static let partitionID = TopicPartition(
         topic: InternalTopic.clusterMetadata.rawValue,
         partition: 0
@@ -49,6 +49,8 @@ actor MetadataService: LoopActor, MetadataStore {
     private var follow: ((MetadataDelta) -> Void)?
     /// Told when this node begins or ceases to lead the metadata.
     private var onLeading: ((Bool) -> Void)?
+    /// See ``onVoters(_:)``.
+    var votersListener: (([Int32]) -> Void)?
     /// What this node registered as; 0 before that.
     var brokerEpoch: Int64 = 0
     var registration: (own: BrokerRegistration, clusterID: String)?
@@ -119,8 +121,8 @@ actor MetadataService: LoopActor, MetadataStore {
             beginning: beginning,
             votedUpTo: votedUpTo,
             recovered: recovered,
-            prepare: { [weak self] partition, stateMachine, replayed in
-                self?.onLoop { $0.load(replayed, partition, stateMachine) }
+            prepare: { [weak self] partition, replayed in
+                self?.onLoop { $0.load(replayed, partition) }
             }
         )
         partition = try await shard.start(start)
@@ -148,26 +150,24 @@ actor MetadataService: LoopActor, MetadataStore {
 
     // MARK: Following the log
 
-    private func load(
-        _ batches: [RecordBatch],
-        _ partition: Partition,
-        _ stateMachine: PartitionStateMachine
-    ) {
+    private func load(_ batches: [RecordBatch], _ partition: Partition) {
         self.partition = partition
         // Whoever is told of a topic may ask another node for it next.
         partition.replica.tellsCommitsAtOnce = true
         startOver(batches)
-        stateMachine.onBatch = { [unowned self] batch in
-            self.onLoop { $0.replay(batch) }
-        }
-        stateMachine.onRestored = { [unowned self] batches in
-            self.onLoop { $0.startOver(batches) }
-        }
-        let told = partition.onLeadership
-        partition.onLeadership = { [unowned self] epoch in
-            told?(epoch)
-            self.onLoop { $0.leadershipChanged(epoch) }
-        }
+        partition.observer = self
+    }
+
+    nonisolated func batchCommitted(_ batch: RecordBatch) { onLoop { $0.replay(batch) } }
+
+    nonisolated func logReplaced(with batches: [RecordBatch]) { onLoop { $0.startOver(batches) } }
+
+    nonisolated func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+        onLoop { $0.leadershipChanged(epoch) }
+    }
+
+    nonisolated func membershipChanged(to membership: Membership) {
+        onLoop { $0.votersListener?(GroupMembers(membership).voters) }
     }
 
     private func replay(_ batch: RecordBatch) {

@@ -20,7 +20,7 @@ extension MetadataService {
     /// Calls `body` with those who vote, now and after each change that this node has applied.
     func onVoters(_ body: @escaping @Sendable ([Int32]) -> Void) {
         guard let partition else { return }
-        partition.onMembershipChanged = { body(GroupMembers($0).voters) }
+        votersListener = body
         body(GroupMembers(partition.replica.info.membership).voters)
     }
 

@@ -37,36 +37,17 @@ final class Partition: @unchecked Sendable {
     /// How many voters must have a batch before acks=all is answered; 0 where a majority is enough.
     private var demand = 0
 
-    private struct PendingProduce {
-        let lastOffset: Int64
-        let wait: ProduceWait
-        let slot: Int
-    }
-    /// In the order of their offsets.
-    private var pendingProduces: [PendingProduce] = []
-    /// Those that wait for this node's disk only, where others vote too; in the order of their
-    /// entries.
-    private var pendingWrites: [(index: LogIndex, produce: PendingProduce)] = []
-    /// Those that wait for more voters than a majority; in the order of the entries those must have.
-    private var demandingProduces: [(index: LogIndex, produce: PendingProduce)] = []
-    /// Whether the shard was told that a produce waits, and has not found since that none does.
+    private let purgatory = ProducePurgatory()
+    /// True while this partition is on the shard's list for produce timeouts.
     private var isSwept = false
     private var fetchSignals: [FetchSignal] = []
+    private let events: PartitionEvents
 
-    /// Called with each leadership change: the epoch led in, or `nil`.
-    var onLeadership: ((Int32?) -> Void)?
-    /// Called when a leader is known, this node or another, or none any more.
-    ///
-    /// Where it is this node, it serves from ``onLeadership`` on.
-    var onLeaderChanged: ((_ leader: Int32?, _ epoch: Int32) -> Void)?
-    /// Called when the members of the group have changed, as far as this replica has applied.
-    var onMembershipChanged: ((Membership) -> Void)?
-    /// Called once when the partition's log can no longer be read or written.
-    var onFailed: ((any Error) -> Void)?
-    /// Called after entries were applied.
-    var onCommitted: (() -> Void)?
-    /// Called when a produce waits, unless ``endsSweeping()`` has yet to find that none does.
-    var onProduceWaits: (() -> Void)?
+    /// Replays the log; not kept alive by the partition.
+    var observer: (any PartitionObserver)? {
+        get { stateMachine.observer }
+        set { stateMachine.observer = newValue }
+    }
 
     init(
         id: TopicPartition,
@@ -76,6 +57,7 @@ final class Partition: @unchecked Sendable {
         stateMachine: PartitionStateMachine,
         configuration: EffectiveTopicConfiguration,
         inSync: InSyncTable,
+        events: PartitionEvents,
         clock: any Clock
     ) {
         self.id = id
@@ -86,29 +68,11 @@ final class Partition: @unchecked Sendable {
         self.stateMachine = stateMachine
         self.configuration = configuration
         self.inSync = inSync
+        self.events = events
         self.clock = clock
         log = stateMachine.log
         nextOffset = log.logEndOffset.rawValue
-        replica.onLeadership = { [unowned self] leads, term in
-            leadershipChanged(leads ? Int32(truncatingIfNeeded: term.rawValue) : nil)
-        }
-        replica.onLeaderChanged = { [unowned self] leader, term in
-            onLeaderChanged?(
-                leader.map { Int32(truncatingIfNeeded: $0.rawValue) },
-                Int32(truncatingIfNeeded: term.rawValue)
-            )
-        }
-        replica.onMembershipChanged = { [unowned self] membership in
-            updateDemand()
-            onMembershipChanged?(membership)
-        }
-        replica.onApplied = { [unowned self] in committed() }
-        replica.onDurable = { [unowned self] in written(through: $0) }
-        replica.onStorageFailed = { [unowned self] error in
-            hasFailed = true
-            leadershipChanged(nil)
-            onFailed?(error)
-        }
+        replica.delegate = self
         updateDemand()
     }
 
@@ -139,17 +103,17 @@ final class Partition: @unchecked Sendable {
                     return wait.settle(slot, result)
                 }
                 #endif
-                let produce = expect(result, lastOffset: lastOffset, wait, slot)
-                if isDemanding {
-                    awaitDemand(produce, through: index)
-                } else if point == .written, let index, !replica.isAlone {
-                    pendingWrites.append((index, produce))
+                let produce = expect(result, lastOffset: lastOffset, until: point, wait, slot)
+                if isDemanding { return awaitDemand(produce, through: index) }
+                guard let index else { return purgatory.awaitCommit(ofRetry: produce) }
+                if point == .written && !replica.isAlone {
+                    purgatory.awaitDisk(produce, at: index)
                 } else {
-                    pendingProduces.append(produce)
+                    purgatory.awaitCommit(produce)
                 }
             } duplicate: { result in
                 guard isDemanding else { return wait.settle(slot, result) }
-                awaitDemand(expect(result, lastOffset: -1, wait, slot), through: nil)
+                awaitDemand(expect(result, lastOffset: -1, until: point, wait, slot), through: nil)
             }
         } catch {
             wait.settle(slot, error.result)
@@ -159,15 +123,23 @@ final class Partition: @unchecked Sendable {
     private func expect(
         _ result: AppendResult,
         lastOffset: Int64,
+        until point: AppendPoint,
         _ wait: ProduceWait,
         _ slot: Int
-    ) -> PendingProduce {
+    ) -> ProducePurgatory.Produce {
         wait.expect(slot, result)
         if !isSwept {
             isSwept = true
-            onProduceWaits?()
+            events.produceWaits(in: self)
         }
-        return PendingProduce(lastOffset: lastOffset, wait: wait, slot: slot)
+        // A request's timeout is for other replicas. Without a wait for any, only the disk can stall.
+        let awaitsOnlyDisk = point == .written || replica.isAlone
+        return ProducePurgatory.Produce(
+            wait: wait,
+            slot: slot,
+            lastOffset: lastOffset,
+            deadline: wait.deadline + (awaitsOnlyDisk ? ProduceWait.diskTimeout : 0)
+        )
     }
 
     private func append(
@@ -204,7 +176,6 @@ final class Partition: @unchecked Sendable {
                 offset.rawValue + Int64(batch.lastOffsetDelta),
                 nil
             )
-            sortPendingProduces()
             return
         case .sendAgain:
             // Every client retries this error, and takes it to mean that nothing was written.
@@ -246,47 +217,18 @@ final class Partition: @unchecked Sendable {
         return (try? await replica.readIndex()) != nil
     }
 
-    /// A retry of a batch still under way waits for an offset that others already wait for.
-    private func sortPendingProduces() { pendingProduces.sort { $0.lastOffset < $1.lastOffset } }
-
     /// Answers the requests whose time is up; their batches may still be committed.
-    func expireProduces(at time: Int64) {
-        // A request's timeout is for other replicas. Without any, it only bounds a stalled disk.
-        let now = replica.isAlone ? time - ProduceWait.diskTimeout : time
-        let expired =
-            pendingProduces.filter { $0.wait.deadline <= now }
-            + (pendingWrites + demandingProduces).map(\.produce)
-            .filter { $0.wait.deadline <= now }
-        guard !expired.isEmpty else { return }
-        CoverageMark.produceTimedOut.hit()
-        pendingProduces.removeAll { $0.wait.deadline <= now }
-        pendingWrites.removeAll { $0.produce.wait.deadline <= now }
-        demandingProduces.removeAll { $0.produce.wait.deadline <= now }
-        for produce in expired { produce.wait.finish(produce.slot, error: .requestTimedOut) }
-    }
-
-    private var hasPendingProduces: Bool {
-        !pendingProduces.isEmpty || !pendingWrites.isEmpty || !demandingProduces.isEmpty
-    }
+    func expireProduces(at time: Int64) { purgatory.expire(at: time) }
 
     /// Whether no produce waits any more; the next that does is told of.
     func endsSweeping() -> Bool {
-        if !hasPendingProduces { isSwept = false }
+        if purgatory.isEmpty { isSwept = false }
         return !isSwept
-    }
-
-    private func endProduces(_ error: ErrorCode) {
-        let waiting = pendingProduces + (pendingWrites + demandingProduces).map(\.produce)
-        pendingProduces = []
-        pendingWrites = []
-        demandingProduces = []
-        replica.onTurn = nil
-        for produce in waiting { produce.wait.finish(produce.slot, error: error) }
     }
 
     /// Tells those who wait that the log cannot be written now; their batches may still be
     /// committed once it can.
-    func refuseProduces() { endProduces(.kafkaStorageError) }
+    func refuseProduces() { purgatory.failAll(with: .kafkaStorageError) }
 
     // MARK: More replicas than a majority
 
@@ -308,40 +250,28 @@ final class Partition: @unchecked Sendable {
     }
 
     /// `nil` for a batch that is in the log already, at an index that is not known any more.
-    private func awaitDemand(_ produce: PendingProduce, through index: LogIndex?) {
-        demandingProduces.append((index ?? replica.info.lastIndex, produce))
-        if replica.onTurn == nil { replica.onTurn = { [unowned self] in finishDemanding() } }
+    private func awaitDemand(_ produce: ProducePurgatory.Produce, through index: LogIndex?) {
+        purgatory.awaitReplicas(produce, at: index ?? replica.info.lastIndex)
         // They may all have it, and then nothing more happens.
         if index == nil { finishDemanding() }
     }
 
     private func finishDemanding() {
-        guard !demandingProduces.isEmpty else { return }
-        let end = log.logEndOffset.rawValue
-        let held = demand > 0 ? replica.index(heldBy: demand) : nil
-        let count =
-            demandingProduces.firstIndex { index, produce in
-                produce.lastOffset >= end || held.map { index > $0 } ?? false
-            } ?? demandingProduces.count
-        let finished = demandingProduces[..<count]
-        demandingProduces.removeFirst(count)
-        if demandingProduces.isEmpty { replica.onTurn = nil }
-        for (_, produce) in finished { produce.wait.finish(produce.slot) }
+        guard purgatory.awaitsReplicas else { return }
+        purgatory.replicated(
+            through: demand > 0 ? replica.index(heldBy: demand) : replica.lastIndex,
+            committedBelow: log.logEndOffset.rawValue
+        )
     }
 
     /// Answers those who wait for replicas that have fallen out meanwhile; their batches are in the
     /// log, and an idempotent producer may send them again.
     func refuseUnmet() {
-        guard !demandingProduces.isEmpty, replica.votersInSync(inSync) < demand else { return }
-        let unmet = demandingProduces
-        demandingProduces = []
-        replica.onTurn = nil
-        for (_, produce) in unmet {
-            produce.wait.finish(produce.slot, error: .notEnoughReplicasAfterAppend)
-        }
+        guard purgatory.awaitsReplicas, replica.votersInSync(inSync) < demand else { return }
+        purgatory.failAwaitingReplicas(with: .notEnoughReplicasAfterAppend)
     }
 
-    // MARK: What Raft tells
+    // MARK: Leadership
 
     private func leadershipChanged(_ epoch: Int32?) {
         leaderEpoch = epoch
@@ -350,41 +280,18 @@ final class Partition: @unchecked Sendable {
         if epoch == nil {
             // An idempotent producer may send them again: whoever leads next knows which of them
             // are in the log before it takes any.
-            if hasPendingProduces { CoverageMark.leadershipLostWhileProducing.hit() }
-            endProduces(hasFailed ? failure : .notLeaderOrFollower)
+            if !purgatory.isEmpty { CoverageMark.leadershipLostWhileProducing.hit() }
+            purgatory.failAll(with: hasFailed ? failure : .notLeaderOrFollower)
             wakeFetches()
         }
-        onLeadership?(epoch)
+        announceLeadership()
     }
 
-    private func committed() {
-        let end = log.logEndOffset.rawValue
-        if nextOffset < end { nextOffset = end }
-        var done = 0
-        while done < pendingProduces.count, pendingProduces[done].lastOffset < end { done += 1 }
-        if done > 0 {
-            let finished = pendingProduces[..<done]
-            pendingProduces.removeFirst(done)
-            for produce in finished { produce.wait.finish(produce.slot) }
-        }
-        if !pendingWrites.isEmpty { finishWrites { $0.produce.lastOffset < end } }
-        if !demandingProduces.isEmpty { finishDemanding() }
-        wakeFetches()
-        onCommitted?()
-    }
-
-    private func written(through index: LogIndex) {
-        if !pendingWrites.isEmpty { finishWrites { $0.index <= index } }
-    }
-
-    private func finishWrites(
-        where isDone: ((index: LogIndex, produce: PendingProduce)) -> Bool
-    ) {
-        let count = pendingWrites.firstIndex { !isDone($0) } ?? pendingWrites.count
-        guard count > 0 else { return }
-        let finished = pendingWrites[..<count]
-        pendingWrites.removeFirst(count)
-        for (_, produce) in finished { produce.wait.finish(produce.slot) }
+    /// The observer comes first: its state is ready before requests are directed here.
+    private func announceLeadership() {
+        let epoch = leaderEpoch
+        observer?.leadershipChanged(of: self, to: epoch)
+        events.leadershipChanged(of: self, to: epoch)
     }
 
     // MARK: Fetching
@@ -489,9 +396,55 @@ final class Partition: @unchecked Sendable {
 
     private func ended(_ error: ErrorCode) {
         leaderEpoch = nil
-        endProduces(error)
+        purgatory.failAll(with: error)
         wakeFetches()
-        onLeadership?(nil)
+        announceLeadership()
+    }
+}
+
+extension Partition: ReplicaDelegate {
+    func replica(_ replica: PartitionReplica, leads: Bool, in term: Term) {
+        leadershipChanged(leads ? Int32(truncatingIfNeeded: term.rawValue) : nil)
+    }
+
+    func replica(_ replica: PartitionReplica, leaderChangedTo leader: ReplicaID?, in term: Term) {
+        let known = KnownLeader(
+            id: leader.map { Int32(truncatingIfNeeded: $0.rawValue) },
+            epoch: Int32(truncatingIfNeeded: term.rawValue)
+        )
+        events.leaderChanged(of: self, to: known)
+    }
+
+    func replica(_ replica: PartitionReplica, membershipChangedTo membership: Membership) {
+        updateDemand()
+        observer?.membershipChanged(to: membership)
+    }
+
+    func replica(_ replica: PartitionReplica, persistedThrough index: LogIndex) {
+        purgatory.persisted(through: index)
+    }
+
+    func entriesApplied(by replica: PartitionReplica) {
+        let end = log.logEndOffset.rawValue
+        if nextOffset < end { nextOffset = end }
+        purgatory.committed(below: end)
+        finishDemanding()
+        wakeFetches()
+        events.committed(self)
+    }
+
+    func turnEnded(for replica: PartitionReplica) { finishDemanding() }
+
+    func releaseWanted(by replica: PartitionReplica) { events.releaseWanted(self) }
+
+    func replica(_ replica: PartitionReplica, lostEntriesAfter last: LogIndex, commit: LogIndex) {
+        events.lostEntries(of: self, after: last, commit: commit)
+    }
+
+    func replica(_ replica: PartitionReplica, failedWith error: any Error) {
+        hasFailed = true
+        leadershipChanged(nil)
+        events.failed(self, with: error)
     }
 }
 

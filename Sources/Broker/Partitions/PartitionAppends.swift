@@ -38,9 +38,7 @@ extension PartitionShard {
         timeoutMilliseconds: Int32,
         done: @escaping @Sendable ([AppendResult]) -> Void
     ) {
-        var timeout = Int64.milliseconds(Int64(max(0, timeoutMilliseconds)))
-        // A request's timeout is for other replicas, for which acks=1 does not wait.
-        if point == .written { timeout += ProduceWait.diskTimeout }
+        let timeout = Int64.milliseconds(Int64(max(0, timeoutMilliseconds)))
         let wait = ProduceWait(
             count: items.count,
             deadline: loop.clock.monotonicNanoseconds + timeout

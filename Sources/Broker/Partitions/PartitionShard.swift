@@ -136,7 +136,7 @@ actor PartitionShard: LoopActor {
         )
     }
 
-    private func produceWaits(in partition: Partition) {
+    func produceWaits(in partition: Partition) {
         swept.append(partition)
         if swept.count == 1 { planSweep(after: Self.sweepInterval) }
     }
@@ -244,40 +244,17 @@ actor PartitionShard: LoopActor {
             stateMachine: stateMachine,
             configuration: start.configuration,
             inSync: inSync,
+            events: PartitionEvents(
+                shard: self,
+                flusher: flusher,
+                leaders: environment.leaders,
+                logger: environment.log
+            ),
             clock: loop.clock
         )
         partitions[start.id] = partition
         flusher.follow(partition)
-        partition.onLeadership = { epoch in
-            environment.leaders.set(start.groupID, epoch: epoch)
-        }
-        partition.onLeaderChanged = { leader, epoch in
-            environment.leaders.follow(start.groupID, KnownLeader(id: leader, epoch: epoch))
-            start.onLeaderChanged?(leader, epoch)
-        }
-        partition.onMembershipChanged = start.onMembershipChanged
-        partition.onProduceWaits = { [unowned self, unowned partition] in
-            produceWaits(in: partition)
-        }
-        replica.onLogEndLost = { [environment] commit, last in
-            environment.log.error(
-                """
-                the end of a partition's log was damaged; the replica does not vote until it has \
-                the records again from its leader
-                """,
-                ["partition": "\(start.id)", "committed": "\(commit)", "last": "\(last)"]
-            )
-        }
-        partition.onFailed = { [environment] error in
-            environment.leaders.abandon(start.groupID)
-            // The node is stopping, and this came too late to be written.
-            if error as? WALError == .closed { return }
-            environment.log.error(
-                "a partition's log cannot be read or written; the partition is offline",
-                ["partition": "\(start.id)", "error": "\(error)"]
-            )
-        }
-        start.prepare?(partition, stateMachine, replayed)
+        start.prepare?(partition, replayed)
         if replica.isAlone {
             replica.campaign()
         } else if isFirstFounder(start) {

@@ -15,13 +15,9 @@ struct PartitionStart: Sendable {
     var votedUpTo = Term.zero
     /// What the WAL remembered of the group.
     var recovered: RecoveredGroup?
-    /// Called on the shard's loop when a leader is known, this node or another, or none any more.
-    var onLeaderChanged: (@Sendable (_ leader: Int32?, _ epoch: Int32) -> Void)?
-    /// Called on the shard's loop when a change of the group's members was applied here.
-    var onMembershipChanged: (@Sendable (Membership) -> Void)?
-    /// Called on the shard's loop before the replica campaigns, with what the segments hold; for
-    /// those that follow the log.
-    var prepare: (@Sendable (Partition, PartitionStateMachine, [RecordBatch]) -> Void)?
+    /// Called on the shard's loop before the replica campaigns, with what the segments hold; sets the
+    /// partition's observer.
+    var prepare: (@Sendable (Partition, [RecordBatch]) -> Void)?
 }
 
 /// Why a partition could not be started.

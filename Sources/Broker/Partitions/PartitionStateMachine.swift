@@ -13,10 +13,8 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     // Unchecked: confined to the loop of its partition.
     let log: PartitionLog
     private(set) var lastApplied: LogIndex
-    /// Told of every committed batch; how metadata and coordinators follow their logs.
-    var onBatch: ((RecordBatch) -> Void)?
-    /// Told of the whole log when another took its place: who follows it starts over with these.
-    var onRestored: (([RecordBatch]) -> Void)?
+    weak var observer: (any PartitionObserver)?
+    var onRestored: (any PartitionObserver)? { observer }
 
     /// What was kept of the log for a snapshot did not fit: the next comes whole.
     var wantsWholeSnapshots = false
@@ -56,7 +54,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
                 "batch at offset \(batch.baseOffset) committed after \(log.logEndOffset)"
             )
             log.append(batch: batch, raftIndex: index, term: epoch, now: clock.wallMilliseconds)
-            onBatch?(batch)
+            observer?.batchCommitted(batch)
             return ByteSlice()
         }
         switch PartitionCommand(decoding: payload) {
@@ -88,7 +86,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         wantsWholeSnapshots = false
         log.finishReplacing(with: replacement)
         begin()
-        onRestored?(batches)
+        observer?.logReplaced(with: batches)
     }
 }
 

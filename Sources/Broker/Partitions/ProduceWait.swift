@@ -6,7 +6,7 @@ import Platform
 /// Confined to the loop of the shard that appended them. One object a request and shard, however
 /// many partitions it has.
 final class ProduceWait {
-    /// How long a batch may wait for this node's own disk, however short the request's timeout is.
+    /// Added to the deadline of a batch that waits for this node's own disk and for no other replica.
     static let diskTimeout = Int64.seconds(5)
 
     private(set) var results: [AppendResult]

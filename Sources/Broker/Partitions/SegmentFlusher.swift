@@ -99,21 +99,22 @@ final class SegmentFlusher {
     }
 
     func follow(_ partition: Partition) {
-        let entry = Followed(partition)
-        followed[partition.groupID] = entry
-        partition.onCommitted = { [unowned self] in committed(entry) }
-        partition.replica.onReleaseWanted = { [unowned self] in
-            entry.mustRelease = true
-            // It is asked again if that does not suffice.
-            if !entry.isFlushing { want(entry) }
-        }
+        followed[partition.groupID] = Followed(partition)
+    }
+
+    func committed(_ partition: Partition) {
+        if let entry = followed[partition.groupID] { committed(entry) }
+    }
+
+    func releaseWanted(_ partition: Partition) {
+        guard let entry = followed[partition.groupID] else { return }
+        entry.mustRelease = true
+        // It is asked again if that does not suffice.
+        if !entry.isFlushing { want(entry) }
     }
 
     func forget(_ partition: Partition) {
         guard let entry = followed.removeValue(forKey: partition.groupID) else { return }
-        // They keep the partition, and it them.
-        partition.onCommitted = nil
-        partition.replica.onReleaseWanted = nil
         if entry.isQueued {
             queue.removeAll { $0 === entry }
             dequeued(entry)

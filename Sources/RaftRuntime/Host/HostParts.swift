@@ -152,12 +152,8 @@ struct GroupStart: Sendable {
             throw .groupLost(id, "\(error)")
         }
         hosted.replica = replica
-        replica.onReleaseWanted = { [weak hosted] in hosted?.compact() }
         let watch = LeaderWatch(replica)
-        replica.onStorageFailed = { [weak watch, id] error in
-            Logger("raft").error("a replica ends", ["group": "\(id)", "error": "\(error)"])
-            watch?.ended(error as? RaftError ?? .storageFailed)
-        }
+        replica.delegate = GroupDelegate(hosted, watch)
         if replica.isAlone { replica.campaign() }
         let group = RaftGroup(replica, hosted, watch, loop: manager.loop, host: host)
         return Started(group: group, watch: watch, isAlone: replica.isAlone)

@@ -11,10 +11,7 @@ final class LeaderWatch: @unchecked Sendable {
     private var listener: Listener?
     private var end: RaftError?
 
-    init(_ replica: PartitionReplica) {
-        self.replica = replica
-        replica.onLeaderChanged = { [unowned self] in changed($0, $1) }
-    }
+    init(_ replica: PartitionReplica) { self.replica = replica }
 
     func listen(_ listener: @escaping Listener) {
         self.listener = listener
@@ -32,7 +29,7 @@ final class LeaderWatch: @unchecked Sendable {
         }
     }
 
-    private func changed(_ leader: ReplicaID?, _ term: Term) {
+    func changed(_ leader: ReplicaID?, _ term: Term) {
         listener?(leader, term)
         guard let leader else { return }
         resume(with: .success(leader))

@@ -11,7 +11,7 @@ extension PartitionReplica {
         memberships.append((index, node.membership))
         storage.committed(index)
         followMembership()
-        onMembershipChanged?(node.membership)
+        delegate?.replica(self, membershipChangedTo: node.membership)
     }
 
     func followMembership() {

@@ -58,7 +58,7 @@ extension PartitionReplica {
         CoverageMark.logEndLost.hit(group)
         let abstention = storage.lostEnd(in: node.term, of: id, toldBy: leader)
         node.goOnWithoutLostEntries(in: abstention.until, votingFor: abstention.votesFor)
-        onLogEndLost?(commit, last)
+        delegate?.replica(self, lostEntriesAfter: last, commit: commit)
     }
 
     func send(_ messages: [Message]) {

@@ -95,7 +95,7 @@ extension PartitionReplica {
         memberships = [(metadata.index, metadata.membership)]
         followMembership()
         manager.markDirty(self)
-        onMembershipChanged?(metadata.membership)
-        onApplied?()
+        delegate?.replica(self, membershipChangedTo: metadata.membership)
+        delegate?.entriesApplied(by: self)
     }
 }

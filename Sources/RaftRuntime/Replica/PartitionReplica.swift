@@ -30,31 +30,8 @@ public final class PartitionReplica: @unchecked Sendable {
     var node: RaftNode
     package unowned let manager: RaftReplicaManager
 
-    /// Called when this replica becomes leader of a term with its no-op committed, or stops leading.
-    package var onLeadership: ((_ leads: Bool, _ term: Term) -> Void)?
-    /// Called when another replica is known to lead, or none.
-    package var onLeaderChanged: ((_ leader: ReplicaID?, _ term: Term) -> Void)?
-    /// Called when a change of the membership was applied, or came with a snapshot.
-    ///
-    /// A replica that is no member any more may be stopped.
-    package var onMembershipChanged: ((Membership) -> Void)?
-    /// Called when the entries through an index, of those proposed here, are durable here.
-    ///
-    /// With other voters they may be committed before, or never.
-    package var onDurable: ((LogIndex) -> Void)?
-    /// Called after a turn's committed entries were applied, or a snapshot was installed.
-    package var onApplied: (() -> Void)?
-    /// Called at the end of each turn in which there was something to do, as when another replica
-    /// has more of the log.
-    package var onTurn: (() -> Void)?
-    /// Called when the WAL wants its space back: make what is applied durable elsewhere, then
-    /// ``truncatePrefix(through:)``.
-    package var onReleaseWanted: (() -> Void)?
-    /// Called when the leader counts on entries, up to `commit`, that this log had once and ends
-    /// before: it abstains until they are here again.
-    package var onLogEndLost: ((_ commit: LogIndex, _ last: LogIndex) -> Void)?
-    /// Called once when the log can no longer be written, or is not what it was promised to be.
-    package var onStorageFailed: ((any Error) -> Void)?
+    /// Kept until the replica is stopped, so a delegate may own its replica.
+    package var delegate: (any ReplicaDelegate)?
 
     /// Messages this replica refused; see `RaftStepError`.
     package internal(set) var refusedMessages = 0
@@ -196,8 +173,8 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Whether proposals are taken: it leads, and everything of earlier terms is applied.
     package var isReadyLeader: Bool { announcedTerm != nil }
 
-    /// Whether it leads in this term and does not hand that over; known at once, where
-    /// ``onLeadership`` comes at the end of the turn.
+    /// Whether it leads in this term and does not hand that over; known at once, where the
+    /// delegate learns of it at the end of the turn.
     package func takesProposals(in term: Term) -> Bool {
         !isStopped && !hasFailed && node.takesProposals(in: term)
     }
@@ -329,6 +306,7 @@ public final class PartitionReplica: @unchecked Sendable {
         guard !isStopped else { return }
         let mustResign = handsOver && node.role == .leader && !isAlone && !hasFailed
         isStopped = true
+        delegate = nil
         fail(waitingWith: .outcomeUnknown)
         failReads(with: .stopped)
         endInstallRetries()
@@ -376,7 +354,7 @@ public final class PartitionReplica: @unchecked Sendable {
         announceLeader()
         if announcedTerm == nil { announceLeadership() }
         if !reads.isEmpty { serveReads() }
-        onTurn?()
+        delegate?.turnEnded(for: self)
         if !isAwake && needsTicks { manager.keepAwake(self) }
         // What a snapshot brings counts once it is installed: until then a crash would lose it.
         if installing == nil {
@@ -449,7 +427,7 @@ public final class PartitionReplica: @unchecked Sendable {
             }
         }
         node.onApplied(last.index)
-        onApplied?()
+        delegate?.entriesApplied(by: self)
     }
 
     private func canApply(_ entry: RaftEntry) -> Bool {
@@ -466,7 +444,7 @@ public final class PartitionReplica: @unchecked Sendable {
         }
         announcedTerm = node.term
         manager.metrics.elections.increment()
-        onLeadership?(true, node.term)
+        delegate?.replica(self, leads: true, in: node.term)
     }
 
     private func follow(_ soft: SoftState) {
@@ -490,13 +468,13 @@ public final class PartitionReplica: @unchecked Sendable {
         }
         announcedLeader = leader
         announcedLeaderTerm = term
-        onLeaderChanged?(leader, term)
+        delegate?.replica(self, leaderChangedTo: leader, in: term)
     }
 
     private func stopLeading() {
         if let term = announcedTerm {
             announcedTerm = nil
-            onLeadership?(false, term)
+            delegate?.replica(self, leads: false, in: term)
         }
         if !waiting.isEmpty { fail(waitingWith: .outcomeUnknown) }
     }
@@ -508,7 +486,7 @@ public final class PartitionReplica: @unchecked Sendable {
             inFlight.removeFirst()
             node.onPersisted(first.covers)
             if !first.messages.isEmpty { send(first.messages) }
-            if let last = first.last, !isAlone { onDurable?(last) }
+            if let last = first.last, !isAlone { delegate?.replica(self, persistedThrough: last) }
         }
         if storage.isRemembered { endWaitForFirstRecord() }
         manager.markDirty(self)
@@ -538,7 +516,7 @@ public final class PartitionReplica: @unchecked Sendable {
         endInstallRetries()
         endWaitForFirstRecord()
         receiving.abandon(in: manager)
-        onStorageFailed?(reason ?? error)
+        delegate?.replica(self, failedWith: reason ?? error)
     }
 
     private func fail(waitingWith error: RaftError) {

@@ -37,7 +37,7 @@ extension RaftReplicaManager {
                 replica.storage.stageState()
                 markDirty(replica)
             }
-            replica.onReleaseWanted?()
+            replica.delegate?.releaseWanted(by: replica)
         }
         reportRelief()
     }
@@ -49,7 +49,7 @@ extension RaftReplicaManager {
     package func urgeRelief() {
         for pressure in pressures {
             for replica in pressure.behind where replica.storage.oldestFile < pressure.below {
-                replica.onReleaseWanted?()
+                replica.delegate?.releaseWanted(by: replica)
             }
         }
         reportRelief()

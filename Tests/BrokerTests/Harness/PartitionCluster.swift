@@ -123,7 +123,6 @@ final class PartitionNode: @unchecked Sendable {
     private(set) var leaders: LeaderTable
     private(set) var partition: Partition?
     private(set) var startError: (any Error)?
-    private(set) var memberships: [Membership] = []
     private(set) var coordinators: CoordinatorLoop?
     private(set) var snapshotLimits: SnapshotLimits?
     private var wal: GroupCommitWAL?
@@ -148,6 +147,8 @@ final class PartitionNode: @unchecked Sendable {
 
     var replicaID: ReplicaID { ReplicaID(UInt64(id)) }
     var isOn: Bool { platform?.isOn == true && partition != nil }
+    /// The last membership that the replica has applied.
+    var membership: Membership? { partition?.replica.membership(at: LogIndex(.max)) }
     var epoch: Int32? { partition?.leaderEpoch }
     var logEnd: Int64 { partition?.log.logEndOffset.rawValue ?? -1 }
 
@@ -164,7 +165,7 @@ final class PartitionNode: @unchecked Sendable {
         lives += 1
         let platform = SimulatedPlatform(cluster.simulation, host: "node\(id)", files: disk)
         self.platform = platform
-        (partition, startError, memberships) = (nil, nil, [])
+        (partition, startError) = (nil, nil)
         leaders = LeaderTable(nodeID: id)
         if losesLog { try disk.removeTree("/data/wal") }
         losesLog = false
@@ -214,10 +215,9 @@ final class PartitionNode: @unchecked Sendable {
             beginning: beginning,
             recovered: try takeRecovered()
         )
-        start.onMembershipChanged = { [unowned self] in memberships.append($0) }
         if let coordinators {
-            start.prepare = { partition, stateMachine, batches in
-                coordinators.assumeIsolated { $0.follow(partition, stateMachine, batches) }
+            start.prepare = { partition, batches in
+                coordinators.assumeIsolated { $0.follow(partition, batches) }
             }
         }
         let shard = try #require(shard)

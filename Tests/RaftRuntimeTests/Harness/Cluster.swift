@@ -374,9 +374,9 @@ final class SimulatedNode: @unchecked Sendable {
             )
             let replica = try manager.start(group: group, storage: storage, stateMachine: machine)
             machine.replica = replica
-            replica.onStorageFailed = { [unowned self] in failures[group] = $0 }
-            replica.onLogEndLost = { [unowned self] _, _ in lostEnds.insert(group) }
-            replica.onReleaseWanted = { machine.keep() }
+            replica.script.onStorageFailed = { [unowned self] in failures[group] = $0 }
+            replica.script.onLogEndLost = { [unowned self] in lostEnds.insert(group) }
+            replica.script.onReleaseWanted = { machine.keep() }
         }
     }
 

@@ -5,7 +5,7 @@ import RaftRuntime
 import WriteAheadLog
 
 /// A node with one replica of every group: one event loop, one log of real files.
-final class RaftBenchNode: @unchecked Sendable {
+final class RaftBenchNode: ReplicaDelegate, @unchecked Sendable {
     // Unchecked: confined to `loop`, apart from what is Sendable itself.
     static let entryBytes = 16
     /// Entries a group keeps for followers that are behind, and how many pass between two cuts.
@@ -80,17 +80,7 @@ final class RaftBenchNode: @unchecked Sendable {
             )
             let machine = CountingMachine(lastApplied: LogIndex(1))
             let replica = try manager.start(group: group, storage: storage, stateMachine: machine)
-            replica.onLeadership = { [unowned self, unowned replica] leads, _ in
-                leading.add(leads ? 1 : -1)
-                if leads && isProposing { propose(on: replica) }
-            }
-            replica.onApplied = { [unowned replica] in
-                let kept = UInt64(Self.keptEntries)
-                guard machine.lastApplied.rawValue % kept == 0 else { return }
-                replica.truncatePrefix(
-                    through: LogIndex(max(kept, machine.lastApplied.rawValue) - kept)
-                )
-            }
+            replica.delegate = self
         }
         dispatcher.follow(membership.voters)
     }
@@ -98,6 +88,17 @@ final class RaftBenchNode: @unchecked Sendable {
     /// Has this node lead its share of the groups.
     func campaign(share: UInt64, of count: UInt64) {
         for replica in manager.all where replica.group % count == share { replica.campaign() }
+    }
+
+    func replica(_ replica: PartitionReplica, leads: Bool, in term: Term) {
+        leading.add(leads ? 1 : -1)
+        if leads && isProposing { propose(on: replica) }
+    }
+
+    func entriesApplied(by replica: PartitionReplica) {
+        let (applied, kept) = (replica.stateMachine.lastApplied.rawValue, UInt64(Self.keptEntries))
+        guard applied % kept == 0 else { return }
+        replica.truncatePrefix(through: LogIndex(max(kept, applied) - kept))
     }
 
     // MARK: Proposals

@@ -1,0 +1,51 @@
+import KafkaProtocol
+import Platform
+import Raft
+import WriteAheadLog
+
+/// Passes the events of a shard's partitions to the leader table, the flusher and the logger.
+///
+/// Confined to the shard's loop. Not the shard itself, so that a commit enters no actor.
+struct PartitionEvents {
+    unowned let shard: PartitionShard
+    unowned let flusher: SegmentFlusher
+    let leaders: LeaderTable
+    let logger: Logger
+
+    func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+        leaders.set(partition.groupID, epoch: epoch)
+    }
+
+    func leaderChanged(of partition: Partition, to leader: KnownLeader) {
+        leaders.follow(partition.groupID, leader)
+    }
+
+    func committed(_ partition: Partition) { flusher.committed(partition) }
+
+    func releaseWanted(_ partition: Partition) { flusher.releaseWanted(partition) }
+
+    /// A produce waits in a partition that is not on the shard's list for timeouts.
+    func produceWaits(in partition: Partition) {
+        shard.onLoop { $0.produceWaits(in: partition) }
+    }
+
+    func lostEntries(of partition: Partition, after last: LogIndex, commit: LogIndex) {
+        logger.error(
+            """
+            the end of a partition's log was damaged; the replica does not vote until it has \
+            the records again from its leader
+            """,
+            ["partition": "\(partition.id)", "committed": "\(commit)", "last": "\(last)"]
+        )
+    }
+
+    func failed(_ partition: Partition, with error: any Error) {
+        leaders.abandon(partition.groupID)
+        // The node is stopping, and this came too late to be written.
+        if error as? WALError == .closed { return }
+        logger.error(
+            "a partition's log cannot be read or written; the partition is offline",
+            ["partition": "\(partition.id)", "error": "\(error)"]
+        )
+    }
+}

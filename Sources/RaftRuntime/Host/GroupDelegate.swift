@@ -1,0 +1,24 @@
+import Platform
+import Raft
+
+/// Passes the events of a host's replica to the parts of its group.
+final class GroupDelegate<Machine: StateMachine>: ReplicaDelegate {
+    private let hosted: HostedMachine<Machine>
+    private let watch: LeaderWatch
+
+    init(_ hosted: HostedMachine<Machine>, _ watch: LeaderWatch) {
+        self.hosted = hosted
+        self.watch = watch
+    }
+
+    func replica(_ replica: PartitionReplica, leaderChangedTo leader: ReplicaID?, in term: Term) {
+        watch.changed(leader, term)
+    }
+
+    func releaseWanted(by replica: PartitionReplica) { hosted.compact() }
+
+    func replica(_ replica: PartitionReplica, failedWith error: any Error) {
+        Logger("raft").error("a replica ends", ["group": "\(replica.group)", "error": "\(error)"])
+        watch.ended(error as? RaftError ?? .storageFailed)
+    }
+}
