@@ -8,15 +8,22 @@ package struct HistoryChecker {
     private static let maxViolations = 100
 
     private let events: [HistoryEvent]
-    private var ledger = ProduceLedger()
+    private let compacted: Set<String>
+    private var ledger: ProduceLedger
     private var replicas: [TopicPartition: [ReplicaContent]] = [:]
     private var places: [TopicPartition] = []
     private var hasFaults = false
     package private(set) var violations: [HistoryViolation] = []
-    /// What `acks=1` may lose, and has lost.
-    package private(set) var lostWithAcksOne = 0
 
-    private init(_ events: [HistoryEvent]) { self.events = events }
+    private init(_ events: [HistoryEvent]) {
+        self.events = events
+        var compacted: Set<String> = []
+        for event in events {
+            if case .compacted(let topic, _) = event.what { compacted.insert(topic) }
+        }
+        self.compacted = compacted
+        ledger = ProduceLedger(compacted: compacted)
+    }
 
     /// Every violation of a history, a hundred at most.
     package static func check(_ events: [HistoryEvent]) -> [HistoryViolation] {
@@ -56,14 +63,17 @@ package struct HistoryChecker {
             for other in all.dropFirst() { report { all[0].checkEqual(other, $0) } }
         }
         checkAcknowledged()
-        for place in places {
-            for replica in replicas[place] ?? [] { checkContents(replica) }
+        for place in places where !compacted.contains(place.topic) {
+            for replica in replicas[place] ?? [] {
+                checkContents(replica.sortedRecords, of: place, named: replica.name)
+            }
         }
+        checkCompacted()
         checkSends()
         checkDurable()
         checkOffsets()
         let events = events
-        var readers = ReaderChecks(replicas)
+        var readers = ReaderChecks(replicas, compacted: compacted)
         report { readers.check(events, $0) }
         report { ServerChecks.checkWatermarks(events, $0) }
         report { ServerChecks.checkLeaders(events, $0) }
@@ -73,23 +83,34 @@ package struct HistoryChecker {
 
     private mutating func readEvents() {
         for event in events {
-            if let wrong = ledger.take(event.what) { violate(.malformedHistory, wrong) }
+            if let wrong = ledger.take(event) { violate(.malformedHistory, wrong) }
             switch event.what {
             case .fault: hasFaults = true
             case .replica(let node, let place, let low, let high, let batches):
-                replicas[place, default: []]
-                    .append(ReplicaContent(node, place, low, high, batches))
+                let isCompacted = compacted.contains(place.topic)
+                replicas[place, default: []].append(
+                    ReplicaContent(node, place, low, high, batches, isCompacted: isCompacted)
+                )
             default: break
             }
         }
     }
 
+    private mutating func checkCompacted() {
+        guard !compacted.isEmpty else { return }
+        var checks = CompactionChecks(events, ledger, replicas, hasFaults: hasFaults)
+        for log in checks.sortedLogs {
+            let values = log.records.map(\.entry).filter { $0.value != nil }
+            checkContents(values, of: log.place, named: "\(log.place)")
+        }
+        report { checks.check($0) }
+    }
+
     // MARK: What was acknowledged, against what is there
 
     private mutating func checkAcknowledged() {
-        for produce in ledger.produces where produce.outcome == .ok {
-            let acks = ledger.producer(produce.process).acks
-            guard acks != .none, let offset = produce.offset, offset >= 0,
+        for produce in ledger.produces where !compacted.contains(produce.topic) {
+            guard let offset = ledger.promisedOffset(of: produce, hasFaults: hasFaults),
                 let place = produce.place, let all = replicas[place]
             else { continue }
             for replica in all where offset >= replica.low {
@@ -97,11 +118,7 @@ package struct HistoryChecker {
                 if entry?.key == produce.key && entry?.value == produce.value && entry != nil {
                     continue
                 }
-                if acks == .leader && hasFaults {
-                    lostWithAcksOne += 1
-                } else {
-                    reportLoss(produce, at: offset, replica)
-                }
+                reportLoss(produce, at: offset, replica)
                 break
             }
         }
@@ -123,19 +140,23 @@ package struct HistoryChecker {
     }
 
     /// No record that nobody sent, none twice, none out of order, where that was promised.
-    private mutating func checkContents(_ replica: ReplicaContent) {
-        guard ledger.topics.contains(replica.place.topic) else { return }
+    private mutating func checkContents(
+        _ entries: [HistoryEvent.Entry],
+        of place: TopicPartition,
+        named name: String
+    ) {
+        guard ledger.topics.contains(place.topic) else { return }
         var seen: [String: Int64] = [:]
         var newest: [String: Int] = [:]
-        for entry in replica.sortedRecords {
+        for entry in entries {
             // Words are made for what is wrong only.
-            var at: String { "\(replica.name) at \(entry.offset)" }
-            let key = entry.key ?? "null"
-            guard let key = entry.key, let produce = ledger[key],
-                produce.topic == replica.place.topic,
-                produce.partition ?? replica.place.partition == replica.place.partition
+            var at: String { "\(name) at \(entry.offset)" }
+            let label = ledger.label(in: place.topic, key: entry.key, value: entry.value)
+            guard let key = label, let produce = ledger[key], produce.key == entry.key,
+                produce.topic == place.topic,
+                produce.partition ?? place.partition == place.partition
             else {
-                violate(.phantomRecord, "\(at): nobody sent \(key) there")
+                violate(.phantomRecord, "\(at): nobody sent \(label ?? "null") there")
                 continue
             }
             if produce.value != entry.value {
@@ -204,7 +225,10 @@ package struct HistoryChecker {
         }
         var known: [TopicPartition: [Int64: Known]] = [:]
         var found: [String] = []
+        let compacted = compacted
         func isAt(_ place: TopicPartition, _ offset: Int64, _ key: String?, _ how: String) {
+            // There keys repeat, and ``CompactedLog`` compares whole records.
+            if compacted.contains(place.topic) { return }
             if let before = known[place]?[offset] {
                 guard before.key != key else { return }
                 let (new, old) = (key ?? "null", before.key ?? "null")

@@ -29,6 +29,17 @@ package struct HistoryEvent: Sendable {
         }
     }
 
+    /// How long a compacted topic must keep records, in milliseconds of the history's clock.
+    package struct CompactionDelays: Sendable, Equatable {
+        package let minLag: Int64
+        package let deleteRetention: Int64
+
+        package init(minLag: Int64, deleteRetention: Int64) {
+            self.minLag = minLag
+            self.deleteRetention = deleteRetention
+        }
+    }
+
     package enum What: Sendable {
         case producer(process: String, acks: Acks, isIdempotent: Bool, isOrdered: Bool)
         case sends(
@@ -44,6 +55,8 @@ package struct HistoryEvent: Sendable {
         case assign(process: String, TopicPartition, offset: Int64)
         case poll(process: String, TopicPartition, [Entry])
         case finished(process: String, TopicPartition)
+        /// Until its next `assign`, the consumer may be served by a node that does not lead.
+        case staleReads(process: String, TopicPartition)
         case watermark(
             process: String,
             node: Int32,
@@ -55,6 +68,9 @@ package struct HistoryEvent: Sendable {
         case leader(node: Int32, TopicPartition, epoch: Int32)
         case createTopic(Phase, topic: String, partitions: Int)
         case deleteTopic(String)
+        case compacted(topic: String, CompactionDelays)
+        /// The replicas that follow have had the time to clean everything below this offset.
+        case cleaned(TopicPartition, offset: Int64)
         case topics([(name: String, partitions: Int)])
         case commit(Phase, process: String, group: String, TopicPartition, offset: Int64)
         case committed(process: String, group: String, TopicPartition, offset: Int64)
@@ -94,6 +110,9 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case twoLeaders = "two leaders"
         case topicLost = "topic lost"
         case committedOffsetLost = "committed offset lost"
+        case compactedEarly = "compacted too early"
+        case deletedKeyReturned = "deleted key returned"
+        case notCompacted = "not compacted"
         case malformedHistory = "malformed history"
         /// What only a simulation can tell: it did not become whole again.
         case notConverged = "not converged"

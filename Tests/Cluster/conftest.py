@@ -2,7 +2,6 @@ import itertools
 import os
 import pathlib
 import re
-import subprocess
 import sys
 
 import pytest
@@ -10,14 +9,13 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "Tests/Clients"))
 
+import history_check  # noqa: E402
 import load  # noqa: E402
 import network as networks  # noqa: E402
-from checker import Checker  # noqa: E402
 from cluster import Cluster, say  # noqa: E402
 from history import History  # noqa: E402
 from observer import Observer  # noqa: E402
 
-SIM = os.environ.get("CHRONIK_SIM", ROOT / ".build/debug/chronik-sim")
 # What a failure leaves behind: logs of the nodes and the history.
 KEPT = ROOT / ".build/cluster-failures"
 NO_NAMESPACES = None
@@ -136,18 +134,14 @@ def far_cluster(cluster_factory, transport, network):
 
 @pytest.fixture
 def verify(history):
-    """Ends a scenario: reads all replicas and has both checkers look at the history."""
+    """Ends a scenario: checks the history, and returns the replicas by topic and partition."""
 
     def verify(cluster, topic, partitions):
         cluster.read_replicas(history, topic, partitions)
         cluster.observer.stop()
-        checker = Checker(history.events)
-        found = checker.check()
-        assert not found, f"{len(found)} violations:\n" + "\n".join(map(str, found[:10]))
-        # The one that simulated clusters are held to.
         history.flush()
-        said = subprocess.run([SIM, "check", history.path], capture_output=True, text=True)
-        assert said.returncode == 0, said.stdout[-4_000:] + said.stderr
-        return checker
+        report = history_check.check(history.events)
+        assert not report.violations, "\n".join([report.summary, *report.violations[:10]])
+        return history_check.replicas(history.events)
 
     return verify

@@ -2,7 +2,7 @@
 
 import pytest
 
-import checker
+import history_check
 from broker import SERVER
 from cluster import METADATA
 from load import ConsumerLoad, ProducerLoad, create_topic
@@ -56,7 +56,7 @@ def test_loads_faults_observer_and_checker_work_together(lone, history, topic, v
     assert node.partitions()[METADATA, 0]["leader"] == 1
     assert lone.wait_healthy() is lone
     found = verify(lone, topic, PARTITIONS)
-    assert len(found.replicas) == PARTITIONS
+    assert len(found) == PARTITIONS
     assert {e["op"] for e in history.events} >= {
         "producer", "produce", "assign", "poll", "watermark", "leader", "create_topic", "fault",
         "replica",
@@ -79,7 +79,7 @@ def test_a_server_that_forgets_is_found_out(lone, history, topic):
     again.wait_acknowledged(10)
     again.finish()
     lone.read_replicas(history, topic, PARTITIONS)
-    rules = {violation.rule for violation in checker.check(history.events)}
+    rules = history_check.check(history.events).rules
     assert "acknowledged record lost" in rules
 
 

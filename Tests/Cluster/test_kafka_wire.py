@@ -3,7 +3,7 @@
 import pytest
 from confluent_kafka import Producer
 
-import checker
+import history_check
 import record_batches
 from broker import Broker
 from history import History
@@ -51,11 +51,11 @@ def test_what_a_lone_server_holds_passes_the_checker(broker):
     read_into(history, broker, "t", 2)
     held = sum(e["high"] for e in history.events if e["op"] == "replica")
     assert held == total > 600
-    assert checker.check(history.events) == []
+    assert history_check.check(history.events).violations == []
     # The checker does look: nothing of this passes without its last record.
     last = [e for e in history.events if e["op"] == "replica"][0]
     last["batches"].pop()
-    assert {v.rule for v in checker.check(history.events)} >= {"gap in offsets"}
+    assert history_check.check(history.events).rules >= {"gap in offsets"}
 
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])

@@ -124,8 +124,8 @@ def test_entries_of_any_size_commit_on_a_bad_network(far_cluster, network, histo
     assert all(counts[kind] for kind in ("lost", "doubled", "delayed", "reordered"))
     network.heal()
     cluster.wait_healthy()
-    checker = verify(cluster, topic, 1)
-    assert len(checker.replicas[topic, 0][0].records) >= count
+    replica = verify(cluster, topic, 1)[topic, 0][0]
+    assert replica.high - replica.low >= count
 
 
 def test_a_node_whose_clients_are_cut_off_still_replicates(far_cluster, network, history, topic,

@@ -1,6 +1,6 @@
 """The checker finds what is planted into what real clusters hold, by its name and nothing else's.
 
-`test_checker` tries every rule on made-up histories; here the histories are real ones.
+Tests/KafkaHistoryTests tries every rule on made-up histories; here the histories are real ones.
 """
 
 import base64
@@ -8,7 +8,7 @@ import shutil
 
 import pytest
 
-import checker
+import history_check
 import record_batches
 from load import ConsumerLoad, ProducerLoad, create_topic
 
@@ -24,7 +24,7 @@ def story():
 
 
 def rules(events):
-    return {violation.rule for violation in checker.check(events)}
+    return history_check.check(events).rules
 
 
 def test_a_real_history_is_right(cluster_factory, history, verify, story):

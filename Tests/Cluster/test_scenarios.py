@@ -118,17 +118,17 @@ def test_the_followers_hold_the_same_bytes(cluster, history, topic, verify):
     for load in loads:
         load.wait_acknowledged(200)
     total = finish(loads, reader)
-    checker = verify(cluster, topic, PARTITIONS)
-    assert len(checker.replicas) == PARTITIONS
-    for replicas in checker.replicas.values():
+    found = verify(cluster, topic, PARTITIONS)
+    assert len(found) == PARTITIONS
+    for replicas in found.values():
         assert [replica.node for replica in replicas] == [1, 2, 3]
-    held = sum(replicas[0].high for replicas in checker.replicas.values())
+    held = sum(replicas[0].high for replicas in found.values())
     assert total <= held <= total + sum(load.repeats() for load in loads)
     # And so they do in their files, once all is written.
     for node in cluster.nodes:
         assert node.terminate() == 0
     for partition in range(PARTITIONS):
-        wanted = [batch.raw for batch in checker.replicas[topic, partition][0].batches]
+        wanted = found[topic, partition][0].batches
         assert all(node.stored(topic, partition) == wanted for node in cluster.nodes)
 
 
@@ -150,8 +150,7 @@ def test_a_leader_killed_under_load_loses_nothing(cluster, history, topic, verif
         victim.start().wait_ready()
         cluster.wait_healthy()
     finish(loads, reader)
-    checker = verify(cluster, topic, PARTITIONS)
-    say(f"{len(checker.produces)} records, {checker.lost_with_acks_one} lost with acks=1")
+    verify(cluster, topic, PARTITIONS)
 
 
 @pytest.mark.parametrize("bound", [None, pytest.param(1, marks=pytest.mark.timing)])
@@ -230,8 +229,7 @@ def test_a_follower_away_past_the_end_of_the_log_gets_a_snapshot(cluster_factory
         assert status == 200, body
     create_topic(cluster, history, f"{topic}-after", 1)
     second.finish()
-    checker = verify(cluster, topic, 1)
-    assert checker.replicas[topic, 0][0].high >= 660
+    assert verify(cluster, topic, 1)[topic, 0][0].high >= 660
     after = sum(node.metric("raft_snapshot_transfers_total") for node in cluster.nodes)
     assert after > before
 

@@ -174,7 +174,6 @@ def test_no_schedule_of_faults_loses_anything(cluster_factory, network_factory, 
     total = sum(load.finish() for load in loads)
     reader.finish()
     cluster.wait_healthy(120)
-    checker = verify(cluster, topic, PARTITIONS)
+    verify(cluster, topic, PARTITIONS)
     faults = history.count("fault")
-    say(f"seed {seed}: {faults} faults, {total} records acknowledged, "
-        f"{checker.lost_with_acks_one} lost with acks=1")
+    say(f"seed {seed}: {faults} faults, {total} records acknowledged")

@@ -231,9 +231,93 @@ import Testing
         #expect(story.rules() == [.malformedHistory])
     }
 
-    @Test func `every rule of a history has a test here`() {
+    @Test func `a record lost on one replica is found`() {
+        var story = Story()
+        story.logs[2].remove(at: 3)
+        #expect(story.rules() == [.gapInOffsets, .replicasDiffer, .acknowledgedRecordLost])
+    }
+
+    @Test func `a producer that is not idempotent may have duplicates`() {
+        var story = Story()
+        story.each { $0.append(Story.batch("p2:0", "value 0", at: 7, epoch: 2)) }
+        #expect(story.rules(high: 8) == [])
+    }
+
+    @Test(arguments: [true, false])
+    func `a record with an unknown outcome may be there`(isRecorded: Bool) {
+        var story = Story()
+        story.send("p1", 6)
+        if isRecorded { story.add(.sent(.unknown, process: "p1", id: 6, partition: 0, offset: -1)) }
+        story.each { $0.append(Story.batch("p1:6", "value 6", at: 7, epoch: 2)) }
+        #expect(story.rules(high: 8) == [])
+    }
+
+    @Test func `the same records in other batches are found`() {
+        var story = Story()
+        var builder = RecordBatchBuilder(baseTimestamp: 1)
+        for number in 0..<2 {
+            builder.append(
+                key: ByteSlice(Array("p1:\(number)".utf8)),
+                value: ByteSlice(Array("value \(number)".utf8))
+            )
+        }
+        let batch = builder.finish()
+        batch.assign(baseOffset: Offset(0), leaderEpoch: LeaderEpoch(1))
+        story.logs[2].replaceSubrange(0..<2, with: [batch.bytes])
+        #expect(story.rules() == [.replicasDiffer])
+    }
+
+    @Test func `a high watermark that stays behind is found`() {
+        var story = Story()
+        story.add(.replica(node: 4, Story.place, low: 0, high: 5, batches: story.logs[0]))
+        #expect(story.rules().contains(.replicasDiffer))
+    }
+
+    @Test func `a gap at the end is found`() {
+        #expect(Story().rules(high: 9) == [.gapInOffsets])
+    }
+
+    @Test func `a batch with fewer records than offsets is found`() {
+        var story = Story()
+        let thinned = CompactedStory.batch(7..<9, [])
+        story.each { $0.append(thinned) }
+        #expect(story.rules(high: 9) == [.damagedBatch])
+    }
+
+    @Test func `a consumer that is assigned anew may go back`() {
+        var story = Story()
+        story.poll([0, 1, 2])
+        story.add(.assign(process: "c", Story.place, offset: 1))
+        story.poll([1, 2])
+        #expect(story.rules() == [])
+    }
+
+    @Test func `what retention deleted is not missed`() {
+        var story = Story()
+        story.each { $0.removeFirst(3) }
+        #expect(story.rules(low: 3) == [])
+    }
+
+    @Test func `a topic whose creation had no response is not missed`() {
+        var story = Story()
+        story.add(.createTopic(.unknown, topic: "u", partitions: 2))
+        #expect(story.rules() == [])
+    }
+
+    @Test(arguments: [(9, true), (12, true), (5, false)] as [(Int64, Bool)])
+    func `commits may be recorded by their outcomes alone`(read: Int64, isRight: Bool) {
+        var story = Story()
+        for (phase, offset) in [(.ok, 5), (.ok, 9), (.unknown, 12)] as [(HistoryEvent.Phase, Int64)]
+        {
+            story.add(.commit(phase, process: "", group: "g", Story.place, offset: offset))
+        }
+        story.add(.committed(process: "", group: "g", Story.place, offset: read))
+        #expect(story.rules() == (isRight ? [] : [.committedOffsetLost]))
+    }
+
+    @Test func `every rule of a history has a test`() {
         // Those that only a simulation can break are reported by it.
         let elsewhere: Set<HistoryViolation.Rule> = [.notConverged, .wrongAnswer]
-        #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 19)
+        #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 22)
     }
 }

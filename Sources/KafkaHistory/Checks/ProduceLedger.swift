@@ -14,6 +14,7 @@ struct ProduceLedger {
         let topic: String
         let key: String?
         let value: String?
+        let sentAt: Int64
         var partition: Int32?
         var outcome = HistoryEvent.Phase.unknown
         var offset: Int64?
@@ -34,20 +35,37 @@ struct ProduceLedger {
     /// In the order they were sent.
     private(set) var produces: [Produce] = []
     private var byName: [Name: Int] = [:]
-    private var byKey: [String: Int] = [:]
+    private var byLabel: [String: Int] = [:]
     private(set) var topics: Set<String> = []
+    private let compacted: Set<String>
+
+    init(compacted: Set<String>) { self.compacted = compacted }
 
     func producer(_ process: String) -> Producer { producers[process] ?? Producer() }
 
-    subscript(key: String) -> Produce? { byKey[key].map { produces[$0] } }
+    /// What no two records share: the key, or in a compacted topic the value.
+    func label(in topic: String, key: String?, value: String?) -> String? {
+        compacted.contains(topic) ? value : key
+    }
+
+    subscript(label: String) -> Produce? { byLabel[label].map { produces[$0] } }
+
+    /// The offset at which a record must be, if its acknowledgement promised one.
+    func promisedOffset(of produce: Produce, hasFaults: Bool) -> Int64? {
+        let acks = producer(produce.process).acks
+        guard produce.outcome == .ok, acks == .all || (acks == .leader && !hasFaults),
+            let offset = produce.offset, offset >= 0
+        else { return nil }
+        return offset
+    }
 
     func produce(_ process: String, _ id: Int) -> Produce? {
         byName[Name(process: process, id: id)].map { produces[$0] }
     }
 
     /// Takes in an event; answers what is wrong with it.
-    mutating func take(_ what: HistoryEvent.What) -> String? {
-        switch what {
+    mutating func take(_ event: HistoryEvent) -> String? {
+        switch event.what {
         case .producer(let process, let acks, let isIdempotent, let isOrdered):
             producers[process] = Producer(
                 acks: acks,
@@ -56,11 +74,12 @@ struct ProduceLedger {
             )
         case .sends(let process, let id, let topic, let partition, let key, let value):
             let name = Name(process: process, id: id)
-            guard byName[name] == nil, key.map({ byKey[$0] == nil }) ?? true else {
+            let label = label(in: topic, key: key, value: value)
+            guard byName[name] == nil, label.map({ byLabel[$0] == nil }) ?? true else {
                 return "\(process):\(id) is there twice"
             }
             byName[name] = produces.count
-            if let key { byKey[key] = produces.count }
+            if let label { byLabel[label] = produces.count }
             topics.insert(topic)
             produces.append(
                 Produce(
@@ -69,6 +88,7 @@ struct ProduceLedger {
                     topic: topic,
                     key: key,
                     value: value,
+                    sentAt: event.time,
                     partition: partition
                 )
             )

@@ -1,16 +1,19 @@
 import KafkaProtocol
 
-/// What consumers were given.
-struct ReaderChecks {
-    private struct Reader: Hashable {
-        let process: String
-        let place: TopicPartition
-    }
+/// One consumer of one partition.
+struct Reader: Hashable {
+    let process: String
+    let place: TopicPartition
+}
 
+/// What consumers of topics that are not compacted were given.
+struct ReaderChecks {
     private let finals: [TopicPartition: ReplicaContent]
+    private let compacted: Set<String>
     private var positions: [Reader: Int64] = [:]
 
-    init(_ replicas: [TopicPartition: [ReplicaContent]]) {
+    init(_ replicas: [TopicPartition: [ReplicaContent]], compacted: Set<String>) {
+        self.compacted = compacted
         finals = replicas.compactMapValues(\.first)
     }
 
@@ -23,11 +26,11 @@ struct ReaderChecks {
             switch event.what {
             case .assign(let process, let place, let offset):
                 positions[Reader(process: process, place: place)] = offset
-            case .poll(let process, let place, let entries):
+            case .poll(let process, let place, let entries) where !compacted.contains(place.topic):
                 for entry in entries {
                     check(entry, Reader(process: process, place: place), violate)
                 }
-            case .finished(let process, let place):
+            case .finished(let process, let place) where !compacted.contains(place.topic):
                 let position = positions[Reader(process: process, place: place)] ?? 0
                 guard let final = finals[place], position < final.high else { continue }
                 violate(

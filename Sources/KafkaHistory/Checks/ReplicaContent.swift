@@ -7,13 +7,23 @@ struct ReplicaContent {
     let place: TopicPartition
     let low: Int64
     let high: Int64
+    /// Offsets may then be without records, and replicas may be cleaned to different points.
+    let isCompacted: Bool
     private(set) var batches: [RecordBatch] = []
     /// By offset, from `low` to below `high`.
     private(set) var records: [Int64: HistoryEvent.Entry] = [:]
     /// What is no batch.
     private(set) var damage: [String] = []
 
-    init(_ node: Int32, _ place: TopicPartition, _ low: Int64, _ high: Int64, _ raw: [ByteSlice]) {
+    init(
+        _ node: Int32,
+        _ place: TopicPartition,
+        _ low: Int64,
+        _ high: Int64,
+        _ raw: [ByteSlice],
+        isCompacted: Bool
+    ) {
+        self.isCompacted = isCompacted
         self.node = node
         self.place = place
         self.low = low
@@ -32,7 +42,14 @@ struct ReplicaContent {
             }
             batches.append(batch)
             if batch.isControl { return }
-            for record in try batch.records() {
+            let held = try batch.records()
+            guard fits(held.map(\.offset), batch) else {
+                damage.append(
+                    "the records of the batch at \(batch.baseOffset) do not fit its offsets"
+                )
+                return
+            }
+            for record in held {
                 let offset = record.offset.rawValue
                 guard low <= offset, offset < high else { continue }
                 records[offset] = HistoryEvent.Entry(
@@ -46,11 +63,21 @@ struct ReplicaContent {
         }
     }
 
+    /// Whether the offsets ascend within the batch, and fill it unless compaction has thinned it.
+    private func fits(_ offsets: [Offset], _ batch: RecordBatch) -> Bool {
+        batch.lastOffsetDelta >= 0
+            && (isCompacted || offsets.count == Int(batch.lastOffsetDelta) + 1)
+            && zip(offsets, offsets.dropFirst()).allSatisfy { $0 < $1 }
+            && offsets.allSatisfy { batch.baseOffset <= $0 && $0 <= batch.lastOffset }
+    }
+
     var sortedRecords: [HistoryEvent.Entry] { records.values.sorted { $0.offset < $1.offset } }
 
     // MARK: Alone
 
     /// The batches follow each other without gap or overlap, from low to high.
+    ///
+    /// Compaction leaves gaps, but none at the end: a consumer could not get past that.
     func checkDense(_ violate: (HistoryViolation.Rule, String) -> Void) {
         if low > high {
             violate(.gapInOffsets, "\(name) begins at \(low), above its high watermark \(high)")
@@ -59,10 +86,10 @@ struct ReplicaContent {
         for batch in batches {
             let (base, last) = (batch.baseOffset.rawValue, batch.lastOffset.rawValue)
             if let expected {
-                if base != expected {
+                if isCompacted ? base < expected : base != expected {
                     violate(.gapInOffsets, "\(name) has a batch at \(base), expected \(expected)")
                 }
-            } else if !(base <= low && low <= last) {
+            } else if last < low || (base > low && !isCompacted) {
                 violate(
                     .gapInOffsets,
                     "\(name) begins at \(low), its first batch is \(base) to \(last)"
@@ -101,6 +128,7 @@ struct ReplicaContent {
                     + " \(other.high) on node \(other.node)"
             )
         }
+        if isCompacted { return checkHeaders(other, violate) }
         let (from, to) = (max(low, other.low), min(high, other.high))
         let theirs = Dictionary(
             other.batches.map { ($0.baseOffset.rawValue, $0) },
@@ -121,6 +149,29 @@ struct ReplicaContent {
             violate(
                 .replicasDiffer,
                 "\(place): node \(other.node) has \(left) batches that node \(node) has not"
+            )
+        }
+    }
+
+    /// Thinning a batch leaves its offsets, its leader epoch and its producer as they were.
+    private func checkHeaders(
+        _ other: ReplicaContent,
+        _ violate: (HistoryViolation.Rule, String) -> Void
+    ) {
+        let theirs = Dictionary(
+            other.batches.map { ($0.baseOffset.rawValue, $0) },
+            uniquingKeysWith: { first, _ in first }
+        )
+        for batch in batches where batch.recordCount > 0 {
+            guard let twin = theirs[batch.baseOffset.rawValue], twin.recordCount > 0,
+                twin.lastOffset != batch.lastOffset
+                    || twin.partitionLeaderEpoch != batch.partitionLeaderEpoch
+                    || twin.producerID != batch.producerID
+                    || twin.baseSequence != batch.baseSequence
+            else { continue }
+            return violate(
+                .replicasDiffer,
+                "\(place) at \(batch.baseOffset): nodes \(node) and \(other.node)"
             )
         }
     }

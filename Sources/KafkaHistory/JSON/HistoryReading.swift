@@ -65,7 +65,7 @@ package enum HistoryReading {
                 nodes: Int(try fields.number("nodes")),
                 replicas: Int(try fields.number("replicas"))
             )
-        case "assign", "poll", "finished": return try reader(fields)
+        case "assign", "poll", "finished", "stale_reads": return try reader(fields)
         case "watermark":
             return .watermark(
                 process: try fields.text("process"),
@@ -88,6 +88,13 @@ package enum HistoryReading {
                 partitions: Int(fields.optional("partitions") ?? 1)
             )
         case "delete_topic": return .deleteTopic(try fields.text("topic"))
+        case "compacted":
+            let delays = HistoryEvent.CompactionDelays(
+                minLag: fields.optional("min_lag_ms") ?? 0,
+                deleteRetention: fields.optional("delete_retention_ms") ?? 0
+            )
+            return .compacted(topic: try fields.text("topic"), delays)
+        case "cleaned": return .cleaned(try fields.place(), offset: try fields.number("offset"))
         case "topics": return .topics(try topics(fields))
         case "commit", "committed", "asks_committed": return try commit(fields)
         case "fault": return .fault(fields.word("fault") ?? "fault")
@@ -125,6 +132,7 @@ package enum HistoryReading {
         case "assign":
             return .assign(process: process, place, offset: try fields.number("offset"))
         case "finished": return .finished(process: process, place)
+        case "stale_reads": return .staleReads(process: process, place)
         default:
             var entries: [HistoryEvent.Entry] = []
             for value in try fields.list("records") {

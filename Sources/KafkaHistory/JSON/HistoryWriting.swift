@@ -20,7 +20,7 @@ extension HistoryEvent {
     private static func fields(of what: What) -> (String, Members) {
         switch what {
         case .producer, .sends, .sent, .durable: producing(what)
-        case .assign, .poll, .finished: reading(what)
+        case .assign, .poll, .finished, .staleReads: reading(what)
         case .commit, .committed, .asksCommitted: committing(what)
         default: serving(what)
         }
@@ -86,6 +86,8 @@ extension HistoryEvent {
             )
         case .finished(let process, let place):
             return ("finished", [("process", .string(process))] + members(place))
+        case .staleReads(let process, let place):
+            return ("stale_reads", [("process", .string(process))] + members(place))
         default: preconditionFailure("no event of a consumer")
         }
     }
@@ -137,6 +139,16 @@ extension HistoryEvent {
                 ]
             )
         case .deleteTopic(let topic): return ("delete_topic", [("topic", .string(topic))])
+        case .compacted(let topic, let delays):
+            return (
+                "compacted",
+                [
+                    ("topic", .string(topic)), ("min_lag_ms", .integer(delays.minLag)),
+                    ("delete_retention_ms", .integer(delays.deleteRetention)),
+                ]
+            )
+        case .cleaned(let place, let offset):
+            return ("cleaned", members(place) + [("offset", .integer(offset))])
         case .topics(let topics):
             return (
                 "topics",
