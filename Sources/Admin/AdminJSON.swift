@@ -41,8 +41,9 @@ extension ClusterHealth {
 
     var json: JSONValue {
         var counts: [(name: String, value: Int)] = [
-            "leaderless", "under_replicated", "node_down", "disk_full", "other",
-        ].map { ($0, 0) }
+            "leaderless", "under_replicated", "node_down", "disk_full", "other", "offline",
+            "damaged",
+        ].map { ($0, $0 == "damaged" ? unlistedDamage : 0) }
         for problem in problems {
             if let index = counts.firstIndex(where: { $0.name == problem.kind }) {
                 counts[index].value += 1
@@ -63,6 +64,8 @@ extension ClusterHealth.Problem {
         case .underReplicated: "under_replicated"
         case .nodeDown: "node_down"
         case .diskFull: "disk_full"
+        case .offline: "offline"
+        case .damaged: "damaged"
         case .other: "other"
         }
     }
@@ -78,6 +81,19 @@ extension ClusterHealth.Problem {
                 ("missing", .array(missing.map { .integer($0) })),
             ]
         case .nodeDown(let node), .diskFull(let node): members += [("node", .integer(node))]
+        case .offline(let node, let topic, let partition):
+            members += [
+                ("node", .integer(node)), ("topic", .string(topic)),
+                ("partition", .integer(partition)),
+            ]
+        case .damaged(let node, let records):
+            let last: Int64 = records.offsets.upperBound - 1
+            members += [
+                ("node", .integer(node)), ("topic", .string(records.topic)),
+                ("partition", .integer(records.partition)), ("file", .string(records.file)),
+                ("first_offset", .optional(records.offsets.lowerBound)),
+                ("last_offset", .optional(last)),
+            ]
         case .other: break
         }
         members.append(("message", .string(message)))
@@ -92,6 +108,11 @@ extension ClusterHealth.Problem {
                 + missing.map { "node \($0)" }.joined(separator: ", ")
         case .nodeDown(let node): "node \(node) is down"
         case .diskFull(let node): "the disk of node \(node) is full"
+        case .offline(let node, let topic, let partition):
+            "the replica of \(topic)-\(partition) on node \(node) is offline; the node's log says why"
+        case .damaged(let node, let records):
+            "offsets \(records.offsets.lowerBound) to \(records.offsets.upperBound - 1) of"
+                + " \(records.topic)-\(records.partition) are damaged in \(records.file) on node \(node)"
         case .other(let text): text
         }
     }

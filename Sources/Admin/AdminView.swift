@@ -136,6 +136,22 @@ package struct PartitionStatus: Sendable, Equatable {
     }
 }
 
+/// Records of a replica that cannot be read from their segment, and are not repaired yet.
+package struct DamagedRecords: Sendable, Equatable {
+    package var topic: String
+    package var partition: Int32
+    /// The name of the segment's file.
+    package var file: String
+    package var offsets: Range<Int64>
+
+    package init(topic: String, partition: Int32, file: String, offsets: Range<Int64>) {
+        self.topic = topic
+        self.partition = partition
+        self.file = file
+        self.offsets = offsets
+    }
+}
+
 /// Everything that is wrong with a cluster; healthy when nothing is.
 package struct ClusterHealth: Sendable, Equatable {
     package enum Problem: Sendable, Equatable {
@@ -143,13 +159,21 @@ package struct ClusterHealth: Sendable, Equatable {
         case underReplicated(topic: String, partition: Int32, missing: [Int32])
         case nodeDown(Int32)
         case diskFull(node: Int32)
+        /// The node's replica could not be started, or has failed.
+        case offline(node: Int32, topic: String, partition: Int32)
+        case damaged(node: Int32, DamagedRecords)
         /// What has no name of its own, as a sentence.
         case other(String)
     }
 
     package var problems: [Problem]
+    /// Damaged ranges beyond those that each node lists.
+    package var unlistedDamage: Int
 
-    package init(_ problems: [Problem] = []) { self.problems = problems }
+    package init(_ problems: [Problem] = [], unlistedDamage: Int = 0) {
+        self.problems = problems
+        self.unlistedDamage = unlistedDamage
+    }
 
     package var isHealthy: Bool { problems.isEmpty }
 }

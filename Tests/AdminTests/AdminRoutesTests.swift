@@ -63,7 +63,7 @@ import Testing
         let body = await get("/admin/cluster/health").body
         #expect(
             body == #"{"healthy":false,"counts":{"leaderless":1,"under_replicated":1,"#
-                + #""node_down":1,"disk_full":1,"other":1},"reasons":["#
+                + #""node_down":1,"disk_full":1,"other":1,"offline":0,"damaged":0},"reasons":["#
                 + #"{"kind":"leaderless","topic":"t","partition":3,"message":"t-3 has no leader"},"#
                 + #"{"kind":"under_replicated","topic":"t","partition":4,"missing":[2,3],"#
                 + #""message":"t-4 is not in sync on node 2, node 3"},"#
@@ -71,6 +71,24 @@ import Testing
                 + #"{"kind":"disk_full","node":3,"message":"the disk of node 3 is full"},"#
                 + #"{"kind":"other","message":"x"}]}"# + "\n"
         )
+    }
+
+    @Test func `health names offline replicas and damaged records`() async {
+        let records = DamagedRecords(topic: "t", partition: 4, file: "0.log", offsets: 5..<8)
+        view.health = ClusterHealth(
+            [.damaged(node: 2, records), .offline(node: 3, topic: "t", partition: 1)],
+            unlistedDamage: 6
+        )
+        let body = await get("/admin/cluster/health").body
+        #expect(body.contains(#""offline":1,"damaged":7}"#))
+        #expect(
+            body.contains(
+                #"{"kind":"damaged","node":2,"topic":"t","partition":4,"file":"0.log","#
+                    + #""first_offset":5,"last_offset":7,"#
+                    + #""message":"offsets 5 to 7 of t-4 are damaged in 0.log on node 2"}"#
+            )
+        )
+        #expect(body.contains(#"{"kind":"offline","node":3,"topic":"t","partition":1,"#))
     }
 
     @Test func `many reasons are counted, and not all written`() async {

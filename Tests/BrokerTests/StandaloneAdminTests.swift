@@ -79,7 +79,11 @@ import Testing
         try TestNode.platform.files.replaceAtomically(path, with: ByteSlice([0]))
         let second = try await TestNode.start(wreck)
         let health = await ask(second) { await $0.health() }
-        #expect(health.problems == [.leaderless(topic: "t", partition: 1)])
+        #expect(
+            health.problems == [
+                .offline(node: 1, topic: "t", partition: 1), .leaderless(topic: "t", partition: 1),
+            ]
+        )
         let found = await ask(second) { await $0.partitions() }
         #expect(found.map(\.leader) == [1, 1, nil])
         await ask(second) { await $0.sampleMetrics() }

@@ -13,6 +13,9 @@ final class ClusterSamples: Sendable {
         var leaderless = 0
         var underReplicated = 0
         var awake = 0
+        var damagedSegments = 0
+        /// The first ``ReplicaReport/maxListedDamage`` of this node.
+        var damage: [DamagedRecords] = []
         /// By topic and partition.
         var proposals: [(id: TopicPartition, count: Int)] = []
         var lags: [(id: TopicPartition, nanoseconds: Int64)] = []
@@ -48,6 +51,23 @@ final class ClusterSamples: Sendable {
         gauge("chronik_raft_awake_groups", "Raft groups of this node that are not silent.") {
             $0.awake
         }
+        gauge("chronik_damaged_segments", "Segments of this node with unrepaired damage.") {
+            $0.damagedSegments
+        }
+        registry.collected(
+            "chronik_damaged_offsets",
+            "Offsets in each unrepaired range of this node's segments.",
+            kind: .gauge,
+            labels: ["topic", "partition", "file", "first_offset", "last_offset"]
+        ) { [self] in
+            values.withLock { $0.damage }.map { range in
+                let (first, end) = (range.offsets.lowerBound, range.offsets.upperBound)
+                return .init(
+                    [range.topic, "\(range.partition)", range.file, "\(first)", "\(end - 1)"],
+                    Double(end - first)
+                )
+            }
+        }
         registry.collected(
             "raft_proposals_total",
             "Entries this node took into a partition's log as its leader.",
@@ -76,7 +96,14 @@ extension NodeAdmin {
         let readings = await readings()
         let now = clock.monotonicNanoseconds
         let view = await view()
-        await worker.run { [self] in samples.set(values(view, readings, at: now)) }
+        let damage = await damagedRecords()
+        await worker.run { [self] in
+            var values = self.values(view, readings, at: now)
+            let segments = Set(damage.map { "\($0.topic)-\($0.partition)/\($0.file)" })
+            values.damagedSegments = segments.count
+            values.damage = Array(damage.prefix(ReplicaReport.maxListedDamage))
+            samples.set(values)
+        }
     }
 
     private func values(
@@ -89,7 +116,7 @@ extension NodeAdmin {
         values.knowsMetadataLeader = view.metadataLeader != nil
         values.fencedBrokers = view.image.brokers.count { $0.isFenced }
         for status in view.statuses(readings) {
-            if status.leader == nil { values.leaderless += 1 }
+            if !view.canServe(status) { values.leaderless += 1 }
             if !view.missingReplicas(status).isEmpty { values.underReplicated += 1 }
         }
         let sorted = readings.joined().sorted {

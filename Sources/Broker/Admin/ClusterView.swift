@@ -12,7 +12,7 @@ import KafkaProtocol
 /// | this node's replica that it leads | always |
 /// | this node's replica that another leads | while it is up, unless the metadata has a later epoch |
 /// | this node's replica that nobody leads | if its epoch is later than the metadata's |
-/// | the metadata | of another node, while that is up |
+/// | the metadata | of another node, while that is up and has not lost its disk |
 struct ClusterView: Sendable {
     let nodeID: Int32
     let image: MetadataImage
@@ -22,6 +22,9 @@ struct ClusterView: Sendable {
     let metadataLeader: Int32?
     /// The nodes this one is configured with; `nil` for a node that is its whole cluster.
     let configured: [Int32]?
+    /// What nodes said of their replicas just now; none of a node that was not asked, did not
+    /// respond, or runs release 0.1.0.
+    var reports: [Int32: ReplicaReport] = [:]
 
     /// The metadata's own, then those it names; `readings` are those of each loop.
     func statuses(_ readings: [PartitionReadings]) -> [PartitionStatus] {
@@ -41,11 +44,11 @@ struct ClusterView: Sendable {
         return all
     }
 
-    /// Partitions that lack a leader or replicas in sync.
+    /// Partitions that cannot serve, or lack replicas in sync.
     func problems(_ readings: [PartitionReadings]) -> [ClusterHealth.Problem] {
         var problems: [ClusterHealth.Problem] = []
         for status in statuses(readings) {
-            if status.leader == nil {
+            if !canServe(status) {
                 problems.append(.leaderless(topic: status.topic, partition: status.partition))
             }
             let missing = missingReplicas(status)
@@ -60,6 +63,34 @@ struct ClusterView: Sendable {
             }
         }
         return problems
+    }
+
+    /// Whether a partition has a leader that serves, and enough voters to commit.
+    ///
+    /// The metadata keeps the last leader until another is elected, which may be never.
+    func canServe(_ status: PartitionStatus) -> Bool {
+        guard let leader = status.leader else { return false }
+        guard let partition = image.topic(status.topic)?.partitions[checked: status.partition]
+        else { return true }
+        let isDisowned =
+            leader != nodeID && reports[leader] != nil
+            && !partition.replicas.contains { reports[$0]?.led.contains(partition.groupID) == true }
+        return !isDisowned && mayHaveQuorum(partition)
+    }
+
+    private func mayHaveQuorum(_ partition: MetadataImage.Partition) -> Bool {
+        let assignment = partition.assignment
+        // Only the leader knows who votes at each step of a reassignment.
+        guard !assignment.isReassigning else { return true }
+        var (voters, available) = (0, 0)
+        for node in assignment.replicas {
+            let isAvailable =
+                (node == nodeID || up.contains(node)) && assignment.isHosted(on: node)
+                && reports[node]?.offline.contains(partition.groupID) != true
+            if isAvailable { available += 1 }
+            if isAvailable || !assignment.rejoining.contains(node) { voters += 1 }
+        }
+        return available > voters / 2
     }
 
     /// None in a cluster of one, which has nobody to be in sync with.
@@ -132,7 +163,11 @@ struct ClusterView: Sendable {
                 candidate = (reading.leader == nodeID ? nil : reading.leader, reading.epoch)
             }
         }
-        if let leader = candidate.leader, !up.contains(leader) { candidate.leader = nil }
+        if let leader = candidate.leader,
+            !up.contains(leader) || partition.assignment.renewing.contains(leader)
+        {
+            candidate.leader = nil
+        }
         return candidate
     }
 }

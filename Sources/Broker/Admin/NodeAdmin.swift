@@ -157,14 +157,16 @@ package final class NodeAdmin: AdminView {
     }
 
     package func health() async -> ClusterHealth {
-        async let others = askOthers()
+        async let others = askOthers(ReplicaReport.request)
         var problems: [ClusterHealth.Problem] = []
         if let reasonToRestart { problems.append(.other(reasonToRestart)) }
         if wal.isOverLimit { problems.append(.other(Self.fullLog)) }
         let readings = await readings()
         let isDiskFull = await status().isDiskFull
         let found = await others
-        let view = await view()
+        var view = await view()
+        view.reports = found.compactMapValues(\.replicas)
+        view.reports[nodeID] = await replicaReport()
         if view.metadataLeader == nil && link != nil {
             problems.append(.other(Self.noMetadataLeader))
         }
@@ -177,7 +179,15 @@ package final class NodeAdmin: AdminView {
         for id in nodeIDs where found[id]?.hasOffline == true {
             problems.append(.other("node \(id) has partitions that are offline; its log says why"))
         }
-        return ClusterHealth(problems + (await worker.run { view.problems(readings) }))
+        problems += await worker.run { [view] in view.replicaProblems + view.problems(readings) }
+        let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
+        return ClusterHealth(problems, unlistedDamage: unlisted)
+    }
+
+    private func replicaReport() async -> ReplicaReport {
+        let damage = await damagedRecords()
+        let groups = shards[0].environment.leaders.groups
+        return ReplicaReport(led: groups.led, offline: groups.abandoned, damage: damage)
     }
 
     static let failedLog =
@@ -192,7 +202,7 @@ package final class NodeAdmin: AdminView {
 
     /// What the other nodes say of themselves; those that are not heard, or do not answer, say
     /// nothing.
-    private func askOthers() async -> [Int32: NodeStatus] {
+    private func askOthers(_ request: ByteSlice = ByteSlice()) async -> [Int32: NodeStatus] {
         guard let link else { return [:] }
         return await withTaskGroup(of: (Int32, NodeStatus?).self) { group in
             for id in nodeIDs where id != nodeID && hears(id) {
@@ -200,7 +210,7 @@ package final class NodeAdmin: AdminView {
                     let answer = try? await link.call(
                         id,
                         .nodeStatus,
-                        ByteSlice(),
+                        request,
                         within: Self.patience
                     )
                     return (id, answer.flatMap { try? NodeStatus(decoding: $0) })
@@ -252,7 +262,9 @@ package final class NodeAdmin: AdminView {
     func serve(_ operation: NodeOperation, _ payload: ByteSlice) async -> ByteSlice? {
         switch operation {
         case .nodeStatus:
-            return await status().encoded()
+            var status = await status()
+            if payload == ReplicaReport.request { status.replicas = await replicaReport() }
+            return status.encoded()
         case .transferLeadership:
             guard let asked = try? TransferRequest(decoding: payload) else { return nil }
             return await transferHere(asked.id, to: asked.node).encoded()

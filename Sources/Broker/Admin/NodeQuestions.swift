@@ -6,11 +6,13 @@ import KafkaProtocol
 ///
 ///     version u8 = 1, flags u8: 1 its disk is full, 2 its write-ahead log stays at its limit,
 ///     4 it has partitions that are offline
+///     a ``ReplicaReport``, if one was requested
 struct NodeStatus: Sendable, Equatable {
     var isDiskFull: Bool
     var isLogStuck: Bool
     /// Replicas could not be started, or have failed, and nobody else is known to lead.
     var hasOffline = false
+    var replicas: ReplicaReport?
 
     /// It can write nothing now.
     var isFull: Bool { isDiskFull || isLogStuck }
@@ -21,7 +23,12 @@ struct NodeStatus: Sendable, Equatable {
     }
 
     func encoded() -> ByteSlice {
-        ByteSlice([1, (isDiskFull ? 1 : 0) | (isLogStuck ? 2 : 0) | (hasOffline ? 4 : 0)])
+        var writer = ByteWriter(capacity: 64)
+        let flags: UInt8 = (isDiskFull ? 1 : 0) | (isLogStuck ? 2 : 0) | (hasOffline ? 4 : 0)
+        writer.write(UInt8(1))
+        writer.write(flags)
+        replicas?.write(to: &writer)
+        return writer.finishContiguous()
     }
 
     init(decoding slice: ByteSlice) throws(MalformedBytes) {
@@ -32,6 +39,7 @@ struct NodeStatus: Sendable, Equatable {
         isDiskFull = flags & 1 != 0
         isLogStuck = flags & 2 != 0
         hasOffline = flags & 4 != 0
+        if reader.remaining > 0 { replicas = try ReplicaReport(from: &reader) }
     }
 }
 
@@ -118,7 +126,7 @@ extension LeadershipTransfer {
 }
 
 extension ByteWriter {
-    fileprivate mutating func write(shortText text: String) {
+    mutating func write(shortText text: String) {
         let bytes = text.utf8.prefix(Int(UInt16.max))
         write(UInt16(bytes.count))
         write(ByteSlice(Array(bytes)))
@@ -126,7 +134,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    fileprivate mutating func readShortText() throws(MalformedBytes) -> String {
+    mutating func readShortText() throws(MalformedBytes) -> String {
         let length: UInt16 = try read()
         return try readUTF8(Int(length))
     }

@@ -124,6 +124,12 @@ final class LeaderTable: Sendable {
     /// Whether there are replicas that cannot come up, and nobody else is known to lead.
     var hasAbandoned: Bool { state.withLock { !$0.abandoned.isEmpty } }
 
+    /// The groups that this node leads and serves, and those whose replica cannot come up.
+    var groups: (led: Set<UInt64>, abandoned: Set<UInt64>) {
+        let (epochs, abandoned) = state.withLock { ($0.epochs, $0.abandoned) }
+        return (Set(epochs.keys), abandoned)
+    }
+
     /// How many partitions lead here.
     var count: Int { state.withLock { $0.epochs.count } }
 

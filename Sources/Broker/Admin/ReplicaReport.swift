@@ -1,0 +1,100 @@
+import Admin
+import Bytes
+import ClusterMetadata
+import KafkaProtocol
+
+/// What only a node itself knows about its replicas, for the health of every node.
+///
+/// It follows the ``NodeStatus`` in the response to a request whose payload is ``request``. Release
+/// 0.1.0 ignores that payload and sends no report.
+///
+///     led groups: count u32, group u64 each
+///     offline groups: count u32, group u64 each
+///     damaged ranges that are not listed u32
+///     damaged ranges: count u32, each topic, partition i32, file, first offset i64, end offset i64
+///
+/// Topic and file are a u16 length and bytes.
+struct ReplicaReport: Sendable, Equatable {
+    static let request = ByteSlice([1])
+    /// Damaged ranges per node that the health and the metrics name.
+    static let maxListedDamage = 100
+
+    /// The Raft groups that the node leads and serves.
+    var led: Set<UInt64>
+    /// The Raft groups whose replica could not be started, or has failed.
+    var offline: Set<UInt64>
+    var damage: [DamagedRecords]
+    var unlistedDamage: Int
+
+    init(led: Set<UInt64>, offline: Set<UInt64>, damage: [DamagedRecords]) {
+        self.led = led
+        self.offline = offline
+        self.damage = Array(damage.prefix(Self.maxListedDamage))
+        unlistedDamage = damage.count - self.damage.count
+    }
+
+    func write(to writer: inout ByteWriter) {
+        for groups in [led, offline] {
+            writer.write(UInt32(groups.count))
+            for group in groups.sorted() { writer.write(group) }
+        }
+        writer.write(UInt32(clamping: unlistedDamage))
+        writer.write(UInt32(damage.count))
+        for range in damage {
+            writer.write(shortText: range.topic)
+            writer.write(range.partition)
+            writer.write(shortText: range.file)
+            writer.write(range.offsets.lowerBound)
+            writer.write(range.offsets.upperBound)
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        led = try Self.readGroups(&reader)
+        offline = try Self.readGroups(&reader)
+        unlistedDamage = Int(try reader.readUInt32())
+        let count = Int(try reader.readUInt32())
+        guard count <= Self.maxListedDamage else { throw .invalidLength(Int64(count)) }
+        damage = []
+        for _ in 0..<count {
+            let topic = try reader.readShortText()
+            let partition: Int32 = try reader.read()
+            let file = try reader.readShortText()
+            let first = try reader.readInt64()
+            let end = try reader.readInt64()
+            guard 0 <= first, first <= end else { throw .invalidLength(end) }
+            damage.append(
+                DamagedRecords(topic: topic, partition: partition, file: file, offsets: first..<end)
+            )
+        }
+    }
+
+    private static func readGroups(_ reader: inout ByteReader) throws(MalformedBytes) -> Set<UInt64>
+    {
+        var groups: Set<UInt64> = []
+        for _ in 0..<(try reader.readUInt32()) { groups.insert(try reader.read(UInt64.self)) }
+        return groups
+    }
+}
+
+extension ClusterView {
+    /// The damaged and the offline replicas of the nodes that reported, by node.
+    var replicaProblems: [ClusterHealth.Problem] {
+        let sorted = reports.sorted { $0.key < $1.key }
+        var problems: [ClusterHealth.Problem] = []
+        for (node, report) in sorted {
+            problems += report.damage.map { .damaged(node: node, $0) }
+        }
+        for (node, report) in sorted {
+            for id in report.offline.sorted().compactMap(partition(ofGroup:)) {
+                problems.append(.offline(node: node, topic: id.topic, partition: id.partition))
+            }
+        }
+        return problems
+    }
+
+    private func partition(ofGroup group: UInt64) -> TopicPartition? {
+        if group == MetadataService.groupID { return MetadataService.partitionID }
+        return image.groups[group].map { TopicPartition(topic: $0.topic, partition: $0.index) }
+    }
+}

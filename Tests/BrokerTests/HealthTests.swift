@@ -1,0 +1,129 @@
+import Admin
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// Every node's health shows a partition that cannot serve, with or without a replica of it.
+@Suite struct HealthTests {
+    private static let leaderless = ClusterHealth.Problem.leaderless(topic: "t", partition: 0)
+
+    private func health(_ cluster: NodeCluster, _ machine: Machine) -> ClusterHealth? {
+        guard let admin = machine.node?.admin else { return nil }
+        return try? cluster.perform { _ in await admin.health() }
+    }
+
+    private func waitForAll(
+        _ cluster: NodeCluster,
+        _ what: String,
+        _ holds: (ClusterHealth) -> Bool
+    ) throws {
+        try cluster.eventually(what, seconds: 30) {
+            _ = cluster.simulation.run(for: .milliseconds(250))
+            return cluster.up.allSatisfy { health(cluster, $0).map(holds) ?? false }
+        }
+    }
+
+    private func makeCluster(seed: UInt64, replicas: [Int32]) throws -> NodeCluster {
+        let cluster = try NodeCluster(seed: seed)
+        try cluster.createTopic("t", on: [replicas])
+        let request = ProduceRequest(ByteSlice([1]), to: "t", 0)
+        let response = try cluster.ask(request, version: 9, of: cluster.machine(replicas[0]))
+        try #require(response.responses[0].partitionResponses[0].errorCode == 0)
+        try waitForAll(cluster, "the cluster is healthy", \.isHealthy)
+        return cluster
+    }
+
+    @Test(arguments: [[3], [3, 1], [1, 3]] as [[Int32]])
+    func `a partition whose majority was on a lost disk is leaderless`(replicas: [Int32]) throws {
+        let cluster = try makeCluster(seed: 71, replicas: replicas)
+        let third = cluster.machine(3)
+        third.kill()
+        third.disk.replace()
+        let first = try #require(cluster.machine(1).node).admin
+        try cluster.eventually("its disk is given up") {
+            (try? cluster.perform { _ in await first.replaceNode(3) }) == .done
+        }
+        third.start()
+        try third.waitReady()
+        _ = cluster.simulation.run(for: .seconds(5))
+        for machine in cluster.machines {
+            #expect(try #require(health(cluster, machine)).problems.contains(Self.leaderless))
+            // Without reports, as among nodes of release 0.1.0.
+            let admin = try #require(machine.node).admin
+            let alone = try cluster.perform { _ in
+                let readings = await admin.readings()
+                return await admin.view().problems(readings)
+            }
+            #expect(alone.contains(Self.leaderless))
+        }
+    }
+
+    @Test func `a partition with too few voters is leaderless until they are back`() throws {
+        let cluster = try makeCluster(seed: 72, replicas: [1, 2])
+        cluster.machine(2).kill()
+        try waitForAll(cluster, "it is leaderless") { $0.problems.contains(Self.leaderless) }
+        cluster.machine(2).start()
+        try cluster.machine(2).waitReady()
+        try waitForAll(cluster, "the cluster is healthy again", \.isHealthy)
+    }
+
+    @Test(arguments: [[3], [1, 2, 3]] as [[Int32]])
+    func `a replica that cannot be started is named until it starts`(replicas: [Int32]) throws {
+        let cluster = try makeCluster(seed: 73, replicas: replicas)
+        let third = cluster.machine(3)
+        try third.stop()
+        third.disk.failure = { operation, path in
+            operation == .open && path.hasPrefix("/data/topics/t-0/") ? .other(errno: 24) : nil
+        }
+        third.start()
+        try third.waitReady()
+        try waitForAll(cluster, "the replica is offline") { health in
+            health.problems.contains(.offline(node: 3, topic: "t", partition: 0))
+                && health.problems.contains(Self.leaderless) == (replicas.count == 1)
+        }
+        third.disk.failure = nil
+        try waitForAll(cluster, "the cluster is healthy again", \.isHealthy)
+    }
+
+    @Test func `a leader that the metadata names but that leads no more does not count`() throws {
+        let cluster = try makeCluster(seed: 74, replicas: [1, 2])
+        cluster.simulation.network.partition("node1", "node2")
+        let request = ProduceRequest(ByteSlice([2]), to: "t", 0)
+        _ = try cluster.ask(request, version: 9, of: cluster.machine(1))
+        try waitForAll(cluster, "it is leaderless") { $0.problems.contains(Self.leaderless) }
+    }
+
+    @Test func `a node reports its replicas only on request`() throws {
+        let cluster = try makeCluster(seed: 75, replicas: [1])
+        let admin = try #require(cluster.machine(1).node).admin
+        let plain = try cluster.perform { _ in await admin.serve(.nodeStatus, ByteSlice()) }
+        #expect(plain == ByteSlice([1, 0]))
+        #expect(try NodeStatus(decoding: ByteSlice([1, 4])).replicas == nil)
+        let full = try cluster.perform { _ in await admin.serve(.nodeStatus, ReplicaReport.request)
+        }
+        let report = try NodeStatus(decoding: try #require(full)).replicas
+        let group = try #require(cluster.machine(1).partition("t")).groupID
+        #expect(report?.led.contains(group) == true)
+    }
+
+    @Test func `a report lists a hundred damaged ranges, and a cut one is refused`() throws {
+        let damage = (0..<150 as Range<Int32>).map {
+            DamagedRecords(topic: "t", partition: $0, file: "0.log", offsets: 3..<9)
+        }
+        var status = NodeStatus()
+        status.replicas = ReplicaReport(led: [1, 2], offline: [3], damage: damage)
+        let bytes = status.encoded()
+        let decoded = try NodeStatus(decoding: bytes)
+        #expect(decoded == status)
+        #expect(decoded.replicas?.damage.count == 100 && decoded.replicas?.unlistedDamage == 50)
+        for length in 3..<100 {
+            #expect(throws: MalformedBytes.self) { try NodeStatus(decoding: bytes.prefix(length)) }
+        }
+    }
+}
