@@ -1,0 +1,125 @@
+import Glibc
+package import Platform
+import Synchronization
+
+/// Keeps files that a node cannot use and cannot explain, in `quarantine/` of its data directory.
+///
+/// Each move makes one numbered entry, below which files keep their paths:
+/// `quarantine/0003/topics/t-0/checkpoint`. Files of a `topics` or `wal` that is a volume of its own
+/// go to a `quarantine` inside that directory, so nothing is copied.
+///
+/// Only an operator deletes entries. While they take more than a quarter of the volume, further
+/// moves are refused. Every method blocks.
+package final class Quarantine: Sendable {
+    package static let directoryName = "quarantine"
+    /// The entries may take one part in this many of their volume.
+    private static let volumeShare = 4
+
+    private let dataDirectory: String
+    private let files: FileSystem
+    /// Held while an entry's number is chosen.
+    private let numbering = Mutex(())
+    private let measuredBytes = Atomic(0)
+
+    package init(dataDirectory: String, files: FileSystem) {
+        self.dataDirectory = dataDirectory
+        self.files = files
+    }
+
+    /// The size of all entries at the last ``measure()`` or move; does not block.
+    package var bytes: Int { measuredBytes.load(ordering: .relaxed) }
+
+    /// Updates ``bytes``, which falls when an operator deletes entries.
+    package func measure() {
+        let roots = ["", "/topics", "/wal"].map { "\(dataDirectory)\($0)/\(Self.directoryName)" }
+        measuredBytes.store(roots.reduce(0) { $0 + size(of: $1) }, ordering: .relaxed)
+    }
+
+    /// Moves files and directories of one volume into a new entry, and returns its path.
+    ///
+    /// After a crash each file is in its old place, in the entry, or in both.
+    @discardableResult
+    package func move(_ paths: [String]) throws(FileError) -> String {
+        let entry = try preserve(paths)
+        for path in paths { try files.removeTree(path) }
+        for parent in Set(paths.map(FileSystem.parent)).sorted() where files.exists(parent) {
+            try files.syncDirectory(parent)
+        }
+        return entry
+    }
+
+    /// Links them durably into a new entry; the caller removes them, in an order of its choice.
+    package func preserve(_ paths: [String]) throws(FileError) -> String {
+        defer { measure() }
+        do {
+            return try link(paths, under: dataDirectory)
+        } catch {
+            guard error.reason == .other(errno: EXDEV),
+                let volume = paths.first.flatMap({ relative($0).split(separator: "/").first })
+            else { throw error }
+            return try link(paths, under: "\(dataDirectory)/\(volume)")
+        }
+    }
+
+    private func relative(_ path: String) -> Substring {
+        precondition(path.hasPrefix(dataDirectory + "/"), "\(path) is outside \(dataDirectory)")
+        return path.dropFirst(dataDirectory.count + 1)
+    }
+
+    private func link(_ paths: [String], under parent: String) throws(FileError) -> String {
+        let entry = try makeEntry(in: "\(parent)/\(Self.directoryName)")
+        do {
+            var directories: Set<String> = []
+            for path in paths { try link(path, to: "\(entry)/\(relative(path))", &directories) }
+            for directory in directories.sorted() { try files.syncDirectory(directory) }
+        } catch {
+            // The originals are all in place.
+            try? files.removeTree(entry)
+            throw error
+        }
+        return entry
+    }
+
+    private func link(
+        _ path: String,
+        to target: String,
+        _ directories: inout Set<String>
+    ) throws(FileError) {
+        guard files.exists(path) else { return }
+        if let names = try? files.list(path) {
+            for name in names { try link("\(path)/\(name)", to: "\(target)/\(name)", &directories) }
+            return
+        }
+        let directory = FileSystem.parent(of: target)
+        if directories.insert(directory).inserted { try files.createDirectory(directory) }
+        try files.link(path, to: target)
+    }
+
+    private func makeEntry(in root: String) throws(FileError) -> String {
+        try files.createDirectory(root)
+        let limit = try files.totalBytes(root) / Self.volumeShare
+        guard size(of: root) <= limit else {
+            throw FileError(
+                .tooLarge,
+                operation: "delete old entries to make space in the quarantine",
+                path: root
+            )
+        }
+        return try numbering.withLock { (_) throws(FileError) in
+            let last = try files.list(root).compactMap { UInt32($0) }.max() ?? 0
+            let digits = String(UInt64(last) + 1)
+            let entry =
+                "\(root)/\(String(repeating: "0", count: max(0, 4 - digits.count)))\(digits)"
+            try files.createDirectory(entry)
+            return entry
+        }
+    }
+
+    private func size(of path: String) -> Int {
+        guard files.exists(path) else { return 0 }
+        guard let names = try? files.list(path) else {
+            return (try? files.open(path, .read).size()) ?? 0
+        }
+        return names.reduce(0) { $0 + size(of: "\(path)/\($1)") }
+    }
+}
