@@ -14,7 +14,6 @@ import Platform
 struct DataDirectory {
     private static let lockName = ".lock"
     private static let metaName = "meta.properties"
-    private static let metaLimit = 64 << 10
 
     /// As they were when it was opened.
     let properties: DirectoryProperties
@@ -58,7 +57,7 @@ struct DataDirectory {
             try new.write(files)
             return DataDirectory(properties: new, isNew: true, lock: lock)
         }
-        let known = try read(path, files, newID)
+        var known = try DirectoryProperties.read(path + "/" + metaName, files)
         guard wanted == nil || wanted == known.clusterID else {
             throw DataDirectoryProblem(
                 "the data directory \(path) belongs to cluster \(known.clusterID), not to"
@@ -69,6 +68,11 @@ struct DataDirectory {
             throw DataDirectoryProblem(
                 "the data directory \(path) belongs to node \(known.nodeID), not to node \(nodeID)"
             )
+        }
+        // Made before directories had ids.
+        if known.directoryID == .zero {
+            known.directoryID = newID()
+            try known.write(files)
         }
         return DataDirectory(properties: known, isNew: false, lock: lock)
     }
@@ -97,15 +101,10 @@ struct DataDirectory {
 
     /// Directories may be there, for they may be disks of their own.
     private static func expectEmpty(_ path: String, _ files: FileSystem) throws {
-        if try holdsAnything(path + "/topics", files) {
+        for (name, content) in [("topics", "topics"), ("wal", "a write-ahead log")]
+        where try holdsAnything(path + "/" + name, files) {
             throw DataDirectoryProblem(
-                "\(path) has topics but no \(metaName): it is damaged or not a data directory"
-            )
-        }
-        if try holdsAnything(path + "/wal", files) {
-            throw DataDirectoryProblem(
-                "\(path) has a write-ahead log but no \(metaName): restore that file, or"
-                    + " have the cluster replace the node, and start it with an empty directory"
+                "\(path) has \(content) but no \(metaName). \(DirectoryProperties.remedy)"
             )
         }
     }
@@ -118,68 +117,12 @@ struct DataDirectory {
         return try files.list(path).contains { $0 != "lost+found" }
     }
 
-    private static func read(
-        _ path: String,
-        _ files: FileSystem,
-        _ newID: () -> KafkaUUID
-    ) throws -> DirectoryProperties {
-        let meta = path + "/" + metaName
-        let properties = try entries(meta, files)
-        let versions = DirectoryProperties.formatVersions
-        guard let version = properties["version"].flatMap({ Int($0) }), versions.contains(version)
-        else {
-            throw DataDirectoryProblem(
-                "\(meta) has format version \(properties["version"] ?? "none"); this program"
-                    + " knows \(versions.lowerBound) to \(versions.upperBound)"
-            )
-        }
-        guard let clusterID = properties["cluster.id"], let owner = properties["node.id"] else {
-            throw DataDirectoryProblem("\(meta) lacks cluster.id or node.id")
-        }
-        guard let nodeID = Int32(owner) else {
-            throw DataDirectoryProblem("\(meta): node.id is '\(owner)'")
-        }
-        let text = properties["directory.id"]
-        guard let directoryID = text.map({ KafkaUUID($0) }) ?? newID() else {
-            throw DataDirectoryProblem("\(meta): directory.id is '\(text ?? "")'")
-        }
-        let levelText = properties["feature.level"] ?? "\(FeatureLevel.initial)"
-        guard let level = Int16(levelText).flatMap(FeatureLevel.init(rawValue:)) else {
-            throw DataDirectoryProblem("\(meta): feature.level is '\(levelText)'")
-        }
-        let known = DirectoryProperties(
-            path: meta,
-            clusterID: clusterID,
-            nodeID: nodeID,
-            directoryID: directoryID,
-            isRegistered: properties["registered"] == "true",
-            featureLevel: level
-        )
-        // Made before directories had ids.
-        if text == nil { try known.write(files) }
-        return known
-    }
-
     /// A process that was killed may have left names that are not durable; from now on something is
     /// acknowledged that depends on them.
     private static func makeNamesDurable(_ path: String, _ files: FileSystem) throws(FileError) {
         try files.syncName(of: path)
         try files.syncDirectory(path)
         if files.exists(path + "/topics") { try files.syncDirectory(path + "/topics") }
-    }
-
-    private static func entries(_ path: String, _ files: FileSystem) throws -> [String: String] {
-        let bytes = try files.readAll(path, limit: metaLimit)
-        guard let text = bytes.withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
-            throw DataDirectoryProblem("\(path) is not text")
-        }
-        var properties: [String: String] = [:]
-        for line in text.split(separator: "\n") where !line.hasPrefix("#") {
-            let parts = line.split(separator: "=", maxSplits: 1)
-            guard parts.count == 2 else { throw DataDirectoryProblem("\(path): '\(line)'") }
-            properties[String(parts[0])] = String(parts[1])
-        }
-        return properties
     }
 }
 

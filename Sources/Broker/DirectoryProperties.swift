@@ -7,21 +7,26 @@ import Platform
 ///
 /// | key | |
 /// |---|---|
+/// | `checksum` | CRC-32C of all lines after it; first, so that it survives a cut; release 0.1.0 ignores it |
 /// | `version` | 1; 2 with `feature.level`, so that release 0.1.0 refuses the directory |
 /// | `cluster.id`, `node.id`, `directory.id` | whose directory it is |
 /// | `registered` | `true` before the node first serves |
 /// | `feature.level` | the finalized level, once it is above the initial one |
 struct DirectoryProperties: Sendable, Equatable {
     static let formatVersions = 1...2
+    private static let checksumKey = "checksum="
+    private static let maxBytes = 64 << 10
 
     /// Of the file.
     let path: String
     let clusterID: String
     let nodeID: Int32
-    let directoryID: KafkaUUID
+    var directoryID: KafkaUUID
     /// The cluster has taken the node in with this directory, which has a log since.
     var isRegistered = false
     var featureLevel = FeatureLevel.initial
+    /// Whether the file had one when it was read; it is always written.
+    var hasChecksum = true
 
     /// Replaces the file; returns once that is durable.
     func write(_ files: FileSystem) throws(FileError) {
@@ -34,7 +39,11 @@ struct DirectoryProperties: Sendable, Equatable {
             """
         if isRegistered { text += "registered=true\n" }
         if featureLevel > .initial { text += "feature.level=\(featureLevel)\n" }
-        try files.replaceAtomically(path, with: ByteSlice(text))
+        try files.replaceAtomically(path, with: ByteSlice(Self.checksumLine(text) + "\n" + text))
+    }
+
+    private static func checksumLine(_ text: String) -> String {
+        checksumKey + String(ByteSlice(text).withUnsafeBytes { CRC32C.checksum($0) }, radix: 16)
     }
 
     func write(_ files: FileSystem, on worker: Worker) async throws(FileError) {
@@ -42,5 +51,72 @@ struct DirectoryProperties: Sendable, Equatable {
             Result { () throws(FileError) in try write(files) }
         }
         try done.get()
+    }
+
+    /// Reads the file and changes nothing; the directory id is zero if the file predates those.
+    ///
+    /// - Throws: `FileError`, or ``DataDirectoryProblem`` if it is damaged or of a later version.
+    static func read(_ path: String, _ files: FileSystem) throws -> DirectoryProperties {
+        let (entries, hasChecksum) = try Self.entries(path, files)
+        func value<T>(_ key: String, default: T? = nil, _ parse: (String) -> T?) throws -> T {
+            guard let value = entries[key].map(parse) ?? `default` else {
+                throw damaged(path, "\(key) is missing or invalid")
+            }
+            return value
+        }
+        let version = try value("version") { Int($0) }
+        guard formatVersions.contains(version) else {
+            throw DataDirectoryProblem(
+                "\(path) has format version \(version); this program"
+                    + " knows \(formatVersions.lowerBound) to \(formatVersions.upperBound)"
+            )
+        }
+        return DirectoryProperties(
+            path: path,
+            clusterID: try value("cluster.id") { $0 },
+            nodeID: try value("node.id") { Int32($0) },
+            directoryID: try value("directory.id", default: KafkaUUID.zero) { KafkaUUID($0) },
+            isRegistered: try value("registered", default: false) { Bool($0) },
+            featureLevel: try value("feature.level", default: FeatureLevel.initial) {
+                Int16($0).flatMap(FeatureLevel.init(rawValue:))
+            },
+            hasChecksum: hasChecksum
+        )
+    }
+
+    private static func entries(
+        _ path: String,
+        _ files: FileSystem
+    ) throws -> (entries: [String: String], hasChecksum: Bool) {
+        let bytes = try files.readAll(path, limit: maxBytes)
+        guard let text = bytes.withUnsafeBytes({ String(validating: $0, as: UTF8.self) }) else {
+            throw damaged(path, "it is not text")
+        }
+        let hasChecksum = text.hasPrefix(checksumKey)
+        if hasChecksum {
+            let first = text.prefix { $0 != "\n" }
+            guard first == checksumLine(String(text.dropFirst(first.count + 1))) else {
+                throw damaged(path, "its checksum does not match")
+            }
+        }
+        var entries: [String: String] = [:]
+        for line in text.split(separator: "\n") where !line.hasPrefix("#") {
+            let parts = line.split(separator: "=", maxSplits: 1)
+            guard parts.count == 2 else { throw damaged(path, "a line is not key=value") }
+            entries[String(parts[0])] = String(parts[1])
+        }
+        return (entries, hasChecksum)
+    }
+
+    /// What to do about a file that is missing or damaged.
+    ///
+    /// It holds no vote and no record, so unlike the rest of a directory an older copy is safe.
+    static let remedy = """
+        Put back a copy of that file alone. Without one, run `chronik-server repair` on a standalone \
+        node; in a cluster, have the cluster replace the node, and start it with an empty directory
+        """
+
+    private static func damaged(_ path: String, _ finding: String) -> DataDirectoryProblem {
+        DataDirectoryProblem("\(path) is damaged: \(finding). \(remedy)")
     }
 }

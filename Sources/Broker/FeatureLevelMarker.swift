@@ -31,6 +31,8 @@ struct FeatureLevelMarker: Sendable {
     private func update(_ stored: DirectoryProperties) async -> DirectoryProperties? {
         var changed = stored
         changed.featureLevel = max(stored.featureLevel, published.current.featureLevel)
+        // Release 0.1.0 writes none.
+        changed.hasChecksum = true
         guard changed != stored else { return stored }
         do {
             try await changed.write(files, on: worker)

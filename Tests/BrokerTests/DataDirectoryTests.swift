@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import Platform
 import Simulator
@@ -42,7 +43,9 @@ import Testing
         do { _ = try open() }
         files.damage("/data/meta.properties") { bytes in
             let text = String(decoding: bytes, as: UTF8.self)
-            let lines = text.split(separator: "\n").filter { !$0.hasPrefix("directory.id") }
+            let lines = text.split(separator: "\n").dropFirst().filter {
+                !$0.hasPrefix("directory.id")
+            }
             bytes = Array((lines.joined(separator: "\n") + "\n").utf8)
         }
         do {
@@ -58,6 +61,29 @@ import Testing
             bytes = Array(String(decoding: bytes, as: UTF8.self).utf8.dropLast(3)) + [0x0A]
         }
         #expect(throws: DataDirectoryProblem.self) { try open() }
+    }
+
+    @Test func `no flipped bit and no cut passes for other properties`() throws {
+        var written = try open().properties
+        (written.isRegistered, written.featureLevel) = (true, .level2)
+        try written.write(files)
+        let intact = files.contents(written.path)
+        var variants = intact.indices.map { Array(intact[..<$0]) }
+        for bit in 0..<8 * intact.count {
+            variants.append(intact)
+            variants[variants.count - 1][bit / 8] ^= 1 << UInt8(bit % 8)
+        }
+        for variant in variants {
+            files.damage(written.path) { $0 = variant }
+            do {
+                var found = try DirectoryProperties.read(written.path, files)
+                // Only the checksum's own key was hit.
+                found.hasChecksum = true
+                #expect(found == written)
+            } catch {
+                #expect("\(error)".contains("replace the node"), "\(error)")
+            }
+        }
     }
 
     @Test func `a log without the file that says whose it is is refused`() throws {
