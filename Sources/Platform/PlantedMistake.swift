@@ -10,6 +10,10 @@ package enum PlantedMistake: Sendable {
     case syncErrorIgnored
     /// Recovery passes over the last record of each batch.
     case recoveryDropsRecords
+    /// Recovery does not notice that the oldest or the newest file of the log is missing.
+    case walBoundsIgnored
+    /// A replica that lost its segments starts over with an empty log, and votes.
+    case refilledReplicaVotes
     /// What a vote was given to is not kept.
     case voteForgotten
     /// No batch is taken for one that was sent before.

@@ -36,6 +36,8 @@ package final class GroupCommitWAL: Sendable {
     private let writer: GroupWriter
     /// There was no log before this one was opened.
     package let isNew: Bool
+    /// The names of damaged files without records, which were deleted when the log was opened.
+    package let discardedFiles: [String]
     private let intake: Mutex<Intake>
     private let visibleState = Atomic(State.writing.rawValue)
     private let inlineSync: Int64
@@ -50,13 +52,14 @@ package final class GroupCommitWAL: Sendable {
         workers: (writing: Worker, preparing: Worker),
         clock: any Clock,
         metrics: WALMetrics,
-        recovered: (files: RecoveredFiles, end: LogEnd),
-        isNew: Bool,
+        found: RecoveredLog?,
+        resumed: ResumedLog,
         generator: SeededGenerator
     ) {
         var generator = generator
         self.configuration = configuration
-        self.isNew = isNew
+        isNew = found == nil
+        discardedFiles = found?.discarded ?? []
         worker = workers.writing
         self.clock = clock
         self.metrics = metrics
@@ -69,7 +72,8 @@ package final class GroupCommitWAL: Sendable {
             preparer: workers.preparing,
             clock: clock,
             metrics: metrics,
-            found: recovered.files,
+            found: resumed.files,
+            bounds: resumed.bounds,
             generator: generator.fork()
         )
         writer = GroupWriter(
@@ -77,7 +81,7 @@ package final class GroupCommitWAL: Sendable {
             inventory: inventory,
             clock: clock,
             metrics: metrics,
-            end: recovered.end,
+            resuming: resumed,
             life: generator.next()
         )
         inventory.setAvailabilityHandler { [weak self] in self?.retry() }
@@ -115,17 +119,10 @@ package final class GroupCommitWAL: Sendable {
             throw .file(error)
         }
         let found = try WALRecovery.run(files, configuration.directory, onDamage, onRecord)
-        let recovered: (files: RecoveredFiles, end: LogEnd)
+        let resumed: ResumedLog
         do {
-            for name in try files.list(configuration.directory) where name.hasSuffix(".new") {
-                try files.remove(maker.path(name))
-            }
-            if let found {
-                recovered = found
-                try found.end.makeDurable()
-                try removeMarker(maker)
-            } else {
-                recovered = try begin(configuration, maker, salt: generator.next())
+            resumed = try (found ?? RecoveredLog()).resume(configuration, maker) {
+                generator.next()
             }
         } catch {
             throw .file(error)
@@ -136,35 +133,10 @@ package final class GroupCommitWAL: Sendable {
             workers: (worker, preparer),
             clock: clock,
             metrics: metrics,
-            recovered: recovered,
-            isNew: found == nil,
+            found: found,
+            resumed: resumed,
             generator: generator.fork()
         )
-    }
-
-    private static func removeMarker(_ maker: FileMaker) throws(FileError) {
-        let path = maker.path(FileName.cleanShutdown)
-        guard maker.files.exists(path) else { return }
-        try maker.files.remove(path)
-        try maker.files.syncDirectory(maker.directory)
-    }
-
-    private static func begin(
-        _ configuration: WALConfiguration,
-        _ maker: FileMaker,
-        salt: UInt64
-    ) throws(FileError) -> (files: RecoveredFiles, end: LogEnd) {
-        let size = max(WALBlock.roundedUp(configuration.firstFileBytes), 2 * WALBlock.size)
-        let file = try maker.make(sequence: 1, salt: salt, size: size, atMost: size)
-        let found = RecoveredFiles(live: [file], nextSequence: 2)
-        let end = LogEnd(
-            file: file,
-            offset: WALBlock.size,
-            nextNumber: 1,
-            lastBatch: WALBlock.size,
-            highestTerm: 0
-        )
-        return (found, end)
     }
 
     // MARK: Writing

@@ -85,6 +85,11 @@ package struct WALConfiguration: Sendable {
     /// A larger group is always the worker's.
     static let maxInlineBytes = 32 << 10
 
+    /// How far terms may rise before ``LogBounds`` are written again.
+    var termHeadroom: UInt64 = 64
+
+    func termLimit(above term: UInt64) -> UInt64 { term + min(termHeadroom, .max - term) }
+
     /// No batch may be larger; its place in a file is a 32-bit number.
     static let maxBatchBytes = 1 << 30
 }

@@ -74,7 +74,7 @@ import Testing
             }
         }
         print("damaged logs: \(passed) read past damage, \(refused) refused, \(plain) without")
-        #expect(passed > refused && refused > 0 && plain > 0)
+        #expect(passed > 0 && refused == 0 && plain > 0)
     }
 
     private enum Survival { case passed, refused, plain }
@@ -106,21 +106,16 @@ import Testing
         do throws(WALError) {
             try harness.open()
         } catch {
-            // The last file in use is what cannot be read, or where the log ended.
-            let last = image.batches.last?.path
-            #expect(
-                isHeadTouched
-                    && (path == last || path.hasSuffix("shutdown")
-                        || !image.batches.contains { $0.path == path }),
-                "\(note): \(error)"
-            )
+            Issue.record("\(note): \(error)")
             return .refused
         }
         #expect(harness.found == expected, note)
         let kept = Set(expected)
         let missing = image.records.filter { !kept.contains($0) }
         // Of a tail that is gone altogether nothing tells, but for a clean shutdown.
-        let isCut = Array(image.records.suffix(missing.count)) == missing && !image.isClean
+        let isCut =
+            Array(image.records.suffix(missing.count)) == missing && !image.isClean
+            && kind != "truncation"
         #expect(harness.damage.count <= 1, note)
         if harness.damage.isEmpty { #expect(missing.isEmpty || isCut, note) }
         if let last = harness.damage.last?.damage, let worst = harness.damage.first {
@@ -232,7 +227,12 @@ import Testing
         } catch {
             outcomes.refused += 1
             if case .rejected = error { Issue.record("wrong bytes served: \(error), \(note)") }
-            let mayRefuse = isHeadTouched || touched.dropLast().contains(true)
+            // A cut right behind the last batch may have taken another.
+            let isCutAtEnd = image.batches.last.map {
+                $0.path == path && after.count < before.count
+                    && after.count < WALBlock.roundedUp($0.range.upperBound) + BatchHeader.size
+            }
+            let mayRefuse = isHeadTouched || touched.dropLast().contains(true) || isCutAtEnd == true
             #expect(mayRefuse || (image.isClean && touched.contains(true)), note)
             return
         }
@@ -242,7 +242,7 @@ import Testing
             #expect(!touched.contains(true), note)
         } else {
             outcomes.cut += 1
-            #expect(!image.isClean, note)
+            #expect(!image.isClean && kind != "truncation", note)
             // All that is missing was hit: nothing intact was dropped.
             for (batch, isTouched) in zip(image.batches, touched)
             where batch.records.upperBound > harness.found.count {

@@ -25,7 +25,7 @@ import Testing
                 totalBytes: 4 * fileBytes
             )
             try harness.open()
-            #expect(harness.files.usedBytes <= 4 << 20)
+            #expect(harness.files.usedBytes <= 4 << 20 + 2 * WALBlock.size)
             #expect(harness.files.syncs <= 4)
             return harness.files.operations
         }
@@ -57,7 +57,7 @@ import Testing
         let harness = try begun()
         harness.files.capacity = harness.files.usedBytes + (1 << 20)
         for _ in 0..<120 { harness.write() }
-        #expect(harness.files.usedBytes == 1 << 20)
+        #expect(harness.files.usedBytes == 1 << 20 + 2 * WALBlock.size)
         #expect(harness.acknowledged == harness.submitted.count)
     }
 }

@@ -60,11 +60,11 @@ import Testing
         }
         for _ in 0..<100 { harness.write(2) }
         #expect(harness.acknowledged == 200)
-        #expect(harness.files.paths == ["/wal/" + FileName.log(1)])
+        #expect(harness.paths == ["/wal/" + FileName.log(1)])
         harness.files.failure = { _, _ in nil }
         harness.machine.clock.now += .seconds(1)
         for _ in 0..<100 { harness.write(2) }
-        #expect(harness.files.paths.count > 1)
+        #expect(harness.paths.count > 1)
         try harness.open()
         #expect(harness.found == Array(0..<400))
     }

@@ -25,7 +25,7 @@ import Testing
         #expect(harness.found.isEmpty)
         try harness.open()
         #expect(harness.found.isEmpty)
-        #expect(harness.files.paths == [file(1)])
+        #expect(harness.paths == [file(1)])
     }
 
     @Test func `a start reads large batches once, and a file that is not begun too`() throws {
@@ -111,20 +111,11 @@ import Testing
         #expect(harness.found == Array(0..<123))
     }
 
-    @Test func `a damaged marker is refused with its name`() throws {
+    @Test func `a damaged marker is discarded, and the log is read as after a crash`() throws {
         let harness = try someLog(3)
         #expect(harness.close() == nil)
         harness.files.change("/wal/clean-shutdown") { $0[20] ^= 1 }
-        #expect {
-            try harness.open()
-        } throws: { error in
-            guard case .damaged("/wal/clean-shutdown", _, _) = error as? WALError else {
-                return false
-            }
-            return true
-        }
-        try harness.files.remove("/wal/clean-shutdown")
-        try harness.open()
+        #expect(try harness.open().discardedFiles == ["clean-shutdown"])
         #expect(harness.found == Array(0..<6))
     }
 
@@ -166,7 +157,8 @@ import Testing
         let harness = LogHarness.roomy()
         try harness.open()
         for _ in 0..<4 { harness.write(2) }
-        let end = try lastPosition(harness).end
+        // What is left shows that no batch followed.
+        let end = WALBlock.roundedUp(try lastPosition(harness).end) + BatchHeader.size
         harness.files.change(file(1)) { $0.removeLast($0.count - end) }
         try harness.open()
         #expect(harness.found == Array(0..<8))

@@ -12,6 +12,7 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case walDiskFull = "wal-disk-full"
     case walPoisoned = "wal-poisoned"
     case walDamageReadOn = "wal-damage-read-on"
+    case walEndLost = "wal-end-lost"
     // Replicas.
     case voteGranted = "vote-granted"
     case electionWon = "election-won"
@@ -41,6 +42,7 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case recordsDeleted = "records-deleted"
     case partitionRemoved = "partition-removed"
     case partitionRetired = "partition-retired"
+    case replicaQuarantined = "replica-quarantined"
     // Coordinators and metadata.
     case coordinatorLoaded = "coordinator-loaded"
     case coordinatorUnloaded = "coordinator-unloaded"

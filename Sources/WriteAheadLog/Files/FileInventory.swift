@@ -17,6 +17,8 @@ final class FileInventory: Sendable {
         /// Bytes of the first of them that are not to be filled ahead any more.
         var filled = 0
         var releasing: [WALFile] = []
+        /// The bounds on disk permit releasing the files below this one.
+        var recordedOldest: UInt64 = 0
         var nextSequence: UInt64
         var generator: SeededGenerator
         var isPreparing = false
@@ -40,6 +42,7 @@ final class FileInventory: Sendable {
 
     private let configuration: WALConfiguration
     private let maker: FileMaker
+    private let bounds: BoundsFile?
     private let preparer: Worker
     private let clock: any Clock
     private let metrics: WALMetrics
@@ -59,11 +62,13 @@ final class FileInventory: Sendable {
         clock: any Clock,
         metrics: WALMetrics,
         found: RecoveredFiles,
+        bounds: BoundsFile?,
         generator: SeededGenerator
     ) {
         precondition(!found.live.isEmpty, "a log without a file")
         self.configuration = configuration
         self.maker = maker
+        self.bounds = bounds
         self.preparer = preparer
         self.clock = clock
         self.metrics = metrics
@@ -246,7 +251,7 @@ final class FileInventory: Sendable {
         while let file = state.withLock({ $0.nextToGiveBack() }) {
             // After an error the rest waits for the next release: never a hole in the sequence.
             let limit = configuration.fileBytes
-            guard let name = try? maker.setFree(file, atMost: limit) else {
+            guard let name = try? setFree(file, atMost: limit) else {
                 state.withLock { $0.isReleasing = false }
                 break
             }
@@ -264,6 +269,16 @@ final class FileInventory: Sendable {
         guard hasFreed else { return }
         state.withLock { $0.retryAt = .min }
         tellAvailable()
+    }
+
+    /// Updates the bounds first, once for all the files of a release.
+    private func setFree(_ file: WALFile, atMost limit: Int) throws(FileError) -> String {
+        let (recorded, oldest) = state.withLock { ($0.recordedOldest, $0.live[0].sequence) }
+        if file.sequence >= recorded {
+            try bounds?.record(oldest: oldest)
+            state.withLock { $0.recordedOldest = oldest }
+        }
+        return try maker.setFree(file, atMost: limit)
     }
 
     // MARK: Space

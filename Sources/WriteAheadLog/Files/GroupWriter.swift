@@ -21,6 +21,10 @@ final class GroupWriter: @unchecked Sendable {
     private(set) var nextNumber: UInt64
     private var highestTerm: UInt64
     private let life: UInt64
+    private let bounds: BoundsFile?
+    private var recordedTail: LogBounds.Tail
+    /// The size of `file` as of its last sync.
+    private var durableSize: Int
     /// What an fdatasync takes, in nanoseconds, averaged over the last few.
     private(set) var typicalSync = Int64.max
     /// The log has taken more of the disk since the last look.
@@ -31,17 +35,20 @@ final class GroupWriter: @unchecked Sendable {
         inventory: FileInventory,
         clock: any Clock,
         metrics: WALMetrics,
-        end: LogEnd,
+        resuming log: ResumedLog,
         life: UInt64
     ) {
         self.configuration = configuration
         self.inventory = inventory
         self.clock = clock
         self.metrics = metrics
-        file = end.file
-        self.end = end.offset
-        nextNumber = end.nextNumber
-        highestTerm = end.highestTerm
+        file = log.end.file
+        end = log.end.offset
+        nextNumber = log.end.nextNumber
+        highestTerm = log.end.highestTerm
+        bounds = log.bounds
+        recordedTail = log.tail
+        durableSize = log.tail.size
         self.life = life
     }
 
@@ -84,6 +91,7 @@ final class GroupWriter: @unchecked Sendable {
         let began = clock.monotonicNanoseconds
         let positions: [[WALPosition]]
         do {
+            try updateBounds()
             var encoder = BatchEncoder(maxWriteBytes: configuration.maxWriteBytes)
             positions = try encoder.write(group, as: &header, to: file, at: end)
         } catch {
@@ -93,7 +101,10 @@ final class GroupWriter: @unchecked Sendable {
         }
         do {
             let written = clock.monotonicNanoseconds
-            if configuration.syncs { try sync() }
+            if configuration.syncs {
+                try sync()
+                durableSize = file.capacity
+            }
             let durable = clock.monotonicNanoseconds
             observe(sync: durable - written)
             nextNumber += 1
@@ -109,6 +120,24 @@ final class GroupWriter: @unchecked Sendable {
         } catch {
             return .failed(error)
         }
+    }
+
+    /// Costs a sync per file, per growth and per `termHeadroom` terms, and nothing otherwise.
+    private func updateBounds() throws(FileError) {
+        guard
+            file.sequence != recordedTail.sequence || durableSize > recordedTail.size
+                || highestTerm > recordedTail.termLimit
+        else { return }
+        // Without syncs, no batch is known to be durable.
+        let tail = LogBounds.Tail(
+            sequence: file.sequence,
+            size: durableSize,
+            offset: configuration.syncs ? end : WALBlock.size,
+            nextNumber: configuration.syncs ? nextNumber : 0,
+            termLimit: configuration.termLimit(above: highestTerm)
+        )
+        try bounds?.record(tail)
+        recordedTail = tail
     }
 
     private func sync() throws(FileError) {
@@ -141,6 +170,7 @@ final class GroupWriter: @unchecked Sendable {
         if end > WALBlock.size {
             if let next = inventory.takeNext() {
                 file = next
+                durableSize = next.capacity
                 end = WALBlock.size
                 hasGrown = true
             } else {

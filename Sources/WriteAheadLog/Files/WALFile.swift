@@ -18,6 +18,9 @@ final class WALFile: Sendable {
     /// Up to here, writing needs no space that the disk might not have.
     var capacity: Int { size.load(ordering: .relaxed) }
 
+    /// Has the next sync make the size durable, also where the sync after a growth failed.
+    func rewriteSize() throws(FileError) { try file.truncate(to: try file.size()) }
+
     /// Makes room at the end, merely allocated: slower to sync than blocks written before.
     ///
     /// - Throws: the disk's refusal, with the file as it was.

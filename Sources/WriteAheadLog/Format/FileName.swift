@@ -6,12 +6,17 @@
 /// | `<sequence>.free` | nobody needs what it holds; to be recycled under a new sequence |
 /// | `<number>.new` | being filled with zeros; rubbish after a crash |
 /// | `clean-shutdown` | where the log ended when it was closed |
+/// | `bounds.new` | the oldest and the newest file in use; see ``LogBounds`` |
 enum FileName {
     static let cleanShutdown = "clean-shutdown"
+    static let bounds = "bounds.new"
 
     static func log(_ sequence: UInt64) -> String { hexadecimal(sequence) + ".wal" }
     static func free(_ sequence: UInt64) -> String { hexadecimal(sequence) + ".free" }
     static func new(_ number: UInt64) -> String { hexadecimal(number) + ".new" }
+
+    /// Whether the file was being prepared.
+    static func isUnfinished(_ name: String) -> Bool { name.hasSuffix(".new") && name != bounds }
 
     /// The sequence in the name of a log file; `nil` for any other name.
     static func sequence(of name: String) -> UInt64? {

@@ -47,25 +47,17 @@ struct CleanShutdownMarker: Equatable {
         highestTerm = bytes.loadLittleEndian(at: 32, as: UInt64.self)
     }
 
-    /// The marker in `directory`; `nil` when the log was not closed.
+    /// The marker in `directory`; `nil` when the log was not closed, or the marker is damaged.
     ///
-    /// - Throws: ``WALError/damaged(file:offset:remedy:)`` when it cannot be made out.
+    /// Without it the log is read as after a crash.
     static func read(_ files: FileSystem, _ directory: String) throws(WALError) -> Self? {
         let path = directory + "/" + FileName.cleanShutdown
         guard files.exists(path) else { return nil }
         do {
-            let bytes = try files.readAll(path, limit: WALBlock.size)
-            if let marker = Self(decoding: bytes) { return marker }
+            return Self(decoding: try files.readAll(path, limit: WALBlock.size))
         } catch {
             guard error.reason == .tooLarge else { throw .file(error) }
+            return nil
         }
-        throw .damaged(
-            file: path,
-            offset: 0,
-            remedy: """
-                it tells where the log ended when the node was stopped; without it the end of \
-                the log cannot be checked. If no file of the log was touched, remove this one
-                """
-        )
     }
 }

@@ -43,6 +43,7 @@ struct LogEnd {
             try file.file.write(UnsafeRawBufferPointer(start: piece.start, count: length), at: at)
             at += length
         }
+        try file.rewriteSize()
         try file.file.sync()
     }
 }
@@ -65,10 +66,12 @@ package struct WALDamage: Equatable, Sendable, CustomStringConvertible {
 /// | a later file goes on with exactly the number wanted here | the end of this file |
 /// | an intact batch header lies behind it, here or in a later file | damage |
 /// | the marker of a clean shutdown names another end | damage |
+/// | the ``LogBounds`` name a later batch, or a file that is missing or cut before here | damage |
 /// | nothing behind it | the end of the log; a torn batch here was never acknowledged |
 ///
 /// Damage is refused, unless there is somebody to tell: then reading goes on with the next intact
-/// batch. It is refused all the same where nothing behind it says how far terms had gone.
+/// batch. It is refused all the same where neither a later batch, the marker nor the bounds say how
+/// far terms had gone.
 package struct WALRecovery: ~Copyable {
     package typealias RecordHandler = (WALRecordHeader, ByteSlice, WALPosition) throws -> Void
     typealias DamageHandler = (WALDamage) throws -> Void
@@ -87,6 +90,9 @@ package struct WALRecovery: ~Copyable {
         var isBlank = false
     }
 
+    /// More than the batches that a file holds, so that no number of a lost batch is used again.
+    private static let lostBatchNumbers: UInt64 = 1 << 32
+
     private let files: FileSystem
     private let directory: String
     private let onDamage: DamageHandler?
@@ -97,6 +103,8 @@ package struct WALRecovery: ~Copyable {
     /// Damage that was found, but not yet what is behind it.
     private var damage: (path: String, offset: Int)?
     private var marker: CleanShutdownMarker?
+    private var bounds = LogBounds()
+    private var found = RecoveredLog()
 
     private init(
         _ files: FileSystem,
@@ -116,46 +124,75 @@ package struct WALRecovery: ~Copyable {
         _ directory: String,
         _ onDamage: DamageHandler?,
         _ onRecord: RecordHandler
-    ) throws(WALError) -> (files: RecoveredFiles, end: LogEnd)? {
+    ) throws(WALError) -> RecoveredLog? {
         try withoutActuallyEscaping(onRecord) { (onRecord) throws(WALError) in
             var recovery = WALRecovery(files, directory, onDamage, onRecord)
             return try recovery.run()
         }
     }
 
-    private mutating func run() throws(WALError) -> (files: RecoveredFiles, end: LogEnd)? {
+    private mutating func run() throws(WALError) -> RecoveredLog? {
         let names: [String]
         do {
             names = try files.list(directory)
+            bounds = try LogBounds.read(files, directory)
         } catch {
             throw .file(error)
         }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .walBoundsIgnored { bounds = LogBounds() }
+        #endif
         marker = try CleanShutdownMarker.read(files, directory)
-        for name in names where FileName.sequence(of: name) != nil {
-            try inPlace(directory + "/" + name) { (recovery) throws in try recovery.read(name) }
+        if marker == nil, names.contains(FileName.cleanShutdown) {
+            found.discarded.append(FileName.cleanShutdown)
         }
-        guard !places.isEmpty else {
-            guard marker == nil else { throw missingEnd }
-            return nil
+        let sequences = names.compactMap(FileName.sequence)
+        guard let first = sequences.first ?? newestInUse else { return nil }
+        found.oldest = min(first, bounds.oldest ?? first, newestInUse ?? first)
+        if let oldest = bounds.oldest, oldest < first {
+            try note(damageIn: path(of: oldest), at: 0)
         }
-        if !isAtMarker { try inPlace(directory) { (recovery) throws in try recovery.searchEnd() } }
-        let last = lastPlace
-        if let unreadable = places[last...].first(where: \.isUnreadable) {
-            throw Self.damaged(unreadable.path, 0)
+        for sequence in sequences {
+            try inPlace(path(of: sequence)) { (recovery) throws in try recovery.read(sequence) }
         }
-        var found = RecoveredFiles()
-        found.live = places[...last].map(\.file)
-        found.next = places[(last + 1)...].map(\.file)
-        found.free = names.filter { $0.hasSuffix(".free") }
-        found.nextSequence = (places.last?.file.sequence ?? 0) + 1
-        let end = LogEnd(
-            file: places[last].file,
-            offset: places[last].offset,
-            nextNumber: expected ?? 1,
-            lastBatch: places[last].lastBatch,
-            highestTerm: highestTerm
+        try inPlace(directory) { (recovery) throws in try recovery.searchEnd() }
+        let last = try placeToContinue()
+        let live = last.map { $0 + 1 } ?? places.count
+        found.files = RecoveredFiles(
+            live: places[..<live].map(\.file),
+            next: places[live...].map(\.file),
+            free: names.filter { $0.hasSuffix(".free") },
+            nextSequence: max(places.last?.file.sequence ?? 0, newestInUse ?? 0) + 1
         )
-        return (found, end)
+        found.end = last.map { (places[$0].offset, places[$0].lastBatch) }
+        found.nextNumber = expected ?? 1
+        found.highestTerm = highestTerm
+        return found
+    }
+
+    /// Where the next batch goes; `nil`: into a new file.
+    ///
+    /// After a lost end the remains stay before it, so that each start reports the damage again.
+    private func placeToContinue() throws(WALError) -> Int? {
+        guard found.isEndLost else {
+            if let unreadable = places[lastPlace...].first(where: \.isUnreadable) {
+                throw damaged(unreadable.path, 0)
+            }
+            return lastPlace
+        }
+        let last = places.count - 1
+        guard last > lastPlace, !places[last].isUnreadable,
+            places[last].file.sequence >= newestInUse ?? 0
+        else { return nil }
+        return last
+    }
+
+    private func path(of sequence: UInt64) -> String { directory + "/" + FileName.log(sequence) }
+
+    /// No later file has a batch; `nil` if neither the marker nor the bounds are there to say so.
+    private var newestInUse: UInt64? {
+        [marker?.sequence, bounds.tail?.sequence].compactMap { $0 }.max()
+            .map { min($0, FileHeader.maxSequence) }
     }
 
     private mutating func inPlace(
@@ -177,7 +214,7 @@ package struct WALRecovery: ~Copyable {
     private var lastPlace: Int { places.lastIndex { $0.hasBatches } ?? 0 }
 
     private var isAtMarker: Bool {
-        guard let marker else { return false }
+        guard let marker, !places.isEmpty else { return false }
         let last = places[lastPlace]
         return marker.sequence == last.file.sequence && marker.offset == UInt64(last.offset)
             && marker.nextNumber == expected ?? 1
@@ -185,9 +222,8 @@ package struct WALRecovery: ~Copyable {
 
     // MARK: One file
 
-    private mutating func read(_ name: String) throws {
-        let path = directory + "/" + name
-        let sequence = FileName.sequence(of: name) ?? 0
+    private mutating func read(_ sequence: UInt64) throws {
+        let path = path(of: sequence)
         let file = try files.open(path, .readWrite, direct: true)
         switch try BatchScanner.open(file) {
         case .unknownVersion(let version):
@@ -198,6 +234,10 @@ package struct WALRecovery: ~Copyable {
             places.append(Place(file: place, path: path))
             try readOn(&scanner)
         default:
+            if let newestInUse, sequence > newestInUse {
+                found.discarded.append(FileName.log(sequence))
+                return
+            }
             try note(damageIn: path, at: 0)
             // Kept in its turn, so that it is given back with its neighbours.
             let header = FileHeader(sequence: sequence, checksum: 0)
@@ -266,7 +306,7 @@ package struct WALRecovery: ~Copyable {
     private mutating func search(_ index: Int) throws {
         guard !places[index].isUnreadable, !places[index].isBlank else { return }
         guard case .scanner(var scanner) = try BatchScanner.open(places[index].file.file) else {
-            throw Self.damaged(places[index].path, 0)
+            throw damaged(places[index].path, 0)
         }
         try search(index, &scanner)
     }
@@ -303,27 +343,91 @@ package struct WALRecovery: ~Copyable {
     }
 
     private mutating func searchEnd() throws {
-        for index in lastPlace..<places.count { try search(index) }
-        if let marker, !isAtMarker {
-            let last = places[lastPlace]
-            guard let index = places.firstIndex(where: { $0.file.sequence == marker.sequence }),
-                index >= lastPlace, !places[index].isUnreadable,
-                marker.offset >= UInt64(places[index].offset), marker.offset < 1 << 32,
-                WALBlock.roundedDown(Int(marker.offset)) == Int(marker.offset),
-                marker.nextNumber > expected ?? 1, onDamage != nil
-            else { throw missingEnd }
-            try note(damageIn: last.path, at: last.offset)
-            highestTerm = max(highestTerm, marker.highestTerm)
-            expected = marker.nextNumber
-            places[index].offset = Int(marker.offset)
-            places[index].lastBatch = Int(marker.offset)
-            places[index].hasBatches = true
+        if !isAtMarker {
+            for index in lastPlace..<places.count { try search(index) }
+        }
+        if let marker {
+            if !isAtMarker { try skip(to: marker) }
+        } else if let tail = bounds.tail, let (path, offset) = try firstLost(before: tail) {
+            try loseEnd(in: path, at: offset, nextNumber: tail.nextNumber, term: tail.termLimit)
         }
         try tellDamage()
     }
 
+    /// The log ends before the marker of its clean shutdown.
+    private mutating func skip(to marker: CleanShutdownMarker) throws(WALError) {
+        guard onDamage != nil, marker.nextNumber > expected ?? 1 else { throw missingEnd }
+        guard let index = readablePlace(marker.sequence) else {
+            guard !hasBatches(behind: marker.sequence) else { throw missingEnd }
+            return try loseEnd(
+                in: path(of: marker.sequence),
+                at: 0,
+                nextNumber: marker.nextNumber,
+                term: marker.highestTerm
+            )
+        }
+        guard index >= lastPlace, marker.offset >= UInt64(places[index].offset),
+            marker.offset < 1 << 32, WALBlock.roundedDown(Int(marker.offset)) == Int(marker.offset)
+        else { throw missingEnd }
+        let last = places[lastPlace]
+        try note(damageIn: last.path, at: last.offset)
+        highestTerm = max(highestTerm, marker.highestTerm)
+        expected = marker.nextNumber
+        places[index].offset = Int(marker.offset)
+        places[index].lastBatch = Int(marker.offset)
+        places[index].hasBatches = true
+    }
+
+    private func readablePlace(_ sequence: UInt64) -> Int? {
+        places.firstIndex { $0.file.sequence == sequence && !$0.isUnreadable }
+    }
+
+    private func hasBatches(behind sequence: UInt64) -> Bool {
+        places.contains { $0.hasBatches && $0.file.sequence > sequence }
+    }
+
+    /// Where batches are missing that the bounds prove or permit; `nil` if none are.
+    private func firstLost(before tail: LogBounds.Tail) throws -> (path: String, offset: Int)? {
+        // Bounds that a later batch contradicts are an old copy, and prove nothing.
+        guard !hasBatches(behind: tail.sequence) else { return nil }
+        guard let index = readablePlace(tail.sequence) else { return (path(of: tail.sequence), 0) }
+        if try isCut(places[index], from: tail.size) {
+            return (places[index].path, places[index].offset)
+        }
+        // A log without any batch is intact only as one file that was never written.
+        let endsEarly =
+            expected.map { $0 < tail.nextNumber }
+            ?? (damage != nil || index > 0 || tail.offset > WALBlock.size)
+        return endsEarly ? (places[lastPlace].path, places[lastPlace].offset) : nil
+    }
+
+    /// Whether the file is too short to show that no whole batch follows its last one.
+    private func isCut(_ place: Place, from size: Int) throws -> Bool {
+        guard try place.file.file.size() < size,
+            case .scanner(var scanner) = try BatchScanner.open(place.file.file)
+        else { return false }
+        let length = try scanner.batchHeader(at: place.offset)?.length ?? BatchHeader.size
+        return place.offset + length > scanner.size
+    }
+
+    /// An unknown number of batches is lost, none with a term above `term`.
+    private mutating func loseEnd(
+        in path: String,
+        at offset: Int,
+        nextNumber: UInt64,
+        term: UInt64
+    ) throws(WALError) {
+        try note(damageIn: path, at: offset)
+        CoverageMark.walEndLost.hit()
+        highestTerm = max(highestTerm, term)
+        let next = max(expected ?? 1, nextNumber)
+        guard next < BatchHeader.maxNumber / 2 else { throw damaged(path, offset) }
+        expected = next + Self.lostBatchNumbers
+        found.isEndLost = true
+    }
+
     private mutating func note(damageIn path: String, at offset: Int) throws(WALError) {
-        guard onDamage != nil else { throw Self.damaged(path, offset) }
+        guard onDamage != nil else { throw damaged(path, offset) }
         if damage == nil { damage = (path, offset) }
     }
 
@@ -336,18 +440,25 @@ package struct WALRecovery: ~Copyable {
 
     private var missingEnd: WALError {
         let name = marker.map { FileName.log($0.sequence) } ?? FileName.cleanShutdown
-        return Self.damaged(directory + "/" + name, Int(clamping: marker?.offset ?? 0))
+        return damaged(directory + "/" + name, Int(clamping: marker?.offset ?? 0))
     }
 
-    private static func damaged(_ path: String, _ offset: Int) -> WALError {
-        .damaged(
+    private func damaged(_ path: String, _ offset: Int) -> WALError {
+        let finding =
+            files.exists(path)
+            ? "acknowledged data may be missing here"
+            : "the file is missing, and with it acknowledged data"
+        // Only a standalone broker has no peers to repair it.
+        let remedy =
+            onDamage == nil
+            ? "Undo the change to the file, or run `chronik-server repair`, which shows what would"
+                + " be lost"
+            : "Have the cluster replace this node, and start it with an empty directory; an older"
+                + " copy of the directory is not safe"
+        return .damaged(
             file: path,
             offset: offset,
-            remedy: """
-                data that was acknowledged is missing here, so nothing was changed. Restore the \
-                directory from a copy; in a cluster, replace this node, and start it with an empty \
-                directory
-                """
+            remedy: "\(finding), so nothing was changed. \(remedy)"
         )
     }
 }

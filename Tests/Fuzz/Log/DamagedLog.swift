@@ -25,29 +25,37 @@ enum DamagedLog {
             return path.hasSuffix(FileName.cleanShutdown)
                 ? before != after : before.prefix(36) != after.prefix(36)
         }
+        let isCut = paths.contains { files.contents($0).count < image.files.contents($0).count }
+        let marker = "/wal/" + FileName.cleanShutdown
+        let isEndKnown = image.isClean && files.contents(marker) == image.files.contents(marker)
         let life: LogLife
         do throws(WALError) {
             life = try LogLife(files)
         } catch {
             require(
-                isHeadTouched || touched.dropLast().contains(true)
+                isHeadTouched || isCut || touched.dropLast().contains(true)
                     || (image.isClean && touched.contains(true)),
                 "refused, but no more than a tail was torn: \(error)"
             )
             return
         }
-        check(life.found, of: image, touched)
+        check(life.found, of: image, touched, isEndKnown: isEndKnown)
         life.checkGoesOn(files, closing: image.isClean)
     }
 
-    private static func check(_ found: [FoundRecord], of image: LogImage, _ touched: [Bool]) {
+    private static func check(
+        _ found: [FoundRecord],
+        of image: LogImage,
+        _ touched: [Bool],
+        isEndKnown: Bool
+    ) {
         require(found.count <= image.records.count, "\(found.count) of \(image.records.count)")
         require(Array(image.records.prefix(found.count)) == found, "wrong records")
         guard found.count < image.records.count else {
             require(!touched.contains(true), "all records, of damaged batches too")
             return
         }
-        require(!image.isClean, "cut, though the end was known")
+        require(!isEndKnown, "cut, though the end was known")
         for (batch, isTouched) in zip(image.batches, touched)
         where batch.records.upperBound > found.count {
             require(

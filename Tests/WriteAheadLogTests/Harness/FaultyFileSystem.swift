@@ -199,6 +199,7 @@ private final class Node {
             write.bytes.withUnsafeBytes { Self.put($0, at: write.offset, into: &durable) }
         }
         if durable.count > bytes.count { durable.removeLast(durable.count - bytes.count) }
+        durable += [UInt8](repeating: 0, count: bytes.count - durable.count)
         unsynced = []
     }
 

@@ -45,6 +45,8 @@ final class LogHarness: @unchecked Sendable {
         harness.configuration.fileBytes = 1 << 20
         harness.configuration.firstFileBytes = 1 << 20
         harness.configuration.totalBytes = 4 << 20
+        // The terms of test records are random, and would each have the bounds written.
+        harness.configuration.termHeadroom = .max
         return harness
     }
 
@@ -83,8 +85,13 @@ final class LogHarness: @unchecked Sendable {
 
     /// Of the files whose names end so, in the order of their names.
     func sizes(_ suffix: String) -> [Int] {
-        files.paths.filter { $0.hasSuffix(suffix) }.sorted().map { files.contents($0).count }
+        paths.filter { $0.hasSuffix(suffix) }.map { files.contents($0).count }
     }
+
+    /// All files but the bounds.
+    var paths: [String] { files.paths.filter { $0 != Self.boundsPath } }
+
+    static let boundsPath = "/wal/" + FileName.bounds
 
     /// Hands over records that were never handed over before.
     func submit(_ count: Int = 1) {
