@@ -163,8 +163,16 @@ struct NodeBoot {
             published: published,
             leaders: environment.leaders
         )
-        let gate = ProduceGate(wal)
-        let relief = LogRelief(loop: loop, shards: shards, wal: wal, gate: gate, log: log)
+        let reclaimer = WALReclaimer(wal: wal, managers: shards.map(\.manager), logger: log)
+        let gate = ProduceGate(
+            wal: wal,
+            reclaimer: reclaimer,
+            budget: environment.budget,
+            // In a cluster the leaderships move away then, and clients must learn of it.
+            stallTimeout: link == nil
+                ? ProduceGate.standaloneStallTimeout : DiskMonitor.stuckTimeout,
+            metrics: metrics
+        )
         let follower = TopologyFollower(
             loop: loop,
             nodeID: settings.broker.nodeID,
@@ -173,7 +181,7 @@ struct NodeBoot {
             staticConfigs: settings.broker.brokerConfigs,
             groups: groups,
             leaders: environment.leaders,
-            relief: relief,
+            reclaimer: reclaimer,
             log: log,
             recovered: recovered,
             isCurrent: { [weak metadata] in await metadata?.isCurrent() ?? true }
@@ -295,8 +303,8 @@ struct NodeBoot {
         await follower.startAll(in: image, mayBeOld: mayBeOld)
         // Leaders fill the log from now on, however long registering takes. But a damaged file is all
         // that tells of what groups may have lost which the metadata does not name yet.
-        let relievesEarly = link != nil && recovered.damage.isEmpty
-        if relievesEarly { await follower.beginRelief() }
+        let reclaimsEarly = link != nil && recovered.damage.isEmpty
+        if reclaimsEarly { await follower.startReclaiming() }
         let raft = link?.advertised ?? SocketAddress(host: "localhost", port: 0)
         let registration = BrokerRegistration(
             id: nodeID,
@@ -323,7 +331,7 @@ struct NodeBoot {
         if link == nil {
             await environment.leaders.waitForLeaders(of: published.current.allGroups, in: published)
         }
-        if !relievesEarly { await follower.beginRelief() }
+        if !reclaimsEarly { await follower.startReclaiming() }
     }
 
     /// From now on a start that finds nothing of the metadata knows that the log is lost.

@@ -212,7 +212,7 @@ package final class GroupCommitWAL: Sendable {
         case .durable(let positions):
             let isShort = !writer.hasReserve { intake.withLock { $0.bytes } }
             // The writer is the next one's as soon as the intake knows.
-            let mustAsk = writer.takeHasGrown() || (isShort && !self.isShort)
+            let mustAsk = writer.takeHasGrown() || (isShort && pressure < .diskLow)
             setState(isShort ? .short : .writing)
             typicalSync.store(writer.typicalSync, ordering: .relaxed)
             Self.complete(group) { .success(positions[$0]) }
@@ -220,7 +220,7 @@ package final class GroupCommitWAL: Sendable {
             perform(intake.withLock { $0.committed(group, isShort: isShort, now: now) }) { _ in }
             if mustAsk { askForSpace() }
         case .full(let error):
-            let mustAsk = !isShort
+            let mustAsk = pressure < .diskLow
             setState(.full)
             let retry = intake.withLock { $0.isClosing ? nil : $0.stall(group) }
             guard let retry else {
@@ -272,32 +272,12 @@ package final class GroupCommitWAL: Sendable {
         State(rawValue: visibleState.load(ordering: .relaxed)) ?? .poisoned
     }
 
-    /// The disk has no room; what is submitted waits until it has.
-    package var isFull: Bool { state == .full }
-
-    /// The disk has no room beyond a reserve: only what makes room, or takes next to none, is to be
-    /// submitted.
-    package var isShort: Bool {
-        let state = state
-        return state == .short || state == .full
-    }
-
     package var isPoisoned: Bool { state == .poisoned }
 
     /// Has `handler` called, on any thread, once the log is poisoned.
     package func onPoisoned(_ handler: @escaping @Sendable () -> Void) {
         poisonHandler.withLock { $0.call = handler }
         if isPoisoned { handler() }
-    }
-
-    /// As many files are in use as the log may have: take in nothing more until some are given back.
-    ///
-    /// Never of a poisoned log: it takes nothing in, and waiting would not help.
-    package var isOverLimit: Bool { !isPoisoned && inventory.excessBytes > 0 }
-
-    /// An eighth over the limit: whoever was let in before it was noticed has come.
-    package var isPastLimit: Bool {
-        !isPoisoned && inventory.excessBytes > configuration.totalBytes / 8
     }
 
     /// What may be written again at the limit, so that files can be given back: up to as much as the
@@ -307,12 +287,9 @@ package final class GroupCommitWAL: Sendable {
     /// Bytes that may be written again at once, for the disk's sake: where no next file can be made,
     /// what surely fits into the one in use, and nothing of the last room, which is for others.
     package var roomToMove: Int {
-        if isShort { return 0 }
+        if pressure >= .diskLow { return 0 }
         return inventory.cannotMakeNext ? configuration.reserveBytes / 2 : .max
     }
-
-    /// Even what cannot be put off takes more than a quarter over the limit.
-    package var isFarOverLimit: Bool { inventory.excessBytes > configuration.totalBytes / 4 }
 
     private func setState(_ state: State) {
         if visibleState.load(ordering: .relaxed) != state.rawValue {
@@ -333,7 +310,7 @@ package final class GroupCommitWAL: Sendable {
     }
 
     private func askForSpace() {
-        guard let below = inventory.pressure(onFullDisk: isShort),
+        guard let below = inventory.pressure(onFullDisk: pressure >= .diskLow),
             let handler = pressureHandler.withLock({ $0.call })
         else { return }
         handler(below)
@@ -342,7 +319,7 @@ package final class GroupCommitWAL: Sendable {
     /// Says that nobody needs the files below `file` any more; callable from any thread.
     package func release(before file: UInt64) {
         // Over the limit no file may be begun, so nothing else would ask again.
-        if inventory.release(before: file) && isOverLimit {
+        if inventory.release(before: file) && inventory.excessBytes > 0 {
             worker.execute { [self] in askForSpace() }
         }
     }
@@ -350,7 +327,7 @@ package final class GroupCommitWAL: Sendable {
     /// Sequence of the oldest file in use.
     package var oldestFile: UInt64 { inventory.oldestSequence }
 
-    /// Size of the files it may have; see ``isOverLimit``.
+    /// Size of the files it may have; see ``WritePressure/walAtLimit``.
     package var totalBytes: Int { configuration.totalBytes }
 
     /// Size of the files in use.

@@ -221,10 +221,11 @@ import WriteAheadLog
         cluster.run(100)
         try empty.flush()
         try empty.on { shard in
-            await shard.relieve(below: 2)
-            shard.environment.wal.release(before: 2)
+            let wal = shard.environment.wal
+            shard.manager.reclaim(below: 2) { wal.release(before: $0) }
         }
         cluster.run(1_000)
+        #expect(empty.shard?.environment.wal.oldestFile == 2)
         empty.cutPower()
         empty.damage = { try $0.removeTree("/data/topics/orders-0") }
         for node in [empty, leader, other] { try node.start() }

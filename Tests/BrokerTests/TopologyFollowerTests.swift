@@ -55,13 +55,7 @@ import WriteAheadLog
             staticConfigs: [:],
             groups: GroupService(loops: [], published: published, leaders: leaders),
             leaders: leaders,
-            relief: LogRelief(
-                loop: shard.loop,
-                shards: [shard],
-                wal: wal,
-                gate: ProduceGate(wal),
-                log: log
-            ),
+            reclaimer: WALReclaimer(wal: wal, managers: [shard.manager], logger: log),
             log: log,
             recovered: recovered,
             isCurrent: { true }

@@ -65,7 +65,7 @@ import WriteAheadLog
             try cluster.write(1, "b", String(repeating: "x", count: 20_000))
             try node.compact()
             try node.on { [wal = node.wal] _ in
-                node.manager(of: 1).relieve(below: position.file + 1) { wal?.release(before: $0) }
+                node.manager(of: 1).reclaim(below: position.file + 1) { wal?.release(before: $0) }
             }
             cluster.run(100)
         }

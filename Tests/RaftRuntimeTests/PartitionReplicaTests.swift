@@ -159,14 +159,14 @@ import WriteAheadLog
         try replica.propose(set("a"))
         machine.settle()
         try replicas.restart()
-        var isShort = true
-        replicas.manager.isThrottled = { isShort }
+        struct FullCache: WritePressureSource { let pressure = WritePressure.cacheFull }
+        replicas.manager.memory = FullCache()
         let state = MemoryStateMachine()
         _ = try replicas.start(5, state)
         machine.loop.fireTimers()
         machine.settle()
         #expect(state.values.isEmpty)
-        isShort = false
+        replicas.manager.memory = nil
         machine.loop.fireTimers()
         machine.settle()
         #expect(state.values == ["a": "v"])

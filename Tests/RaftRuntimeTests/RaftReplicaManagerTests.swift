@@ -79,12 +79,12 @@ import WriteAheadLog
         }
         #expect(idle.storage.oldestFile == 1)
         let wanted: UInt64 = 3
-        var relieved: [UInt64] = []
+        var needed: [UInt64] = []
         idle.script.onReleaseWanted = { idle.truncatePrefix(through: idle.info.applied) }
         busy.script.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
-        replicas.manager.relieve(below: wanted) { relieved.append($0) }
+        replicas.manager.reclaim(below: wanted) { needed.append($0) }
         machine.settle()
-        #expect(relieved.count == 1 && relieved.allSatisfy { $0 >= wanted })
+        #expect(needed.last == wanted)
         replicas.wal.release(before: wanted)
         machine.settle()
         #expect(replicas.wal.oldestFile >= wanted)
@@ -97,16 +97,17 @@ import WriteAheadLog
         #expect(again.info.term == Term(1) && again.storage.lastIndex == LogIndex(1))
     }
 
-    @Test func `nobody is relieved while a group still needs the file`() throws {
+    @Test func `a file is reported as needed until its last group has left it`() throws {
         let replica = try replicas.start(1)
         try replica.propose(set("a"))
         machine.settle()
-        var relieved: [UInt64] = []
-        replicas.manager.relieve(below: 2) { relieved.append($0) }
+        var needed: [UInt64] = []
+        replicas.manager.reclaim(below: 2) { needed.append($0) }
         machine.settle()
-        #expect(relieved.isEmpty)
+        #expect(needed == [1])
         replica.stop()
-        #expect(relieved == [.max])
+        machine.settle()
+        #expect(needed == [1, 2])
     }
 
     @Test func `an entry that nobody is there to commit does not keep files`() throws {
@@ -143,10 +144,10 @@ import WriteAheadLog
         busy.script.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
         let wanted: UInt64 = 3
         #expect(stuck.storage.oldestFile < wanted)
-        var relieved: [UInt64] = []
-        replicas.manager.relieve(below: wanted) { relieved.append($0) }
+        var needed: [UInt64] = []
+        replicas.manager.reclaim(below: wanted) { needed.append($0) }
         machine.settle()
-        #expect(relieved.count == 1 && relieved.allSatisfy { $0 >= wanted })
+        #expect(needed.last == wanted)
         replicas.wal.release(before: wanted)
         machine.settle()
         #expect(replicas.wal.oldestFile >= wanted)
@@ -155,19 +156,6 @@ import WriteAheadLog
         let again = try replicas.start(1, leads: false)
         #expect(again.info.term == Term(4))
         #expect(try again.storage.term(at: LogIndex(1)) == Term(4))
-    }
-
-    @Test func `all who ask for room are answered`() throws {
-        let replica = try replicas.start(1)
-        try replica.propose(set("a"))
-        machine.settle()
-        var relieved: [String] = []
-        replicas.manager.relieve(below: 2) { _ in relieved.append("first") }
-        replicas.manager.relieve(below: 3) { _ in relieved.append("second") }
-        machine.settle()
-        #expect(relieved.isEmpty)
-        replica.stop()
-        #expect(relieved == ["first", "second"])
     }
 
     @Test func `a replica must be a member of its group`() throws {

@@ -191,11 +191,11 @@ import Testing
         while asked.isEmpty { harness.write(3) }
         #expect(log.liveBytes > harness.configuration.totalBytes / 3)
         #expect(asked[0] > 1)
-        #expect(!log.isOverLimit)
-        while !log.isOverLimit { harness.write(3) }
+        #expect(log.pressure < .walAtLimit)
+        while log.pressure < .walAtLimit { harness.write(3) }
         log.release(before: asked.last ?? 0)
         harness.machine.settle()
-        #expect(!log.isOverLimit)
+        #expect(log.pressure < .walAtLimit)
         // Files beyond the limit were removed and not kept.
         #expect(harness.files.usedBytes <= harness.configuration.totalBytes + 64 << 10)
     }
@@ -205,21 +205,21 @@ import Testing
         let log = try harness.open()
         nonisolated(unsafe) var asked: [UInt64] = []
         log.onPressure { asked.append($0) }
-        while !log.isOverLimit { harness.write(3) }
+        while log.pressure < .walAtLimit { harness.write(3) }
         // So far over that giving back half of the files is not enough.
         for _ in 0..<200 { harness.write(3) }
         var asks = 0
-        while log.isOverLimit {
+        while log.pressure >= .walAtLimit {
             let below = try #require(asked.last)
             asked = []
             log.release(before: below)
             harness.machine.settle()
             asks += 1
-            #expect(!asked.isEmpty || !log.isOverLimit)
+            #expect(!asked.isEmpty || log.pressure < .walAtLimit)
             guard !asked.isEmpty else { break }
         }
         #expect(asks > 1)
-        #expect(!log.isOverLimit)
+        #expect(log.pressure < .walAtLimit)
     }
 
     @Test func `a full disk loses nothing, says so, and recovers when space returns`() throws {
@@ -227,7 +227,7 @@ import Testing
         let log = try harness.open()
         harness.write(2)
         harness.files.capacity = harness.files.usedBytes
-        while !log.isFull {
+        while log.pressure < .diskFull {
             harness.submit(2)
             harness.machine.drain()
         }
@@ -239,7 +239,7 @@ import Testing
         harness.files.capacity = .max
         harness.machine.settle()
         #expect(harness.acknowledged == harness.submitted.count)
-        #expect(!log.isFull)
+        #expect(log.pressure < .diskFull)
         let all = harness.submitted
         try harness.open()
         #expect(harness.found == all)
@@ -252,22 +252,22 @@ import Testing
         let log = try harness.open()
         harness.write(2)
         harness.files.capacity = harness.files.usedBytes + 64 << 10
-        while !log.isShort {
+        while log.pressure < .diskLow {
             harness.submit(2)
             harness.machine.drain()
         }
-        #expect(!log.isFull)
+        #expect(log.pressure < .diskFull)
         // What is left is for those who need it.
         let small = harness.configuration.growthBytes / WALBlock.size - 1
         for _ in 0..<small {
             harness.submit(1)
             harness.machine.drain()
         }
-        #expect(!log.isFull && log.isShort)
+        #expect(log.pressure == .diskLow)
         #expect(harness.acknowledged == harness.submitted.count)
         harness.files.capacity = .max
         harness.machine.settle()
-        #expect(!log.isShort)
+        #expect(log.pressure < .diskLow)
     }
 
     @Test func `released files let a log on a full disk go on at once`() throws {
@@ -275,14 +275,14 @@ import Testing
         let log = try harness.open()
         for _ in 0..<60 { harness.write(2) }
         harness.files.capacity = harness.files.usedBytes
-        while !log.isFull {
+        while log.pressure < .diskFull {
             harness.submit(2)
             harness.machine.drain()
         }
         let now = harness.machine.clock.now
         log.release(before: try #require(harness.positions[harness.acknowledged - 1]).file)
         harness.machine.drain()
-        #expect(!log.isFull)
+        #expect(log.pressure < .diskFull)
         #expect(harness.machine.clock.now == now)
     }
 
@@ -291,7 +291,7 @@ import Testing
         let log = try harness.open()
         harness.write(2)
         harness.files.capacity = harness.files.usedBytes
-        while !log.isFull {
+        while log.pressure < .diskFull {
             harness.submit(2)
             harness.machine.drain()
         }

@@ -160,7 +160,7 @@ package final class NodeAdmin: AdminView {
         async let others = askOthers(ReplicaReport.request)
         var problems: [ClusterHealth.Problem] = []
         if let reasonToRestart { problems.append(.other(reasonToRestart)) }
-        if wal.isOverLimit { problems.append(.other(Self.fullLog)) }
+        if wal.pressure.admission(of: .produce) == .wait { problems.append(.other(Self.fullLog)) }
         let readings = await readings()
         let isDiskFull = await status().isDiskFull
         let found = await others

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaMessages
 import KafkaProtocol
 import Platform
 
@@ -30,17 +31,26 @@ actor ForwardedProduces: LoopActor {
         guard let request = try? ForwardedProduce.decodeRequest(payload) else { return nil }
         budget.add(payload.count)
         defer { budget.add(-payload.count) }
-        if inLine > 0 || gate.isClosed { await waitForRoom() }
-        return try? ForwardedProduce.encode(await handler.appendForwarded(request, on: loop))
+        var isAdmitted = true
+        if inLine > 0 || !gate.isOpen { isAdmitted = await admit(request, bytes: payload.count) }
+        let response = await handler.appendForwarded(request, isAdmitted: isAdmitted, on: loop)
+        return try? ForwardedProduce.encode(response)
     }
 
     /// Nobody who comes later gets ahead, as nothing is waited for between the return and the append.
-    private func waitForRoom() async {
+    private func admit(_ request: ProduceRequest, bytes: Int) async -> Bool {
         let arrival = loop.clock.monotonicNanoseconds
         inLine += 1
         if inLine > 1 { await withUnsafeContinuation { line.append($0) } }
-        await gate.wait(on: loop, since: arrival)
+        let isAdmitted = await gate.admit(
+            bytes: bytes,
+            timeoutMs: { request.effectiveTimeoutMs },
+            since: arrival,
+            from: nil,
+            on: loop
+        )
         inLine -= 1
         if !line.isEmpty { line.removeFirst().resume() }
+        return isAdmitted
     }
 }

@@ -38,12 +38,15 @@ final class AppendPlan: @unchecked Sendable {
     /// In versions that name topics by id, ``prepare(_:passing:)`` fills in their names.
     private(set) var request: ProduceRequest
     private let version: Int16
+    /// What the ``ProduceGate`` decided.
+    private let isAdmitted: Bool
     private let loop: EventLoop
     private var targets: [Target] = []
     private var unanswered = 0
     private var done: ((AppendPlan) -> Void)?
 
-    init(_ request: ProduceRequest, version: Int16, on loop: EventLoop) {
+    init(_ request: ProduceRequest, version: Int16, isAdmitted: Bool, on loop: EventLoop) {
+        self.isAdmitted = isAdmitted
         self.request = request
         self.version = version
         self.loop = loop
@@ -104,7 +107,8 @@ final class AppendPlan: @unchecked Sendable {
                     partition: id,
                     groupID: group.id,
                     batch: batch,
-                    firstNewProducerID: group.firstNewProducerID
+                    firstNewProducerID: group.firstNewProducerID,
+                    isAdmitted: isAdmitted
                 )
                 targets[index].place = .loop(
                     Placement.loop(of: group.id, of: broker.shards.count)
@@ -181,7 +185,7 @@ final class AppendPlan: @unchecked Sendable {
         let items = targets.compactMap { $0.way == way ? $0.item : nil }
         let acks = request.acks
         let point: AppendPoint = acks == -1 ? .committed : .written
-        let timeout = timeout
+        let timeout = request.effectiveTimeoutMs
         if shard.loop === loop {
             shard.onLoop { shard in
                 shard.append(items, until: point, timeoutMilliseconds: timeout) {
@@ -199,9 +203,6 @@ final class AppendPlan: @unchecked Sendable {
         }
     }
 
-    /// Milliseconds; without acks nobody asks how long it takes: the sender is held back.
-    private var timeout: Int32 { request.acks == 0 ? .max : request.timeoutMs }
-
     private func pass(_ way: Int, to node: Int32, _ proxy: ProduceProxy) {
         let passed = passed(way)
         Task.immediate(executorPreference: loop) {
@@ -214,7 +215,7 @@ final class AppendPlan: @unchecked Sendable {
         var passed = ProduceRequest()
         passed.acks = request.acks
         // An answer may be lost without anybody noticing, and would be waited for.
-        passed.timeoutMs = min(timeout, 60_000)
+        passed.timeoutMs = min(request.effectiveTimeoutMs, 60_000)
         var topic: Int?
         for index in targets.indices where goes(index, way) {
             if targets[index].topic != topic {

@@ -22,7 +22,12 @@ struct ProduceHandler: CallbackHandler {
         _ context: RequestContext,
         _ answer: Answer<ProduceRequest>
     ) {
-        let plan = AppendPlan(request, version: context.apiVersion, on: context.client.loop)
+        let plan = AppendPlan(
+            request,
+            version: context.apiVersion,
+            isAdmitted: answer.pending.isAdmitted,
+            on: context.client.loop
+        )
         append(plan, passing: broker.proxy) { [broker] plan in
             if request.acks != 0 {
                 var response = plan.response(broker.image)
@@ -39,9 +44,18 @@ struct ProduceHandler: CallbackHandler {
     /// Appends what another node passes on, and tells it what came of it whatever `acks` says.
     ///
     /// `loop` is the one it is called on.
-    func appendForwarded(_ request: ProduceRequest, on loop: EventLoop) async -> ProduceResponse {
+    func appendForwarded(
+        _ request: ProduceRequest,
+        isAdmitted: Bool,
+        on loop: EventLoop
+    ) async -> ProduceResponse {
         await withUnsafeContinuation { continuation in
-            let plan = AppendPlan(request, version: ForwardedProduce.version, on: loop)
+            let plan = AppendPlan(
+                request,
+                version: ForwardedProduce.version,
+                isAdmitted: isAdmitted,
+                on: loop
+            )
             append(plan, passing: nil) { [broker] plan in
                 continuation.resume(returning: plan.response(broker.image))
             }
@@ -60,6 +74,11 @@ struct ProduceHandler: CallbackHandler {
         plan.prepare(broker, passing: proxy)
         plan.append(broker, passing: proxy, done: done)
     }
+}
+
+extension ProduceRequest {
+    /// With acks=0 no response is awaited, so the sender is held back rather than timed out.
+    var effectiveTimeoutMs: Int32 { acks == 0 ? .max : timeoutMs }
 }
 
 extension ProduceResponse {

@@ -127,7 +127,7 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
         )
         partition = try await shard.start(start)
         // Without metadata no topic is deleted to make room.
-        partition?.replica.usesReserve = true
+        partition?.replica.writeKind = .metadata
     }
 
     /// What is committed now; what changes from then on is handed to `follow`.
@@ -370,7 +370,7 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
 
     func decide(_ command: MetadataCommand) async -> MetadataAttempt {
         // What is left of a full disk is for what makes room on it.
-        if wal.isShort && command.takesRoom {
+        if command.takesRoom, wal.pressure.admission(of: .internalRecord) == .refuse {
             return .refused(.init(.kafkaStorageError, "the disk is full"))
         }
         let isEarly = acknowledgement == .leader && command.mayBeAcknowledgedEarly
@@ -394,7 +394,9 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
         #endif
         let pending: DecisionPipeline.Pending<MetadataAnswer>
         do throws(MetadataProblem) {
-            if wal.isFull { throw .init(.kafkaStorageError, "the disk is full") }
+            if wal.pressure.admission(of: .metadata) == .refuse {
+                throw .init(.kafkaStorageError, "the disk is full")
+            }
             pending = try pipeline.decide(body)
         } catch {
             return error.code == .notController ? .notLeading(error) : .refused(error)

@@ -4,10 +4,9 @@ import KafkaProtocol
 import Platform
 import Raft
 import RaftRuntime
-import WriteAheadLog
 
 /// Starts and removes this node's replicas as the committed metadata says, in its order.
-actor TopologyFollower: LoopActor {
+actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private static let retryNanoseconds = Int64.seconds(2)
 
     nonisolated let loop: EventLoop
@@ -18,7 +17,7 @@ actor TopologyFollower: LoopActor {
     private let staticConfigs: [String: String]
     private let groups: GroupService
     private let leaders: LeaderTable
-    private let relief: LogRelief
+    private let reclaimer: WALReclaimer
     private let log: Logger
     private let limiter: LogLimiter
     private let recovered: RecoveredGroups
@@ -70,7 +69,7 @@ actor TopologyFollower: LoopActor {
         staticConfigs: [String: String],
         groups: GroupService,
         leaders: LeaderTable,
-        relief: LogRelief,
+        reclaimer: WALReclaimer,
         log: Logger,
         recovered: RecoveredGroups,
         isCurrent: @escaping @Sendable () async -> Bool
@@ -83,7 +82,7 @@ actor TopologyFollower: LoopActor {
         self.staticConfigs = staticConfigs
         self.groups = groups
         self.leaders = leaders
-        self.relief = relief
+        self.reclaimer = reclaimer
         self.log = log
         limiter = LogLimiter(every: .seconds(10), clock: loop.clock)
         self.recovered = recovered
@@ -125,7 +124,11 @@ actor TopologyFollower: LoopActor {
         runInBackground()
     }
 
-    /// The log wants its oldest files back, which partitions may need that cannot be started.
+    nonisolated func pinnedGroupsKeepFiles(below file: UInt64) {
+        loop.execute { [self] in onLoop { $0.moveWaiting(outOfFilesBelow: file) } }
+    }
+
+    /// Goes through the queue, so that no partition starts while its records are being rewritten.
     private func moveWaiting(outOfFilesBelow file: UInt64) {
         guard unstarted.contains(where: { $0.oldestFile < file }) else { return }
         queue.append(.moveWaiting(below: file))
@@ -146,13 +149,11 @@ actor TopologyFollower: LoopActor {
     /// Lets files of the log go from now on, but for those of groups that are not started yet.
     ///
     /// Of topics that the metadata's segments do not name, the node learns later.
-    func beginRelief() async {
+    func startReclaiming() {
         var files = recovered.oldestFiles
         if let starting { files[starting.groupID] = starting.file }
-        for (group, file) in files.sorted(by: { $0.key < $1.key }) {
-            await relief.pin(group, from: file)
-        }
-        relief.begin { [weak self] file in await self?.moveWaiting(outOfFilesBelow: file) }
+        for (group, file) in files { reclaimer.pin(group, from: file) }
+        reclaimer.start(delegate: self)
     }
 
     /// What the log has of the metadata's own group, or may have lost of it to damage; without any,
@@ -203,10 +204,10 @@ actor TopologyFollower: LoopActor {
             group == MetadataService.groupID
                 || image.partition(ofGroup: group)?.assignment.isHosted(on: nodeID) == true
         }
-        for storage in left { await relief.unpin(storage.group) }
         for storage in left where image.partition(ofGroup: storage.group) != nil {
             await shard(of: storage.group).keepTombstone(storage)
         }
+        for storage in left { reclaimer.unpin(storage.group) }
         var running: Set<TopicPartition> = [MetadataService.partitionID]
         for shard in shards { running.formUnion(await shard.partitions.keys) }
         for id in await shards[0].directories() where !running.contains(id) {
@@ -253,18 +254,8 @@ actor TopologyFollower: LoopActor {
             queue += postponed
             postponed = []
             await sweepLeft()
-        case .moveWaiting(let file): await moveWaiting(below: file)
-        }
-    }
-
-    private func moveWaiting(below file: UInt64) async {
-        let (wal, reader) = (shards[0].environment.wal, shards[0].coldReader)
-        // Of more than this they would fill the files that are wanted next, and be moved for ever.
-        let bytes = unstarted.reduce(0) { $0 + $1.neededBytes }
-        guard wal.isOverLimit || bytes <= wal.totalBytes / 6 else { return }
-        for storage in unstarted where storage.oldestFile < file {
-            guard await storage.writeAgain(in: wal, on: loop, reader: reader) else { continue }
-            await relief.pin(storage.group, from: storage.oldestFile)
+        case .moveWaiting(let file):
+            await reclaimer.rewrite(unstarted, outOfFilesBelow: file, on: loop)
         }
     }
 
@@ -318,7 +309,7 @@ actor TopologyFollower: LoopActor {
         leaders.remove(groupID)
         waiting[groupID] = nil
         if isDeleted { recovered.forget(groupID) }
-        await relief.unpin(groupID)
+        reclaimer.unpin(groupID)
     }
 
     /// What the log has of a group that has a part here; `nil` if it never had any.
@@ -375,7 +366,7 @@ actor TopologyFollower: LoopActor {
             starting = remembered.map { (groupID, $0.oldestFile) }
             _ = try await shard(of: groupID).start(start)
             starting = nil
-            await relief.unpin(groupID)
+            reclaimer.unpin(groupID)
         } catch {
             starting = nil
             await couldNotStart(id, topicID, groupID, remembered, error)
@@ -391,7 +382,7 @@ actor TopologyFollower: LoopActor {
     ) async {
         leaders.abandon(groupID)
         // What the write-ahead log has of it must be there when it can be started.
-        if let remembered { await relief.pin(groupID, from: remembered.oldestFile) }
+        if let remembered { reclaimer.pin(groupID, from: remembered.oldestFile) }
         waiting[groupID] = remembered
         // A full disk will have room, and too many open files or an I/O error may pass.
         guard error is FileError else {

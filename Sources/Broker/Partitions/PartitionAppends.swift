@@ -13,6 +13,8 @@ struct AppendItem: Sendable {
     let batch: RecordBatch
     /// Producers below this id may have written to an earlier topic of the same name.
     var firstNewProducerID: Int64 = 0
+    /// ``ProduceGate`` found space for it, so it is appended even if the WAL is at its limit by now.
+    var isAdmitted = false
 }
 
 extension PartitionShard {
@@ -80,7 +82,7 @@ extension PartitionShard {
             return entry.wait.settle(entry.slot, result)
         }
         // Who does not lead says so, and where to go: there may be room.
-        if partition.leaderEpoch != nil, let problem = refusal(to: partition) {
+        if partition.leaderEpoch != nil, let problem = refusal(of: entry.item, by: partition) {
             return refuseForNow(problem)
         }
         let growth = batch.bytes.count - entry.item.batch.bytes.count
@@ -113,24 +115,25 @@ extension PartitionShard {
 
     /// Why nothing may be appended now; what is appended must have room in the log and later in
     /// segments.
-    private func refusal(to partition: Partition) -> AppendProblem? {
-        let wal = environment.wal
-        if partition.replica.usesReserve { return wal.isFull ? Self.diskFull : nil }
-        if wal.isShort { return Self.diskFull }
-        // The broker's own records are few.
-        if partition.isInternal { return wal.isFarOverLimit ? Self.overLimit : nil }
-        if flusher.isDiskFull { return Self.diskFull }
-        if partition.replica.cannotRelease,
-            partition.log.unflushedBytes >= SegmentFlusher.flushBytes
-        {
-            return AppendProblem(
-                .kafkaStorageError,
-                "the partition's segments cannot be written"
-            )
+    private func refusal(of item: AppendItem, by partition: Partition) -> AppendProblem? {
+        var kind: WriteKind = partition.replica.writeKind == .metadata ? .metadata : .internalRecord
+        var pressure = environment.wal.pressure
+        if !partition.isInternal {
+            kind = .produce
+            pressure = max(pressure, partition.replica.flushPressure)
+            if flusher.isDiskFull { pressure = max(pressure, .segmentDiskFull) }
         }
-        return wal.isPastLimit ? Self.overLimit : nil
+        switch pressure.admission(of: kind) {
+        case .accept, .pace, .buffer: return nil
+        case .wait: return item.isAdmitted ? nil : Self.overLimit
+        case .refuse: return pressure == .flushBlocked ? Self.flushBlocked : Self.diskFull
+        }
     }
 
+    private static let flushBlocked = AppendProblem(
+        .kafkaStorageError,
+        "the partition's segments cannot be written"
+    )
     private static let diskFull = AppendProblem(.kafkaStorageError, "the disk is full")
     private static let allowanceSpent = AppendProblem(
         .requestTimedOut,

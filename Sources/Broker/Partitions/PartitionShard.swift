@@ -30,13 +30,13 @@ actor PartitionShard: LoopActor {
         shard: self
     )
     private let firstCampaigns: FirstCampaigns
+    private let diskMonitor: DiskMonitor
     private var sweepTimer: LoopTimer?
 
     init(loop: EventLoop, environment: ShardEnvironment) {
         self.loop = loop
         self.environment = environment
         cache = TailCache(budget: environment.cacheBytesPerLoop)
-        limiter = LogLimiter(every: .seconds(10), clock: loop.clock)
         readLimiter = LogLimiter(every: .seconds(10), clock: loop.clock)
         firstCampaigns = FirstCampaigns(loop: loop)
         manager = RaftReplicaManager(
@@ -61,9 +61,8 @@ actor PartitionShard: LoopActor {
             log: environment.log,
             wal: environment.wal
         )
-        let cache = cache
-        manager.isThrottled = { cache.isOverBudget }
-        manager.isMemoryFull = { [budget = environment.budget] in budget.isFullOfBatches }
+        diskMonitor = DiskMonitor(environment: environment, flusher: flusher, clock: loop.clock)
+        manager.memory = ShardMemory(cache: cache, budget: environment.budget)
     }
 
     // MARK: The coarse clock
@@ -85,20 +84,9 @@ actor PartitionShard: LoopActor {
         }
     }
 
-    private var sweeps = 0
     private var retentionDue = Int64.max
     /// Partitions in which a produce has begun to wait.
     private var swept: [Partition] = []
-    /// Sweeps in a row that found the disk full.
-    private var fullSweeps = 0
-    private static let patientSweeps = 10
-    private static let logPatience = Int64.seconds(10)
-    private var lastOldest: UInt64 = 0
-    /// When the log last had room, or was seen to give back a file.
-    private var logMoved: Int64 = 0
-    private var isLogStuck = false
-    private var retreat = DiskFullRetreat()
-    private let limiter: LogLimiter
     let readLimiter: LogLimiter
 
     nonisolated var nodeID: Int32 { Int32(truncatingIfNeeded: environment.replicaID.rawValue) }
@@ -106,7 +94,6 @@ actor PartitionShard: LoopActor {
     nonisolated var coldReader: Worker { environment.coldReader }
 
     private func sweep() {
-        sweeps += 1
         let now = loop.clock.monotonicNanoseconds
         for partition in partitionsWithProduces() {
             partition.expireProduces(at: now)
@@ -116,12 +103,8 @@ actor PartitionShard: LoopActor {
             retentionDue = now + environment.retentionNanoseconds
             flusher.applyRetention(to: partitions.values.sorted { $0.groupID < $1.groupID })
         }
-        manager.urgeRelief()
-        watchDisk()
-        watchLog(now)
-        let isFull = status.isFull
-        if isFull { giveWay() } else { retreat.end() }
-        let rests = swept.isEmpty && !manager.isUnderPressure && !isFull
+        diskMonitor.check(self, at: now)
+        let rests = swept.isEmpty && !status.isFull
         planSweep(
             after: rests
                 ? min(Self.restingInterval, max(0, retentionDue - now)) : Self.sweepInterval
@@ -129,12 +112,7 @@ actor PartitionShard: LoopActor {
     }
 
     /// Whether the log and segments find room.
-    var status: NodeStatus {
-        NodeStatus(
-            isDiskFull: flusher.isDiskFull || environment.wal.isShort,
-            isLogStuck: isLogStuck
-        )
-    }
+    var status: NodeStatus { diskMonitor.status }
 
     func produceWaits(in partition: Partition) {
         swept.append(partition)
@@ -142,46 +120,9 @@ actor PartitionShard: LoopActor {
     }
 
     /// Those that have produces to answer, always in the same order.
-    private func partitionsWithProduces() -> [Partition] {
+    func partitionsWithProduces() -> [Partition] {
         swept.removeAll { $0.endsSweeping() }
         return swept.sorted { $0.groupID < $1.groupID }
-    }
-
-    /// Answers those who wait for a log that cannot be written for want of room.
-    private func watchDisk() {
-        guard environment.wal.isShort else {
-            fullSweeps = 0
-            return
-        }
-        fullSweeps += 1
-        guard fullSweeps > Self.patientSweeps else { return }
-        limiter.limited { suppressed in
-            environment.log.error(
-                "the disk has no room for the write-ahead log; produces are refused until it has",
-                ["suppressed": "\(suppressed)"]
-            )
-        }
-        for partition in partitionsWithProduces() { partition.refuseProduces() }
-        environment.leaders.diskIsFull()
-    }
-
-    /// Finds out whether the log stays at its limit: a partition that cannot be started or read keeps
-    /// its files.
-    private func watchLog(_ now: Int64) {
-        let wal = environment.wal
-        let oldest = wal.oldestFile
-        if !wal.isOverLimit || oldest != lastOldest { logMoved = now }
-        lastOldest = oldest
-        isLogStuck = now - logMoved > Self.logPatience
-    }
-
-    /// Nothing more can be written here: nodes with room lead in its place.
-    private func giveWay() {
-        let led = partitions.values.filter { $0.leaderEpoch != nil && !$0.replica.isAlone }
-        for partition in led.sorted(by: { $0.groupID < $1.groupID })
-        where retreat.isDue(partition.groupID, at: sweeps) {
-            handOver(partition)
-        }
     }
 
     /// Has the best of the followers lead, if there is one that can.
@@ -386,13 +327,6 @@ actor PartitionShard: LoopActor {
                 for trim in trims { trim() }
                 continuation.resume()
             }
-        }
-    }
-
-    /// Returns once no partition needs a WAL file below `file` any more.
-    func relieve(below file: UInt64) async {
-        await withUnsafeContinuation { continuation in
-            manager.relieve(below: file) { _ in continuation.resume() }
         }
     }
 }

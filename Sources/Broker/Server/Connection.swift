@@ -75,9 +75,6 @@ actor Connection: LoopActor, ResponseOwner {
         )
     }
 
-    /// When the last wait for room in the log began that brought none.
-    private var vainSince: Int64?
-
     /// Serves the connection until either side ends it.
     func serve() async {
         socket.limitUnsentBytes(to: ConnectionLimits.socketQueueBytes)
@@ -87,9 +84,10 @@ actor Connection: LoopActor, ResponseOwner {
             while let frame = try await frames.next(from: socket) {
                 let api: Int16 = frame.loadBigEndian(at: 0)
                 if !mayStart(api) { await waitForTurn(of: frame, api) }
-                if router.mustWaitForLog(frame) { await waitForLog(with: frame) }
+                var isAdmitted = true
+                if router.mustPassGate(api) { isAdmitted = await router.admit(frame, from: client) }
                 while mustWaitToDecode(frame, api) { await router.budget.waitForRoom() }
-                guard !isEnding, start(frame, api) else { break }
+                guard !isEnding, start(frame, api, isAdmitted: isAdmitted) else { break }
                 if !hasRoom || router.budget.isExhausted { await waitForRoom() }
                 requestCount &+= 1
                 // However fast requests come, the others on the loop and its timers have their turn.
@@ -112,14 +110,15 @@ actor Connection: LoopActor, ResponseOwner {
     func close() {
         isEnding = true
         socket.close()
-        // It may wait for the end of a request instead of the next.
+        // It may wait for space in the WAL, or for the end of a request, instead of the next.
+        client.end()
         resumeReader()
     }
 
     // MARK: Requests
 
     /// Starts one request; false when the connection must be closed.
-    private func start(_ frame: ByteSlice, _ api: Int16) -> Bool {
+    private func start(_ frame: ByteSlice, _ api: Int16, isAdmitted: Bool) -> Bool {
         let now = loop.clock.monotonicNanoseconds
         client.touch(at: now)
         let response = PendingResponse(
@@ -127,6 +126,7 @@ actor Connection: LoopActor, ResponseOwner {
             arrived: now,
             owner: self
         )
+        response.isAdmitted = isAdmitted
         slots.append(response)
         activeAPI = api
         inFlightBytes += frame.count
@@ -244,20 +244,6 @@ actor Connection: LoopActor, ResponseOwner {
             await withUnsafeContinuation { waitingReader = ($0, nil) }
         }
         await router.budget.waitForRoom()
-    }
-
-    /// What is read right after a wait in vain had come while that lasted: it does not wait as long
-    /// again.
-    private func waitForLog(with frame: ByteSlice) async {
-        router.budget.add(frame.count)
-        let now = loop.clock.monotonicNanoseconds
-        var since = now
-        if let last = vainSince, now - last < ProduceGate.patience + .milliseconds(50) {
-            since = last
-        }
-        await router.waitForLog(on: loop, since: since)
-        vainSince = router.mustWaitForLog(frame) ? since : nil
-        router.budget.add(-frame.count)
     }
 
     private func resumeReader() {

@@ -76,12 +76,15 @@ final class MemoryBudget: Sendable {
         if isStuck { open() }
     }
 
+    /// Whether some loop's segments cannot be written because their disk is full.
+    var isStuck: Bool { stuck.load(ordering: .relaxed) > 0 }
+
     /// Past the point where connections stop reading: requests in progress may not grow any more.
     var isOverLimit: Bool { heldBytes >= limit }
 
     var isExhausted: Bool {
         held.load(ordering: .sequentiallyConsistent) >= heldLimit
-            && stuck.load(ordering: .relaxed) == 0
+            && !isStuck
     }
 
     /// Returns at once while there is room; otherwise once there is.

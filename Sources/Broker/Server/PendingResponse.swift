@@ -12,6 +12,8 @@ final class PendingResponse: @unchecked Sendable {
     var requestBytes: Int
     /// The list elements that were decoded.
     var elements = 0
+    /// False for a produce that waited at the ``ProduceGate`` without finding space.
+    var isAdmitted = true
     /// Known once the header is read.
     var origin: RequestOrigin?
     /// Of the response, the bytes that are fetched records: they are counted already.

@@ -136,14 +136,38 @@ final class RequestRouter: Sendable {
         return ResponseFrame.finish(writer, limit: limit)
     }
 
-    /// Whether the write-ahead log has no room for a request now.
-    func mustWaitForLog(_ frame: ByteSlice) -> Bool {
-        guard let gate, gate.isClosed, frame.count >= 2 else { return false }
-        return frame.loadBigEndian(at: 0, as: Int16.self) == APIKey.produce.rawValue
+    /// Whether a request of this API must wait for ``admit(_:from:)`` before it begins.
+    func mustPassGate(_ apiKey: Int16) -> Bool {
+        apiKey == APIKey.produce.rawValue && gate?.isOpen == false
     }
 
-    func waitForLog(on loop: EventLoop, since arrival: Int64) async {
-        await gate?.wait(on: loop, since: arrival)
+    /// Waits until a produce may begin; false if the WAL has no space for it then.
+    func admit(_ frame: ByteSlice, from client: ClientConnection) async -> Bool {
+        guard let gate else { return true }
+        budget.add(frame.count)
+        defer { budget.add(-frame.count) }
+        return await gate.admit(
+            bytes: frame.count,
+            timeoutMs: { (try? self.decodeProduce(frame))?.effectiveTimeoutMs ?? 0 },
+            since: client.loop.clock.monotonicNanoseconds,
+            from: client,
+            on: client.loop
+        )
+    }
+
+    /// `nil` for a version that is not served; ``begin(_:from:_:)`` reports what is wrong.
+    private func decodeProduce(_ frame: ByteSlice) throws -> ProduceRequest? {
+        var reader = ByteReader(frame)
+        let _: Int16 = try reader.read()
+        let version: Int16 = try reader.read()
+        guard ProduceHandler.versions.contains(version) else { return nil }
+        reader = ByteReader(frame)
+        reader.elementsLeft = budget.messages.maxElements
+        _ = try RequestHeader(
+            from: &reader,
+            version: APIKey.produce.requestHeaderVersion(for: version)
+        )
+        return try ProduceRequest(from: &reader, version: version)
     }
 }
 

@@ -72,8 +72,7 @@ struct HostParts: Sendable {
 
     /// Follows the log's wishes and its end.
     func watchLog() {
-        let groups = groups
-        log.wal.onPressure { file in groups.home.execute { groups.relieve(below: file) } }
+        groups.reclaimer.start(delegate: groups)
         let (managers, dispatcher) = (managers, dispatcher)
         log.wal.onPoisoned {
             let error = RaftError.storageFailed

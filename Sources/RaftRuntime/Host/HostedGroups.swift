@@ -2,31 +2,24 @@ import Platform
 import Raft
 import WriteAheadLog
 
-/// What a host knows of its groups: those in its log, those that run, and who makes room in the log.
-final class HostedGroups: @unchecked Sendable {
+/// What a host knows of its groups: those in its log, and those that run.
+///
+/// A group in the log pins its WAL files until it runs.
+final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
     // Unchecked: confined to `home`.
     let home: EventLoop
+    let reclaimer: WALReclaimer
     private let node: ReplicaID
-    private let wal: GroupCommitWAL
     private let recovered: RecoveredGroups
     private let managers: [RaftReplicaManager]
     private var started: Set<UInt64> = []
-    /// The oldest file of each group that is being started or could not be.
-    private var pins: [UInt64: UInt64] = [:]
     private(set) var watches: [(watch: LeaderWatch, loop: EventLoop)] = []
     private(set) var isClosed = false
     /// Groups on their way from the log to their loops; a host ends when there are none.
     private var startsUnderWay = 0
     private var onStartsEnded: (() -> Void)?
-
-    // MARK: Room in the log
-
-    private var wanted: UInt64?
-    private var isRelieving = false
-    private var isUrging = false
-    private var isMoving = false
-    /// What could not be given back for the sake of groups that do not run.
-    private var heldBack: UInt64?
+    /// The refused groups are being written again.
+    private var isRewriting = false
 
     init(
         _ node: ReplicaID,
@@ -34,10 +27,11 @@ final class HostedGroups: @unchecked Sendable {
         managers: [RaftReplicaManager]
     ) {
         self.node = node
-        wal = log.wal
         recovered = log.recovered
         self.managers = managers
         home = managers[0].loop
+        reclaimer = WALReclaimer(wal: log.wal, managers: managers, logger: Logger("raft"))
+        for (group, file) in log.recovered.oldestFiles { reclaimer.pin(group, from: file) }
     }
 
     func manager(of group: UInt64) -> RaftReplicaManager {
@@ -85,9 +79,10 @@ final class HostedGroups: @unchecked Sendable {
                     isNew: false
                 )
             } catch {
+                // The reclaimer may be waiting for this group, which can be rewritten now.
+                if let file = recovered.oldestFiles[group] { reclaimer.pin(group, from: file) }
                 return .failure(.groupLost(group, error.description))
             }
-            pins[group] = storage.oldestFile
         }
         started.insert(group)
         startsUnderWay += 1
@@ -99,7 +94,6 @@ final class HostedGroups: @unchecked Sendable {
         let storage = storage.value
         if case .known = origin { recovered.putBack(storage) }
         started.remove(storage.group)
-        pins[storage.group] = nil
         startEnded()
     }
 
@@ -114,92 +108,28 @@ final class HostedGroups: @unchecked Sendable {
     func ended(_ group: UInt64, _ watch: LeaderWatch?) {
         defer { startEnded() }
         guard let watch else { return }
-        pins[group] = nil
+        reclaimer.unpin(group)
         watches.append((watch, manager(of: group).loop))
-        if let file = heldBack {
-            heldBack = nil
-            relieve(below: file)
-        }
     }
 
-    // MARK: Making room
-
-    /// Has all groups move what they need out of the files below `file`, and gives those back.
-    ///
-    /// One round at a time; what is asked for meanwhile is done in the next.
-    func relieve(below file: UInt64) {
-        wanted = max(wanted ?? 0, file)
-        guard !isRelieving else { return }
-        beginRound()
-    }
-
-    private func beginRound() {
-        guard !isClosed, let below = wanted else { return }
-        wanted = nil
-        isRelieving = true
-        // A group that starts during the round may not be asked in it.
-        let kept = neededByOthers
-        let round = ReliefRound(managers.count)
-        for manager in managers {
-            manager.loop.execute { [self] in
-                manager.relieve(below: below) { [self] _ in
-                    home.execute { [self] in
-                        if round.isLast() { relieved(below, kept: min(kept, neededByOthers)) }
-                    }
-                }
-            }
-        }
-        urge()
-    }
-
-    /// The oldest file of the groups that do not run.
-    private var neededByOthers: UInt64 {
-        min(recovered.oldestFile, pins.values.min() ?? .max)
-    }
-
-    /// What was not applied when room was wanted may be by now.
-    private func urge() {
-        guard !isUrging else { return }
-        isUrging = true
-        _ = home.schedule(after: .milliseconds(500)) { [weak self] in
-            guard let self else { return }
-            isUrging = false
-            guard isRelieving && !isClosed else { return }
-            for manager in managers { manager.loop.execute { manager.urgeRelief() } }
-            urge()
-        }
-    }
-
-    private func relieved(_ below: UInt64, kept: UInt64) {
-        isRelieving = false
-        guard !isClosed else { return }
-        if kept < neededByOthers {
-            // Some were started while the round was under way: nothing else would ask again.
-            wanted = max(wanted ?? 0, below)
-        } else if kept < below {
-            heldBack = max(heldBack ?? 0, below)
-            moveRefused(below: below)
-        }
-        wal.release(before: min(below, kept))
-        beginRound()
-    }
+    // MARK: Reclaiming the WAL
 
     /// Groups that cannot go on are kept, and moved out of the way of the others.
-    private func moveRefused(below file: UInt64) {
-        let old = recovered.refused.filter { $0.oldestFile < file }
-        guard !old.isEmpty, !isMoving else { return }
-        isMoving = true
-        let (home, wal, reader) = (home, wal, managers[0].reader)
-        Task(executorPreference: home) { [self] in
-            var areMoved = true
-            for storage in old {
-                let isMoved = await storage.writeAgain(in: wal, on: home, reader: reader)
-                areMoved = areMoved && isMoved
+    func pinnedGroupsKeepFiles(below file: UInt64) {
+        home.execute { [self] in
+            let refused = recovered.refused
+            guard !isClosed, !isRewriting, refused.contains(where: { $0.oldestFile < file }) else {
+                return
             }
-            let isDone = areMoved
-            home.execute { [self] in
-                isMoving = false
-                if isDone { relieve(below: file) }
+            isRewriting = true
+            Task(executorPreference: home) { [self] in
+                await reclaimer.rewrite(refused, outOfFilesBelow: file, on: home)
+                let isDone = refused.allSatisfy { $0.oldestFile >= file }
+                home.execute { [self] in
+                    isRewriting = false
+                    // The target may have risen, or another group been refused, meanwhile.
+                    if isDone { reclaimer.reclaim(below: file) }
+                }
             }
         }
     }
@@ -220,18 +150,5 @@ final class HostedGroups: @unchecked Sendable {
                 onStartsEnded = { continuation.resume() }
             }
         }
-    }
-}
-
-/// Counts those that are not through.
-private final class ReliefRound: @unchecked Sendable {
-    // Unchecked: confined to the home loop.
-    private var left: Int
-
-    init(_ count: Int) { left = count }
-
-    func isLast() -> Bool {
-        left -= 1
-        return left == 0
     }
 }

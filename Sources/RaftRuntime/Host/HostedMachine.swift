@@ -89,7 +89,6 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
             case .success:
                 replica.cannotRelease = false
                 replica.truncatePrefix(through: index)
-                replica.manager.reportRelief()
                 finish(.success(index))
             case .failure(let error): failed(error, replica)
             }

@@ -198,7 +198,7 @@ public final class RaftHost: Sendable {
     }
 
     /// Whether proposals must wait until groups were compacted, or the disk has room.
-    var isLogFull: Bool { log.wal.isOverLimit || log.wal.isShort }
+    var isLogFull: Bool { log.wal.pressure.admission(of: .produce) >= .wait }
 
     // MARK: Closing
 

@@ -1,5 +1,6 @@
 import Platform
 package import Raft
+import WriteAheadLog
 
 /// What a replica takes from the others and says to them, and what it leaves out while it has no room.
 extension PartitionReplica {
@@ -89,7 +90,9 @@ extension PartitionReplica {
     private static let waitingBytes = 1 << 20
 
     /// It is held back for its own sake, or its node is overloaded.
-    private var mustWait: Bool { isHeldBack || !usesReserve && manager.isOverloaded }
+    private var mustWait: Bool {
+        max(flushPressure.admission(of: writeKind), manager.admission(of: writeKind)) == .wait
+    }
 
     /// Whether a heartbeat is not answered: with each answer a leader may send again what is not
     /// acknowledged.

@@ -1,7 +1,7 @@
 package import Bytes
 import Platform
 public import Raft
-import WriteAheadLog
+package import WriteAheadLog
 
 /// One replica of one Raft group: the core, its log and its state machine, on one event loop.
 ///
@@ -38,10 +38,15 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Entries and changes of the membership that were appended here.
     package internal(set) var proposals = 0
 
-    // MARK: Room
+    // MARK: Back-pressure
 
-    /// Writes into what the WAL has left on a full disk: the group decides what makes room there.
-    package var usesReserve = false
+    /// The column of `WritePressure`'s table that applies to the entries it gets from a leader.
+    package var writeKind = WriteKind.replication
+    package var usesReserve: Bool { writeKind == .metadata }
+    package var flushPressure: WritePressure {
+        if cannotRelease { return isHeldBack ? .flushBlocked : .flushFailing }
+        return isHeldBack ? .segmentDiskFull : .normal
+    }
     /// What is applied cannot be made durable elsewhere for now.
     ///
     /// Then committed entries are moved out of the WAL's oldest files, too.
@@ -286,6 +291,7 @@ public final class PartitionReplica: @unchecked Sendable {
             memberships.removeFirst()
         }
         if storage.hasPending { manager.markDirty(self) }
+        manager.reclaimBacklog.scheduleAdvance()
     }
 
     /// Has the entries written again, and so moved out of the WAL's oldest files, if they cannot leave
@@ -377,7 +383,7 @@ public final class PartitionReplica: @unchecked Sendable {
     ///
     /// To a leader it is a slow follower then, which is sent only so much before it answers.
     private var mustWaitForRoom: Bool {
-        manager.isShortOfRoom && !usesReserve && storage.hasPendingPayload
+        manager.wal.pressure.admission(of: writeKind) == .buffer && storage.hasPendingPayload
     }
 
     /// Puts what must be written into the turn's batch.

@@ -15,15 +15,15 @@ extension RaftReplicaManager {
     ) {
         precondition(storage.isRemoved, "group \(storage.group) was not removed")
         removed[storage.group] = storage
-        guard storage.hasPending else { return written(true) }
-        writeRemoved([storage], written)
+        if storage.hasPending { writeRemoved([storage], written) } else { written(true) }
+        reclaimBacklog.add(storage)
     }
 
     /// Forgets a removed replica: its group is deleted everywhere, and its number is never used
     /// again.
     package func forgetRemoved(_ group: UInt64) {
         removed[group] = nil
-        reportRelief()
+        reclaimBacklog.scheduleAdvance()
     }
 
     /// What is kept of a removed replica, for one that comes back; see
@@ -60,7 +60,7 @@ extension RaftReplicaManager {
                     }
                 }
                 written(true)
-                reportRelief()
+                reclaimBacklog.scheduleAdvance()
             }
         )
     }

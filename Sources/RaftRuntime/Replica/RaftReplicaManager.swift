@@ -14,12 +14,6 @@ package final class RaftReplicaManager: @unchecked Sendable {
     package let config: RaftConfig
     package let metrics: RaftRuntimeMetrics
     let wal: GroupCommitWAL
-    /// Bytes of entries that are moved at most when files of the WAL are wanted back before it is at
-    /// its limit.
-    ///
-    /// Those of all managers are less than what has the WAL want files, or it would want at once
-    /// those they were moved to.
-    let movableBytes: Int
     /// Managers that share the log.
     let managerCount: Int
     /// Reads what recovery left in the WAL.
@@ -30,15 +24,13 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private var dirty: [PartitionReplica] = []
     private var awake: [PartitionReplica] = []
     private var holders: [PartitionReplica] = []
-    var pressures: [LogPressure] = []
+    private(set) lazy var reclaimBacklog = ReclaimBacklog(self)
     /// Replicas that have something to write for which the disk has no room.
     var waitingForRoom: [PartitionReplica] = []
     /// What is kept of groups whose replica was removed from this node: term and vote.
     var removed: [UInt64: WALRaftStorage] = [:]
-    /// While true, what recovery left in the WAL stays there: memory is short.
-    package var isThrottled: () -> Bool = { false }
-    /// Whether memory is full of what is applied and not yet durable elsewhere.
-    package var isMemoryFull: () -> Bool = { false }
+    /// The memory that holds applied entries until they are durable elsewhere; `nil`: unlimited.
+    package var memory: (any WritePressureSource)?
 
     /// Messages of a group this node has no replica of; without it they are only counted.
     package var onUnknownGroup: ((_ group: UInt64, _ message: Message) -> Void)?
@@ -91,7 +83,6 @@ package final class RaftReplicaManager: @unchecked Sendable {
         precondition(config.tickMilliseconds > 0, "a RaftConfig that was not validated")
         self.loop = loop
         self.wal = wal
-        movableBytes = wal.totalBytes / 6 / managers
         managerCount = managers
         self.reader = reader
         self.replicaID = replicaID
@@ -147,6 +138,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         )
         replicas[group] = replica
         removed[group] = nil
+        reclaimBacklog.add(storage)
         resignations.end(group)
         if replica.needsTicks { keepAwake(replica) }
         if storage.hasPending { markDirty(replica) }
@@ -183,7 +175,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         replicas[replica.group] = nil
         if replica.election != .outside { electionEnded(replica) }
         sending.drop(group: replica.group)
-        reportRelief()
+        reclaimBacklog.scheduleAdvance()
     }
 
     func markDirty(_ replica: PartitionReplica) {
@@ -302,7 +294,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
                         }
                         work.replica.persisted(work.number)
                     }
-                    reportRelief()
+                    reclaimBacklog.scheduleAdvance()
                 case .failure(let error):
                     for work in staged { work.replica.storageFailed(error) }
                     if case .poisoned = error { logIsPoisoned(error) }
@@ -462,7 +454,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         _ positions: [WALPosition],
         for replica: PartitionReplica
     ) {
-        guard !isThrottled() else {
+        guard admission(of: .replay) == .accept else {
             _ = loop.schedule(after: Self.throttleNanoseconds) { [self] in
                 fetch(range, positions, for: replica)
             }
@@ -493,7 +485,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
                     replica.logIsReadable()
                 }
                 // Now it can be moved, if its file is wanted back.
-                self.reportRelief()
+                self.reclaimBacklog.scheduleAdvance()
             }
         }
     }
@@ -513,7 +505,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
             // Until now nobody else could ask.
             replica.storage.fetched(range, read)
             replica.logIsReadable()
-            reportRelief()
+            reclaimBacklog.scheduleAdvance()
         }
     }
 }

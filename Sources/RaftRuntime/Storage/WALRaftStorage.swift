@@ -386,11 +386,11 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         // Nothing of it was ever written, nor is it on its way.
         if resting > 0 { return .max }
         let needed = min(stateFile, held?.file ?? .max, replacedFile ?? .max)
-        guard !window.isEmpty, let position = window[window.firstIndex].position else {
-            return needed
-        }
-        return min(needed, position.file)
+        return min(needed, oldestEntryFile ?? .max)
     }
+
+    /// The WAL file of the first entry; `nil` if there is none, or it is not durable yet.
+    var oldestEntryFile: UInt64? { window.isEmpty ? nil : window[firstIndex].position?.file }
 
     // MARK: Fetching what recovery left in the WAL
 

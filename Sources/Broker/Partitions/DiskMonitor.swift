@@ -1,0 +1,80 @@
+import Platform
+import RaftRuntime
+import WriteAheadLog
+
+/// Reacts, for one shard, to a disk or a WAL that stays full; confined to the shard's loop.
+///
+/// | condition | reaction |
+/// |---|---|
+/// | the WAL's disk is full for a second | waiting produces fail with a storage error |
+/// | the WAL is at its limit and releases no file for ten seconds | it counts as stuck |
+/// | a disk is full, or the WAL is stuck | leaderships move to other nodes |
+final class DiskMonitor {
+    /// A partition that cannot be started or read keeps its files for good.
+    static let stuckTimeout = Int64.seconds(10)
+    /// Checks come every 100 ms while the disk is full.
+    private static let checksBeforeRefusing = 10
+
+    private let environment: ShardEnvironment
+    private let flusher: SegmentFlusher
+    private let limiter: LogLimiter
+    private var checks = 0
+    /// Checks in a row that found the WAL's disk full.
+    private var fullChecks = 0
+    private var oldestFile: UInt64 = 0
+    /// When the WAL last had space, or was seen to release a file.
+    private var lastProgress: Int64 = 0
+    private var isWALStuck = false
+    private var retreat = DiskFullRetreat()
+
+    init(environment: ShardEnvironment, flusher: SegmentFlusher, clock: any Clock) {
+        self.environment = environment
+        self.flusher = flusher
+        limiter = LogLimiter(every: .seconds(10), clock: clock)
+    }
+
+    var status: NodeStatus {
+        NodeStatus(
+            isDiskFull: flusher.isDiskFull || environment.wal.pressure >= .diskLow,
+            isLogStuck: isWALStuck
+        )
+    }
+
+    func check(_ shard: isolated PartitionShard, at now: Int64) {
+        checks += 1
+        checkFreeSpace(shard)
+        checkWALProgress(at: now)
+        if status.isFull { drainLeaderships(shard) } else { retreat.end() }
+    }
+
+    private func checkFreeSpace(_ shard: isolated PartitionShard) {
+        fullChecks = environment.wal.pressure >= .diskLow ? fullChecks + 1 : 0
+        guard fullChecks > Self.checksBeforeRefusing else { return }
+        limiter.limited { suppressed in
+            environment.log.error(
+                "the disk has no room for the write-ahead log; produces are refused until it has",
+                ["suppressed": "\(suppressed)"]
+            )
+        }
+        for partition in shard.partitionsWithProduces() { partition.refuseProduces() }
+        environment.leaders.diskIsFull()
+    }
+
+    private func checkWALProgress(at now: Int64) {
+        let wal = environment.wal
+        let oldest = wal.oldestFile
+        if wal.pressure.admission(of: .produce) != .wait || oldest != oldestFile {
+            lastProgress = now
+        }
+        oldestFile = oldest
+        isWALStuck = now - lastProgress > Self.stuckTimeout
+    }
+
+    private func drainLeaderships(_ shard: isolated PartitionShard) {
+        let led = shard.partitions.values.filter { $0.leaderEpoch != nil && !$0.replica.isAlone }
+        for partition in led.sorted(by: { $0.groupID < $1.groupID })
+        where retreat.isDue(partition.groupID, at: checks) {
+            shard.handOver(partition)
+        }
+    }
+}

@@ -1,0 +1,118 @@
+import Platform
+import RaftRuntime
+import Synchronization
+import WriteAheadLog
+
+/// Slows produces down as the WAL nears its limit, and holds them while it is there.
+///
+/// A produce passes the gate before it starts, and its connection reads nothing meanwhile, so the
+/// order of a connection's requests stays. The gate decides once: what it admits is not refused for
+/// the WAL's limit afterwards.
+final class ProduceGate: Sendable {
+    /// Bounds of a wait at the limit; between them the request's own timeout applies.
+    static let waitLimits = ProduceWait.diskTimeout...Int64.seconds(120)
+    /// Without other nodes to send clients to, waiting is the best that a slow disk allows.
+    static let standaloneStallTimeout = Int64.seconds(30)
+    /// How soon a waiting produce notices anything but a released file.
+    private static let checkInterval = Int64.milliseconds(250)
+
+    private let wal: GroupCommitWAL
+    private let reclaimer: WALReclaimer
+    private let budget: MemoryBudget
+    private let stallTimeout: Int64
+    private let pacer = Mutex(ProducePacer())
+    private let waits: LatencyHistogram
+
+    /// Produces stop waiting once reclaiming has made no progress for `stallTimeout` nanoseconds.
+    init(
+        wal: GroupCommitWAL,
+        reclaimer: WALReclaimer,
+        budget: MemoryBudget,
+        stallTimeout: Int64,
+        metrics: MetricsRegistry
+    ) {
+        self.wal = wal
+        self.reclaimer = reclaimer
+        self.budget = budget
+        self.stallTimeout = stallTimeout
+        waits = metrics.histogram(
+            "chronik_wal_produce_wait_seconds",
+            "Time a produce was paced or waited for space, while the WAL was over two thirds full."
+        )
+    }
+
+    /// Whether a produce may skip ``admit(bytes:timeoutMs:since:from:on:)``; takes no lock.
+    var isOpen: Bool {
+        let admission = admission
+        return admission != .pace && admission != .wait
+    }
+
+    private var admission: WriteAdmission { wal.pressure.admission(of: .produce) }
+
+    /// Returns when the produce may start; false if the WAL is still at its limit then.
+    ///
+    /// - Parameters:
+    ///   - bytes: The size of the request.
+    ///   - timeoutMs: Its timeout; evaluated only at the limit.
+    ///   - arrival: When the timeout began.
+    ///   - client: The wait ends with this connection.
+    ///   - loop: Where the caller's task runs.
+    /// - Returns: Whether it is admitted.
+    func admit(
+        bytes: Int,
+        timeoutMs: @Sendable () -> Int32,
+        since arrival: Int64,
+        from client: ClientConnection?,
+        on loop: EventLoop
+    ) async -> Bool {
+        defer { waits.record(loop.clock.monotonicNanoseconds - arrival) }
+        if admission == .pace { await pace(bytes, on: loop) }
+        guard admission == .wait else { return true }
+        let (limits, timeout) = (Self.waitLimits, Int64.milliseconds(Int64(timeoutMs())))
+        let deadline = arrival + min(max(timeout, limits.lowerBound), limits.upperBound)
+        while true {
+            // In this order, or a release between the two reads would be missed.
+            let status = reclaimer.status
+            guard admission == .wait else { return true }
+            let left = deadline - loop.clock.monotonicNanoseconds
+            let isHopeless = status.stalledFor >= stallTimeout || budget.isStuck
+            guard left > 0, !isHopeless, client?.hasEnded != true else { return false }
+            let interval = min(left, Self.checkInterval)
+            await reclaimer.waitForRelease(after: status, atMost: interval, on: loop)
+        }
+    }
+
+    private func pace(_ bytes: Int, on loop: EventLoop) async {
+        let status = reclaimer.status
+        // With this floor a WAL that cannot be reclaimed reaches its limit, where stuck entries are
+        // moved and health reports it.
+        let free = max(wal.totalBytes - wal.liveBytes, wal.totalBytes / 16)
+        let share = Double(bytes) / Double(free)
+        let cost = Int64(min(share, 1) * Double(status.expectedWait))
+        let now = loop.clock.monotonicNanoseconds
+        let delay = pacer.withLock { $0.reserve(cost, oldestFile: status.oldestFile, at: now) }
+        if delay > 0 { await reclaimer.waitForRelease(after: status, atMost: delay, on: loop) }
+    }
+}
+
+/// Spaces the produces of all connections so that the WAL's free space lasts until the next release.
+///
+/// A produce that takes a hundredth of the free space costs a hundredth of the expected wait. The
+/// rate so falls as space shrinks and as the wait grows, without a step where pacing begins.
+struct ProducePacer {
+    static let maxDelay = Int64.seconds(1)
+    /// Shorter delays are not worth a timer; they add up until they are.
+    static let minDelay = Int64.milliseconds(2)
+
+    private var nextStart = Int64.min
+    private var oldestFile: UInt64 = 0
+
+    /// Takes the next `cost` nanoseconds; returns how long to wait until they begin.
+    mutating func reserve(_ cost: Int64, oldestFile: UInt64, at now: Int64) -> Int64 {
+        // A release has woken all who held reservations.
+        if oldestFile > self.oldestFile { (self.oldestFile, nextStart) = (oldestFile, now) }
+        let delay = min(max(nextStart, now) - now, Self.maxDelay)
+        nextStart = now + delay + cost
+        return delay < Self.minDelay ? 0 : delay
+    }
+}
