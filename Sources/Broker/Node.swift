@@ -94,8 +94,12 @@ package final class Node: Sendable {
         admin.beginStopping()
         await cluster?.leave()
         await server.stop()
-        let each = Self.flushNanoseconds / Int64(shards.count)
-        for shard in shards { await shard.flushAll(within: each) }
+        let stops = shards.map { shard in
+            Task.immediate(executorPreference: shard.loop) {
+                await shard.stop(within: Self.flushNanoseconds)
+            }
+        }
+        for stop in stops { await stop.value }
         await cluster?.close()
         try await wal.close()
     }

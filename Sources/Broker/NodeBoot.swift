@@ -110,7 +110,12 @@ struct NodeBoot {
             // Clients are not told of those that are fenced.
             rackOf: { [published] in
                 published.current.broker($0).flatMap { $0.isFenced ? nil : $0.rack }
-            }
+            },
+            logFormat: { [published] in
+                published.current.featureLevel >= .level2 ? .level2 : .initial
+            },
+            openFiles: OpenFileCache(limit: settings.broker.maxOpenSegmentFiles),
+            diskBudget: DiskBudget(bytesPerSecond: settings.broker.backgroundBytesPerSecond)
         )
     }
 

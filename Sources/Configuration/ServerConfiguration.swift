@@ -49,6 +49,7 @@ package struct ServerConfiguration: Sendable {
     package var retentionHoursInMilliseconds = 168 * 3_600_000
     package var logRetentionBytes = -1
     package var logRetentionCheckMilliseconds = 300_000
+    package var logBackgroundBytesPerSecond = 64 << 20
     package var logSegmentBytes = 1 << 30
     package var logRollMilliseconds: Int?
     package var rollHoursInMilliseconds = 168 * 3_600_000

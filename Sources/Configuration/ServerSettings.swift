@@ -269,6 +269,12 @@ package enum ServerSettings {
                 "Time between two looks at what may go."
             ),
             Setting(
+                "log.background.bytes.per.second",
+                \.logBackgroundBytesPerSecond,
+                .bytes((64 << 10)...(1 << 40)),
+                "Disk traffic of repairs, compaction and scrubbing together."
+            ),
+            Setting(
                 "log.segment.bytes",
                 \.logSegmentBytes,
                 .bytes(1024...Int(Int32.max)),

@@ -1,6 +1,6 @@
-import Bytes
-import KafkaProtocol
-import Platform
+package import Bytes
+package import KafkaProtocol
+package import Platform
 
 /// What a partition's segments vouch for: the file `checkpoint` in its directory.
 ///
@@ -9,8 +9,8 @@ import Platform
 ///
 /// Layout, integers most significant byte first:
 ///
-///     magic u32 "CHKP" | version u16 (3)
-///     generation u64 | membership: u32 count, bytes
+///     magic u32 "CHKP" | version u16 (3 or 4)
+///     snapshot index u64 | membership: u32 count, bytes
 ///     raft index u64 | raft term i32 | log start offset i64 | log end offset i64
 ///     leader epochs: u32 count, each epoch i32, start offset i64
 ///     segments: u32 count, each base offset, next offset, size, largest timestamp and its offset,
@@ -18,52 +18,68 @@ import Platform
 ///     producers: u32 count, each id i64, epoch i16, last active i64, u8 count of batches: base
 ///         sequence i32, last sequence i32, base offset i64
 ///     forgotten producers: the largest ID i64, -1 where there is none
+///     version 4 only: sections (see ``CheckpointSections``)
 ///     CRC-32C u32 of all before it
 ///
-/// Version 1 had neither generation nor membership; version 2 did not say who was forgotten, which
-/// is read as anybody. Segments of generation 0 lie beside the
-/// checkpoint, those of another in a directory of their own: replacing the checkpoint replaces the
-/// whole log at once.
-struct Checkpoint: Sendable, Equatable {
-    static let fileName = "checkpoint"
+/// A checkpoint without sections is written as version 3, which release 0.1.0 reads. Version 1 had
+/// neither snapshot index nor membership; version 2 did not say who was forgotten, which is read as
+/// anybody. The segments of a log that came as a snapshot lie in a directory of their own, so
+/// replacing the checkpoint replaces the whole log at once.
+package struct Checkpoint: Sendable, Equatable {
+    package static let fileName = "checkpoint"
+    private static let temporaryName = fileName + ".tmp"
     private static let magic: UInt32 = 0x4348_4b50
-    private static let version: UInt16 = 3
+    private static let versionWithoutSections: UInt16 = 3
+    private static let version: UInt16 = 4
     /// Far above what a hundred thousand producers take.
     static let maxBytes = 256 << 20
-    private static let generationPrefix = "snapshot-"
 
     /// The Raft index of the snapshot the log began with; 0: with none.
-    var generation: UInt64 = 0
+    package var snapshotIndex: UInt64 = 0
     /// Who belonged to the group at the Raft index, where the log came as a snapshot and the Raft
     /// log may not know of it yet; opaque.
-    var membership = ByteSlice()
-    var raftIndex: UInt64 = 0
-    var raftTerm = LeaderEpoch(0)
-    var logStartOffset = Offset.zero
-    var logEndOffset = Offset.zero
-    var epochs = LeaderEpochs()
-    var segments: [Segment] = []
-    var producers: [Int64: ProducerTable.Producer] = [:]
-    var forgottenThrough = ProducerTable.noneForgotten
+    package var membership = ByteSlice()
+    package var raftIndex: UInt64 = 0
+    package var raftTerm = LeaderEpoch(0)
+    package var logStartOffset = Offset.zero
+    package var logEndOffset = Offset.zero
+    package var epochs = LeaderEpochs()
+    package var segments: [Segment] = []
+    package var producers: [Int64: ProducerTable.Producer] = [:]
+    package var forgottenThrough = ProducerTable.noneForgotten
+    /// Those that other types own; the checkpoint's own are part of `segments` and `producers`.
+    package var sections = CheckpointSections()
 
-    /// Where the segments of a generation are.
-    static func segmentDirectory(_ directory: String, generation: UInt64) -> String {
-        generation == 0 ? directory : "\(directory)/\(generationPrefix)\(generation)"
+    /// Replaces the directory's checkpoint durably; all that it names must be synced.
+    package func write(to directory: PartitionDirectory, format: LogFormat) throws(FileError) {
+        try stage(in: directory, format: format, .file)
+        try Self.publish(in: directory, .file)
     }
 
-    static func isSegmentDirectory(_ name: String) -> Bool { name.hasPrefix(generationPrefix) }
+    func stage(
+        in directory: PartitionDirectory,
+        format: LogFormat,
+        _ scope: SyncScope
+    ) throws(FileError) {
+        let file = try directory.files.open(directory.path + "/" + Self.temporaryName, .replace)
+        try file.write(encoded(format), at: 0)
+        try scope.sync(file)
+    }
 
-    func write(to directory: String, _ files: FileSystem) throws(FileError) {
-        try files.replaceAtomically(directory + "/" + Self.fileName, with: encoded())
+    /// Gives the staged checkpoint, which must be synced, its name.
+    static func publish(in directory: PartitionDirectory, _ scope: SyncScope) throws(FileError) {
+        let (path, files) = (directory.path, directory.files)
+        try files.rename(path + "/" + temporaryName, to: path + "/" + fileName)
+        try scope.syncDirectory(path, files)
     }
 
     /// `nil` when the partition has never been flushed.
-    static func read(from directory: String, _ files: FileSystem) throws -> Checkpoint? {
-        let path = directory + "/" + fileName
-        guard files.exists(path) else { return nil }
-        let bytes = try files.readAll(path, limit: maxBytes)
+    package static func read(from directory: PartitionDirectory) throws -> Checkpoint? {
+        let path = directory.path + "/" + fileName
+        guard directory.files.exists(path) else { return nil }
+        let bytes = try directory.files.readAll(path, limit: maxBytes)
         do {
-            return try Checkpoint(decoding: bytes, directory: directory, files)
+            return try Checkpoint(decoding: bytes, in: directory)
         } catch MalformedBytes.unsupportedVersion(let version) {
             throw LogDamage(
                 path: path,
@@ -79,11 +95,20 @@ struct Checkpoint: Sendable, Equatable {
         }
     }
 
-    func encoded() -> ByteSlice {
+    func encoded(_ format: LogFormat) -> ByteSlice {
+        let producers = producers.sorted { $0.key < $1.key }
+        var sections = sections
+        sections[.generations] = Self.section(segments.map(\.generation), unless: 0)
+        if format != .initial {
+            sections[.logAppendTimes] = Self.section(
+                producers.flatMap { $0.value.recent.map(\.logAppendTime) },
+                unless: RecordBatch.noTimestamp
+            )
+        }
         var out = ByteWriter(capacity: 1024)
         out.write(Self.magic)
-        out.write(Self.version)
-        out.write(generation)
+        out.write(sections.isEmpty ? Self.versionWithoutSections : Self.version)
+        out.write(snapshotIndex)
         out.write(UInt32(membership.count))
         membership.withUnsafeBytes { out.write(contentsOf: $0) }
         out.write(raftIndex)
@@ -105,7 +130,7 @@ struct Checkpoint: Sendable, Equatable {
             out.write(UInt32(segment.timeIndexEntries))
         }
         out.write(UInt32(producers.count))
-        for (id, producer) in producers.sorted(by: { $0.key < $1.key }) {
+        for (id, producer) in producers {
             out.write(id)
             out.write(producer.epoch)
             out.write(producer.lastActive)
@@ -117,6 +142,7 @@ struct Checkpoint: Sendable, Equatable {
             }
         }
         out.write(forgottenThrough)
+        if !sections.isEmpty { sections.encode(to: &out) }
         let body = out.finishContiguous()
         var whole = ByteWriter(capacity: body.count + 4)
         body.withUnsafeBytes { whole.write(contentsOf: $0) }
@@ -124,14 +150,24 @@ struct Checkpoint: Sendable, Equatable {
         return whole.finishContiguous()
     }
 
-    init() {}
+    /// One number per element of a list; `nil` if all have the usual value.
+    private static func section<Number: FixedWidthInteger>(
+        _ numbers: [Number],
+        unless usual: Number
+    ) -> ByteSlice? {
+        guard numbers.contains(where: { $0 != usual }) else { return nil }
+        var out = ByteWriter(capacity: numbers.count * MemoryLayout<Number>.size)
+        for number in numbers { out.write(number) }
+        return out.finishContiguous()
+    }
 
-    /// Decodes a checkpoint; one of another node becomes the one of `generation` here.
-    init(
+    package init() {}
+
+    /// Decodes a checkpoint; one of another node becomes that of the snapshot at `snapshotIndex`.
+    package init(
         decoding slice: ByteSlice,
-        directory: String,
-        _ files: FileSystem,
-        as generation: UInt64? = nil
+        in directory: PartitionDirectory,
+        snapshotIndex: UInt64? = nil
     ) throws(MalformedBytes) {
         guard slice.count > 4 else { throw .truncated(needed: 5, available: slice.count) }
         let body = slice.prefix(slice.count - 4)
@@ -146,12 +182,12 @@ struct Checkpoint: Sendable, Equatable {
             throw .unsupportedVersion(Int16(truncatingIfNeeded: version))
         }
         if version > 1 {
-            self.generation = try reader.read()
+            self.snapshotIndex = try reader.read()
             let count: UInt32 = try reader.read()
             membership = try reader.readSlice(Int(count))
         }
-        if let generation { self.generation = generation }
-        let home = Self.segmentDirectory(directory, generation: self.generation)
+        if let snapshotIndex { self.snapshotIndex = snapshotIndex }
+        let home = directory.segments(ofSnapshot: self.snapshotIndex)
         raftIndex = try reader.read()
         raftTerm = LeaderEpoch(try reader.read())
         logStartOffset = Offset(try reader.read())
@@ -162,38 +198,37 @@ struct Checkpoint: Sendable, Equatable {
             epochs.append(epoch, startingAt: Offset(try reader.read()))
         }
         let segmentCount: UInt32 = try reader.read()
-        for _ in 0..<segmentCount {
-            segments.append(try Self.readSegment(&reader, home, files))
-        }
+        for _ in 0..<segmentCount { try readSegment(&reader, home) }
         let producerCount: UInt32 = try reader.read()
         for _ in 0..<producerCount { try readProducer(&reader) }
         forgottenThrough = version > 2 ? try reader.read() : .max
+        if version > Self.versionWithoutSections {
+            sections = try CheckpointSections(from: &reader)
+            try takeOwnSections(home)
+        }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 
-    private static func readSegment(
+    private mutating func readSegment(
         _ reader: inout ByteReader,
-        _ directory: String,
-        _ files: FileSystem
-    ) throws(MalformedBytes) -> Segment {
+        _ directory: SegmentDirectory
+    ) throws(MalformedBytes) {
         let base = Offset(try reader.read())
         let next = Offset(try reader.read())
-        let size = Int(try reader.readInt64())
-        let maxTimestamp: Int64 = try reader.read()
-        let maxTimestampOffset = Offset(try reader.read())
-        let created: Int64 = try reader.read()
-        var segment = Segment(
-            baseOffset: base,
-            created: created,
-            files: SegmentFiles(directory: directory, baseOffset: base, files: files)
-        )
+        let size = try reader.readInt64()
+        guard base >= .zero, next >= base, base == segments.last?.nextOffset ?? base else {
+            throw .invalidLength(base.rawValue)
+        }
+        guard (0...Int64(UInt32.max)).contains(size) else { throw .invalidLength(size) }
+        var segment = Segment(files: directory.segment(at: base), created: 0)
         segment.nextOffset = next
-        segment.size = size
-        segment.maxTimestamp = maxTimestamp
-        segment.maxTimestampOffset = maxTimestampOffset
+        segment.size = Int(size)
+        segment.maxTimestamp = try reader.read()
+        segment.maxTimestampOffset = Offset(try reader.read())
+        segment.created = try reader.read()
         segment.indexEntries = Int(try reader.readUInt32())
         segment.timeIndexEntries = Int(try reader.readUInt32())
-        return segment
+        segments.append(segment)
     }
 
     private mutating func readProducer(_ reader: inout ByteReader) throws(MalformedBytes) {
@@ -214,12 +249,25 @@ struct Checkpoint: Sendable, Equatable {
         }
         producers[id] = producer
     }
-}
 
-/// Files that are not what they were written as.
-package struct LogDamage: Error, CustomStringConvertible {
-    package let path: String
-    package let problem: String
-
-    package var description: String { "\(path): \(problem)" }
+    private mutating func takeOwnSections(_ directory: SegmentDirectory) throws(MalformedBytes) {
+        if let section = sections[.generations] {
+            var reader = ByteReader(section)
+            for place in segments.indices {
+                let base = segments[place].baseOffset
+                segments[place].files = directory.segment(at: base, generation: try reader.read())
+            }
+        }
+        if let section = sections[.logAppendTimes] {
+            var reader = ByteReader(section)
+            for (id, var producer) in producers.sorted(by: { $0.key < $1.key }) {
+                for place in producer.recent.indices {
+                    producer.recent[place].logAppendTime = try reader.read()
+                }
+                producers[id] = producer
+            }
+        }
+        sections[.generations] = nil
+        sections[.logAppendTimes] = nil
+    }
 }

@@ -2,118 +2,117 @@ package import Bytes
 import KafkaProtocol
 import Platform
 
-/// A read from segments, to be performed where blocking is allowed.
+/// A read from a segment for a consumer, to be performed where blocking is allowed.
 package struct ColdRead: Sendable {
+    /// How far the wanted batch may lie behind where the index leads, as a rule.
+    private static let slackBytes = 64 << 10
+    /// Fewer bytes are copied, rather than hold a buffer or a descriptor while they are sent.
+    private static let copiedBytes = 64 << 10
+
     let segment: Segment
+    let epochs: LeaderEpochs
     let offset: Offset
     let maxBytes: Int
     let minOneBatch: Bool
 
-    /// Whole batches from the one with the offset on: in a buffer where one is free, otherwise as a
-    /// piece of the segment's file whose pages have been read, so that sending them does not block.
+    /// Checked batches, from the first that ends at or after the offset.
     ///
-    /// - Throws: `FileError`, or ``LogDamage``, when the segment cannot be read or is damaged.
+    /// They are in a buffer where one is free; otherwise they are a region of the file, whose pages
+    /// the check has read, so that sending them does not block. Gap batches are left out, unless
+    /// nothing else follows in the segment. The read ends before a damaged batch.
+    ///
+    /// - Throws: ``SegmentDamage`` or `FileError`, when not even the first batch can be read.
     package func perform(with buffers: ReadBuffers? = nil) throws -> ByteRope {
-        let index = SegmentIndex(segment: segment)
-        let hinted = segment.files.hint(for: offset)
-        let near = try hinted ?? index.position(before: offset)
-        guard near < segment.size else { throw indexPast(near) }
-        if let buffer = buffers?.take(), let rope = try read(from: near, into: buffer) {
-            return rope
-        }
-        return try fileRegion(from: near, index)
-    }
-
-    /// `nil` when the first batch does not lie in one buffer.
-    private func read(from near: Int, into buffer: ReadBuffer) throws -> ByteRope? {
-        let block = FileSystem.directAlignment
-        let base = near & ~(block - 1)
-        let wanted = min(near - base + maxBytes + Self.slackBytes, segment.size - base)
-        let count = min(ReadBuffers.bytes, (wanted + block - 1) & ~(block - 1))
-        let file = try segment.files.directLog()
-        let n = try file.read(
-            into: UnsafeMutableRawBufferPointer(start: buffer.storage.start, count: count),
-            at: base
-        )
-        let window = buffer.slice(0..<min(n, segment.size - base))
-        var scan = BatchScan(window, at: base, of: file, segment.size, from: near)
-        guard let first = try scan.first(reaching: offset) else { return nil }
-        try check(first, from: near)
-        guard first.byteCount <= maxBytes || minOneBatch else { return ByteRope() }
-        var last = first
-        while let next = try scan.next(),
-            next.position + next.byteCount - first.position <= maxBytes
-        {
-            last = next
-        }
-        let end = last.position + last.byteCount
-        segment.files.setHint(last.lastOffset + 1, end)
-        var rope = ByteRope()
-        rope.append(window[first.position - base..<end - base])
-        return rope
-    }
-
-    /// How far the batch that is looked for may lie behind where the index leads.
-    private static let slackBytes = 64 << 10
-
-    private func check(_ first: BatchScan.Header, from near: Int) throws(LogDamage) {
-        guard first.baseOffset <= offset else { throw indexPast(near) }
-    }
-
-    private func indexPast(_ near: Int) -> LogDamage {
-        LogDamage(
-            path: segment.files.indexPath,
-            problem: "the index leads past offset \(offset), to byte \(near);"
-                + " restore the partition from a backup"
-        )
-    }
-
-    private func fileRegion(from near: Int, _ index: SegmentIndex) throws -> ByteRope {
-        var scan = try BatchScan(segment, from: near)
-        guard let first = try scan.first(reaching: offset) else { throw indexPast(near) }
-        try check(first, from: near)
-        let start = first.position
-        guard first.byteCount <= maxBytes || minOneBatch else { return ByteRope() }
-        let end = try end(start: start, first: first.byteCount, index)
-        try warm(start..<end)
-        var rope = ByteRope()
-        rope.append(
-            ByteRope.FileRegion(file: try segment.files.log(), offset: start, count: end - start)
-        )
-        return rope
-    }
-
-    /// The end of the last batch that fits, at the least of the first.
-    private func end(start: Int, first: Int, _ index: SegmentIndex) throws(FileError) -> Int {
-        let limit = start + maxBytes
-        if limit >= segment.size { return segment.size }
-        // The index knows a beginning every few kilobytes; from there it is a few headers.
-        let known = try index.batchStart(atOrBelow: limit)
-        var end = max(known, start + first)
-        guard end < limit else { return end }
-        var scan = try BatchScan(segment, from: end)
-        while let header = try scan.next(), header.position + header.byteCount <= limit {
-            end = header.position + header.byteCount
-        }
-        return end
-    }
-
-    private static let warmBytes = 256 << 10
-
-    private func warm(_ range: Range<Int>) throws(FileError) {
-        let file = try segment.files.log()
-        let scratch = ByteStorage(capacity: Self.warmBytes)
-        var at = range.lowerBound
-        while at < range.upperBound {
-            let count = min(Self.warmBytes, range.upperBound - at)
-            let n = try file.read(
-                into: UnsafeMutableRawBufferPointer(start: scratch.start, count: count),
-                at: at
-            )
-            guard n == count else {
-                throw FileError(.inputOutput, operation: "read", path: file.path)
+        let limit = min(maxBytes, ReadBuffers.bytes)
+        if let buffer = buffers?.take() {
+            var reader = try SegmentReader(segment, from: offset, epochs: epochs, access: .direct)
+            try reader.fill(buffer, count: limit + Self.slackBytes)
+            if let found = try collect(&reader, limit: limit, withinBuffer: true) {
+                let isWhole = found.runs.count == 1 && found.count >= Self.copiedBytes
+                return ByteRope(isWhole ? found.runs[0] : found.copied())
             }
-            at += count
         }
+        var reader = try SegmentReader(
+            segment,
+            from: offset,
+            epochs: epochs,
+            chunkBytes: min(limit + Self.slackBytes, 256 << 10)
+        )
+        guard let found = try collect(&reader, limit: limit, withinBuffer: false) else {
+            return ByteRope()
+        }
+        guard found.count >= Self.copiedBytes, found.end - found.start == found.count,
+            let file = try segment.files.leaseLog()
+        else { return ByteRope(found.copied()) }
+        var rope = ByteRope()
+        rope.append(ByteRope.FileRegion(file: file, offset: found.start, count: found.count))
+        return rope
+    }
+
+    /// `nil` when the first batch must lie within the reader's buffer, and does not.
+    private func collect(
+        _ reader: inout SegmentReader,
+        limit: Int,
+        withinBuffer: Bool
+    ) throws -> Batches? {
+        var found = Batches()
+        do {
+            while !withinBuffer || found.count == 0 || reader.hasBuffered(RecordBatch.headerBytes),
+                let header = try reader.peek()
+            {
+                let endsSegment = header.nextOffset == segment.nextOffset
+                let isServed = !header.isGap || found.count == 0 && endsSegment
+                let fits = found.count + header.byteCount <= limit
+                guard !isServed || fits || found.count == 0 && mustTake(header) else { break }
+                guard !withinBuffer || reader.hasBuffered(header.byteCount) else {
+                    guard found.count > 0 else { return nil }
+                    break
+                }
+                let position = reader.position
+                let batch = try reader.take(header)
+                if isServed { found.append(batch, at: position) }
+            }
+        } catch {
+            guard found.count > 0 else { throw error }
+        }
+        if found.count > 0 { segment.files.setHint(found.nextOffset, found.end) }
+        return found
+    }
+
+    private func mustTake(_ header: BatchCursor.Header) -> Bool {
+        minOneBatch || header.byteCount <= maxBytes
+    }
+}
+
+/// Batches of one read, as runs of adjacent bytes.
+private struct Batches {
+    private(set) var runs: [ByteSlice] = []
+    private(set) var count = 0
+    /// Where the first begins and the last ends in the file.
+    private(set) var start = 0
+    private(set) var end = 0
+    private(set) var nextOffset = Offset.zero
+
+    mutating func append(_ batch: RecordBatch, at position: Int) {
+        let bytes = batch.bytes
+        if let last = runs.last, position == end, last.owner === bytes.owner {
+            runs[runs.count - 1] = ByteSlice(
+                owner: last.owner,
+                start: last.start,
+                count: last.count + bytes.count
+            )
+        } else {
+            runs.append(bytes)
+        }
+        if count == 0 { start = position }
+        count += bytes.count
+        end = position + bytes.count
+        nextOffset = batch.nextOffset
+    }
+
+    func copied() -> ByteSlice {
+        var writer = ByteWriter(capacity: max(count, 1))
+        for run in runs { run.withUnsafeBytes { writer.write(contentsOf: $0) } }
+        return writer.finishContiguous()
     }
 }

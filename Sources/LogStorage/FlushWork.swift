@@ -1,347 +1,116 @@
 import Bytes
 import KafkaProtocol
-import Platform
+package import Platform
 
-/// Committed batches on their way into segments: captured on the loop, performed on a worker.
+/// What one partition has to write: captured on its loop, performed in a ``FlushRound``.
 package struct FlushWork: Sendable {
-    let writer: SegmentWriter
-    let batches: [RecordBatch]
+    /// Left of the disk for checkpoints, so that retention can free space when nothing else can.
+    private static let reserveBytes = 1 << 20
+
+    let directory: ClaimedDirectory
+    /// The state to vouch for, with the segments as they are before this flush.
     let checkpoint: Checkpoint
+    var batches: [RecordBatch] = []
+    /// Whether the batches begin a new segment, whatever the newest could still take.
+    var sealsNewest = false
+    var end: SegmentWriter.SegmentEnd?
+    /// Files to remove once a durable checkpoint does not name them.
+    let retired: [SegmentFiles]
     let configuration: LogConfiguration
+    let format: LogFormat
+    /// After a failure, so that one bad file does not fail the syncs of other partitions again.
+    let syncsAlone: Bool
     let now: Int64
 
-    package func perform() -> FlushResult {
-        let written: Checkpoint
-        do {
-            written = try writer.write(batches, checkpoint, configuration, now: now)
-        } catch {
-            return FlushResult(outcome: .nothingWritten(error))
+    /// Everything but the new checkpoint's name.
+    struct Staged {
+        let checkpoint: Checkpoint
+        let appended: [Segment]
+        let end: SegmentWriter.SegmentEnd?
+    }
+
+    package var byteCount: Int { batches.reduce(0) { $0 + $1.bytes.count } }
+
+    /// Writes the batches, and the checkpoint under its temporary name.
+    ///
+    /// After an error the segments are as they were at the last checkpoint.
+    func stage(_ scope: SyncScope) throws(FileError) -> Staged {
+        try directory.stage(scope)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .retiredBeforeCheckpoint {
+            _ = removeRetired(beside: checkpoint)
         }
+        #endif
+        let writer = SegmentWriter(
+            in: directory.place.segments(ofSnapshot: checkpoint.snapshotIndex),
+            configuration: configuration,
+            scope: scope,
+            created: now
+        )
         do {
-            try writer.store(written)
-            return FlushResult(outcome: .done(written))
+            let end = try write(with: writer)
+            var written = checkpoint
+            written.segments = SegmentManifest.appending(writer.segments, to: checkpoint.segments)
+            try written.stage(in: directory.place, format: format, scope)
+            return Staged(checkpoint: written, appended: writer.segments, end: end)
         } catch {
-            return FlushResult(outcome: .checkpointFailed(error, written))
+            CoverageMark.segmentNotWritten.hit()
+            // Other partitions need what is left of the disk for their checkpoints.
+            if error.reason == .noSpace {
+                for files in writer.begun { try? files.remove() }
+                if let newest = checkpoint.segments.last { SegmentWriter.trim(newest) }
+            }
+            throw error
         }
+    }
+
+    private func write(with writer: SegmentWriter) throws(FileError) -> SegmentWriter.SegmentEnd? {
+        guard !batches.isEmpty else { return end }
+        guard try directory.files.availableBytes(directory.path) >= byteCount + Self.reserveBytes
+        else { throw FileError(.noSpace, operation: "write segments in", path: directory.path) }
+        if let newest = checkpoint.segments.last {
+            try writer.resume(newest, at: end)
+            let isOld = abs(now - newest.created) > configuration.segmentMilliseconds
+            if newest.size > 0, sealsNewest || isOld {
+                CoverageMark.segmentRolled.hit()
+                try writer.seal()
+            }
+        }
+        for batch in batches { try writer.append(batch) }
+        // Release 0.1.0 cannot rebuild an index.
+        return try writer.finish(syncingIndexes: format == .initial)
+    }
+
+    /// Removes the retired files that `checkpoint`, which is durable, does not name.
+    func removeRetired(beside checkpoint: Checkpoint) -> (left: [SegmentFiles], error: FileError?) {
+        guard !retired.isEmpty else { return ([], nil) }
+        let named = Set(checkpoint.segments.map { ObjectIdentifier($0.files) })
+        var left: [SegmentFiles] = []
+        var failure: FileError?
+        for files in retired {
+            guard !named.contains(ObjectIdentifier(files)) else {
+                left.append(files)
+                continue
+            }
+            do { try files.remove() } catch {
+                left.append(files)
+                failure = error
+            }
+        }
+        return (left, failure)
     }
 }
 
 /// What came of a flush; give it back to the log it came from.
 package struct FlushResult: Sendable {
-    enum Outcome: Sendable {
-        case done(Checkpoint)
-        /// Segments are as they were at the last checkpoint.
-        case nothingWritten(FileError)
-        /// The segments are written, and either checkpoint may be the one a power cut leaves: what
-        /// this one vouches for must stay.
-        case checkpointFailed(FileError, Checkpoint)
-    }
-
-    let outcome: Outcome
-}
-
-/// Writes batches to the end of a partition's segments; one flush at a time.
-///
-/// Batches are copied into a buffer aligned for direct I/O and written in large pieces. The last
-/// block of a segment is padded with zeros, kept, and written again with what follows.
-final class SegmentWriter: @unchecked Sendable {
-    // Unchecked: only one flush of a partition is under way at a time, and the loop does not touch
-    // the writer meanwhile.
-    private static let block = FileSystem.directAlignment
-    /// Left of the disk for checkpoints, so that retention can make room when nothing else can.
-    private static let reserveBytes = 1 << 20
-
-    private let directory: ClaimedDirectory
-    /// Where the segments are.
-    private let home: String
-    private let files: FileSystem
-
-    private struct Active {
-        var segment: Segment
-        var log: File
-        var index: File
-        var timeIndex: File
-        /// The bytes of the unfinished last block.
-        var partial: [UInt8]
-        /// Bytes of batches since the last index entry.
-        var sinceIndex: Int
-    }
-    private var active: Active?
-
-    init(_ directory: ClaimedDirectory, generation: UInt64) {
-        self.directory = directory
-        home = Checkpoint.segmentDirectory(directory.path, generation: generation)
-        files = directory.files
-    }
-
-    /// Appends the batches and syncs; returns the checkpoint that may vouch for them.
+    /// `nil` if the segments are as they were at the last checkpoint.
     ///
-    /// After an error the segments are as they were at the last checkpoint.
-    func write(
-        _ batches: [RecordBatch],
-        _ checkpoint: Checkpoint,
-        _ configuration: LogConfiguration,
-        now: Int64
-    ) throws(FileError) -> Checkpoint {
-        let before = checkpoint
-        var checkpoint = checkpoint
-        // Retention may have taken the segment that was written to last.
-        if active?.segment.baseOffset != checkpoint.segments.last?.baseOffset { active = nil }
-        do {
-            try directory.make()
-            try checkRoom(for: batches)
-            var next = 0
-            while next < batches.count {
-                try prepare(for: batches[next], &checkpoint, configuration, now: now)
-                next = try writeRun(batches, from: next, configuration)
-                if let active {
-                    checkpoint.segments[checkpoint.segments.count - 1] = active.segment
-                }
-            }
-            #if CHRONIK_PLANT
-            if PlantedMistake.inForce == .checkpointBeforeSync { return checkpoint }
-            #endif
-            if let active {
-                try active.log.sync()
-                try active.index.sync()
-                try active.timeIndex.sync()
-            }
-            return checkpoint
-        } catch {
-            CoverageMark.segmentNotWritten.hit()
-            // The next try begins from what the last checkpoint says.
-            active = nil
-            if error.reason == .noSpace { giveBack(checkpoint, since: before) }
-            throw error
-        }
-    }
-
-    /// Others may have taken the room meanwhile, and need what is left of it for checkpoints.
-    private func giveBack(_ checkpoint: Checkpoint, since before: Checkpoint) {
-        for segment in checkpoint.segments.dropFirst(before.segments.count) {
-            try? segment.files.remove()
-        }
-        trim(before)
-    }
-
-    private func checkRoom(for batches: [RecordBatch]) throws(FileError) {
-        guard !batches.isEmpty else { return }
-        let needed = batches.reduce(Self.reserveBytes) { $0 + $1.bytes.count }
-        guard try files.availableBytes(directory.path) >= needed else {
-            throw FileError(.noSpace, operation: "write segments in", path: directory.path)
-        }
-    }
-
-    func store(_ checkpoint: Checkpoint) throws(FileError) {
-        try checkpoint.write(to: directory.path, files)
-    }
-
-    /// Cuts the padding off the active segment, so that the files hold nothing but batches.
-    func trim(_ checkpoint: Checkpoint) {
-        guard let last = checkpoint.segments.last,
-            let file = try? files.open(last.files.logPath, .readWrite)
-        else { return }
-        try? file.truncate(to: last.size)
-        active = nil
-    }
-
-    // MARK: Segments
-
-    private func prepare(
-        for batch: RecordBatch,
-        _ checkpoint: inout Checkpoint,
-        _ configuration: LogConfiguration,
-        now: Int64
-    ) throws(FileError) {
-        if active == nil, let last = checkpoint.segments.last { active = try reopen(last) }
-        if let current = active {
-            let isFull = current.segment.size + batch.bytes.count > configuration.segmentBytes
-            let isOld = abs(now - current.segment.created) > configuration.segmentMilliseconds
-            let isFar = Self.isFar(batch, from: current.segment)
-            let isIndexFull = Self.isIndexFull(current.segment.indexEntries, configuration)
-            guard current.segment.size > 0, isFull || isOld || isFar || isIndexFull else { return }
-            CoverageMark.segmentRolled.hit()
-            try seal(current)
-        }
-        let segment = Segment(
-            baseOffset: batch.baseOffset,
-            created: now,
-            files: SegmentFiles(directory: home, baseOffset: batch.baseOffset, files: files)
-        )
-        active = Active(
-            segment: segment,
-            log: try files.open(segment.files.logPath, .replace, direct: true),
-            index: try files.open(segment.files.indexPath, .replace),
-            timeIndex: try files.open(segment.files.timeIndexPath, .replace),
-            partial: [],
-            sinceIndex: configuration.indexIntervalBytes
-        )
-        try files.syncDirectory(home)
-        checkpoint.segments.append(segment)
-    }
-
-    /// Whether an index, which has 32 bits for an offset, cannot tell where the batch ends.
-    private static func isFar(_ batch: RecordBatch, from segment: Segment) -> Bool {
-        batch.lastOffset.rawValue - segment.baseOffset.rawValue > Int64(Int32.max)
-    }
-
-    /// Opens the last segment at the end that the checkpoint vouches for.
-    private func reopen(_ segment: Segment) throws(FileError) -> Active {
-        let plain = try files.open(segment.files.logPath, .readWrite)
-        let start = segment.size / Self.block * Self.block
-        let wanted = segment.size - start
-        let storage = ByteStorage(capacity: wanted)
-        let n = try plain.read(
-            into: UnsafeMutableRawBufferPointer(start: storage.start, count: wanted),
-            at: start
-        )
-        guard n == wanted else {
-            throw FileError(.inputOutput, operation: "read the end of", path: plain.path)
-        }
-        let partial = storage.slice(0..<wanted).array
-        return Active(
-            segment: segment,
-            log: try files.open(segment.files.logPath, .readWrite, direct: true),
-            index: try files.open(segment.files.indexPath, .create),
-            timeIndex: try files.open(segment.files.timeIndexPath, .create),
-            partial: partial,
-            sinceIndex: 0
-        )
-    }
-
-    private func seal(_ active: Active) throws(FileError) {
-        try active.log.sync()
-        try active.index.sync()
-        try active.timeIndex.sync()
-        let plain = try files.open(active.segment.files.logPath, .readWrite)
-        try plain.truncate(to: active.segment.size)
-        try plain.sync()
-    }
-
-    private static func isIndexFull(_ entries: Int, _ configuration: LogConfiguration) -> Bool {
-        (entries + 1) * SegmentIndex.entryBytes > configuration.indexBytes
-    }
-
-    // MARK: Batches
-
-    /// Writes as many batches as the segment takes; returns the first it did not.
-    private func writeRun(
-        _ batches: [RecordBatch],
-        from first: Int,
-        _ configuration: LogConfiguration
-    ) throws(FileError) -> Int {
-        guard var current = active else { preconditionFailure("a flush without a segment") }
-        var buffer = DirectBuffer(
-            file: current.log,
-            size: current.segment.size,
-            partial: current.partial
-        )
-        var index = ByteWriter(capacity: 256)
-        var timeIndex = ByteWriter(capacity: 256)
-        var (indexCount, timeCount) = (0, 0)
-        var next = first
-        while next < batches.count {
-            let batch = batches[next]
-            let size = current.segment.size
-            if next > first {
-                let entries = current.segment.indexEntries + indexCount
-                guard size + batch.bytes.count <= configuration.segmentBytes,
-                    !Self.isFar(batch, from: current.segment),
-                    !Self.isIndexFull(entries, configuration)
-                else { break }
-            }
-            let relative = UInt32(batch.lastOffset.rawValue - current.segment.baseOffset.rawValue)
-            if current.sinceIndex >= configuration.indexIntervalBytes {
-                index.write(relative)
-                index.write(UInt32(size))
-                indexCount += 1
-                current.sinceIndex = 0
-            }
-            if batch.maxTimestamp > current.segment.maxTimestamp {
-                current.segment.maxTimestamp = batch.maxTimestamp
-                current.segment.maxTimestampOffset = batch.lastOffset
-                if current.sinceIndex == 0 {
-                    timeIndex.write(batch.maxTimestamp)
-                    timeIndex.write(relative)
-                    timeCount += 1
-                }
-            }
-            try buffer.append(batch.bytes)
-            current.sinceIndex += batch.bytes.count
-            current.segment.size += batch.bytes.count
-            current.segment.nextOffset = batch.nextOffset
-            next += 1
-        }
-        current.partial = try buffer.finish()
-        try Self.append(
-            index.finishContiguous(),
-            to: current.index,
-            at: current.segment.indexEntries * SegmentIndex.entryBytes
-        )
-        try Self.append(
-            timeIndex.finishContiguous(),
-            to: current.timeIndex,
-            at: current.segment.timeIndexEntries * SegmentIndex.timeEntryBytes
-        )
-        current.segment.indexEntries += indexCount
-        current.segment.timeIndexEntries += timeCount
-        active = current
-        return next
-    }
-
-    private static func append(_ bytes: ByteSlice, to file: File, at offset: Int) throws(FileError)
-    {
-        try bytes.withUnsafeBytes { (buffer) throws(FileError) in try file.write(buffer, at: offset)
-        }
-    }
-}
-
-/// Collects bytes into aligned pieces for direct writes.
-private struct DirectBuffer: ~Copyable {
-    /// As much as the write-ahead log writes at once: on a busy disk the two take turns.
-    private static let capacity = 2 << 20
-
-    private let file: File
-    private let storage = TransferBuffer()
-    private var filled: Int
-    /// Where the buffer's first byte belongs in the file; a multiple of the block.
-    private var offset: Int
-
-    init(file: File, size: Int, partial: [UInt8]) {
-        self.file = file
-        filled = partial.count
-        offset = size - partial.count
-        precondition(offset % FileSystem.directAlignment == 0, "\(size) with \(filled) pending")
-        storage.start.copyMemory(from: partial, byteCount: partial.count)
-    }
-
-    mutating func append(_ slice: ByteSlice) throws(FileError) {
-        var done = 0
-        while done < slice.count, let source = slice.start {
-            let n = min(slice.count - done, Self.capacity - filled)
-            (storage.start + filled).copyMemory(from: source + done, byteCount: n)
-            done += n
-            filled += n
-            guard filled == Self.capacity else { continue }
-            try file.write(UnsafeRawBufferPointer(start: storage.start, count: filled), at: offset)
-            offset += filled
-            filled = 0
-        }
-    }
-
-    /// Writes the rest, padded to a block; returns the bytes of the unfinished block.
-    mutating func finish() throws(FileError) -> [UInt8] {
-        let block = FileSystem.directAlignment
-        let padded = (filled + block - 1) / block * block
-        (storage.start + filled).initializeMemory(
-            as: UInt8.self,
-            repeating: 0,
-            count: padded - filled
-        )
-        if padded > 0 {
-            try file.write(UnsafeRawBufferPointer(start: storage.start, count: padded), at: offset)
-        }
-        let whole = filled / block * block
-        return Array(UnsafeRawBufferPointer(start: storage.start + whole, count: filled - whole))
-    }
+    /// With an ``error``, either checkpoint may be the one a power cut leaves, so what this one
+    /// vouches for must stay.
+    var written: FlushWork.Staged?
+    var error: FileError?
+    /// Retired files that are still there.
+    var retired: [SegmentFiles]
+    /// Why some of those could not be removed; the next flush tries again.
+    package internal(set) var removalError: FileError?
 }

@@ -19,6 +19,14 @@ package struct LeaderEpochs: Sendable, Equatable {
         entries.last { $0.startOffset <= offset }?.epoch ?? .none
     }
 
+    /// The epoch of the record at an offset, and all offsets that have it.
+    func span(at offset: Offset) -> (epoch: LeaderEpoch, offsets: Range<Offset>) {
+        let later = (entries.lastIndex { $0.startOffset <= offset } ?? -1) + 1
+        let end = later < entries.count ? entries[later].startOffset : Offset(.max)
+        guard later > 0 else { return (.none, Offset(.min)..<end) }
+        return (entries[later - 1].epoch, entries[later - 1].startOffset..<max(end, offset))
+    }
+
     package mutating func append(_ epoch: LeaderEpoch, startingAt offset: Offset) {
         if let last = entries.last {
             guard epoch > last.epoch else { return }

@@ -1,3 +1,10 @@
+/// Which releases must be able to read what a log writes and sends; follows the feature level.
+package enum LogFormat: Sendable {
+    /// Release 0.1.0 too.
+    case initial
+    case level2
+}
+
 /// What a topic's configuration says about its partitions' files.
 package struct LogConfiguration: Sendable, Equatable {
     package var segmentBytes: Int

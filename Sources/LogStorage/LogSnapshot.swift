@@ -2,91 +2,105 @@ package import Bytes
 import KafkaProtocol
 package import Platform
 
-/// A partition's log as of its last checkpoint, on its way to another node.
+/// A partition's log as of its last checkpoint, on its way to another node (``SnapshotLayout``).
 ///
 /// It shows the same bytes whatever the log does meanwhile: batches below the end that a checkpoint
 /// names never change, and the files are pinned until ``release()``.
-///
-/// Layout, integers most significant byte first: the index files are made anew where it arrives.
-///
-///     magic u32 "CHSN" | version u16 (1) | checkpoint: u32 count, bytes
-///     the batches of each segment the checkpoint names, in its order
-package final class LogSnapshot: Sendable {
-    static let magic: UInt32 = 0x4348_534e
-    static let version: UInt16 = 1
-    static let prefixBytes = 10
-
+package final class LogSnapshot: @unchecked Sendable {
+    // Unchecked: read on one worker, one call at a time.
     package let raftIndex: UInt64
     package let raftTerm: Int32
-    package let byteCount: UInt64
-    /// Equal for equal content alone, on whichever node: batches of one offset are the same
-    /// everywhere, and the header tells which there are and how segments divide them.
+    /// Equal for equal content alone, on whichever node: the header names the segments with their
+    /// sizes and generations, and how far they are compacted.
     package let contentID: UInt64
     private let header: ByteSlice
-    private let segments: [Segment]
-    /// Where each segment begins in the content.
-    private let starts: [UInt64]
+    private let checkpoint: Checkpoint
+    private let layout: SnapshotLayout
 
-    init(_ checkpoint: Checkpoint) {
+    /// The batch that the last read ended in, and the reader behind it.
+    private struct Progress {
+        let segment: Int
+        var reader: SegmentReader
+        var batch = ByteSlice()
+    }
+    private var progress: Progress?
+
+    init(_ checkpoint: Checkpoint, format: LogFormat) {
+        self.checkpoint = checkpoint
         raftIndex = checkpoint.raftIndex
         raftTerm = checkpoint.raftTerm.rawValue
-        segments = checkpoint.segments
-        let manifest = checkpoint.encoded()
-        var out = ByteWriter(capacity: Self.prefixBytes + manifest.count)
-        out.write(Self.magic)
-        out.write(Self.version)
-        out.write(UInt32(manifest.count))
-        manifest.withUnsafeBytes { out.write(contentsOf: $0) }
-        header = out.finishContiguous()
-        var starts: [UInt64] = []
-        var end = UInt64(header.count)
-        for segment in segments {
-            starts.append(end)
-            end += UInt64(segment.size)
-            segment.files.pin()
-        }
-        self.starts = starts
-        byteCount = end
+        header = SnapshotLayout.header(checkpoint, format: format)
+        layout = SnapshotLayout(checkpoint.segments, headerBytes: header.count, format: format)
+        for segment in checkpoint.segments { segment.files.pin() }
         let checksum = header.withUnsafeBytes { CRC32C.checksum($0) }
-        contentID = UInt64(checksum) << 32 | end & 0xffff_ffff
+        contentID = UInt64(checksum) << 32 | layout.byteCount & 0xffff_ffff
     }
 
+    package var byteCount: UInt64 { layout.byteCount }
+
     /// Reads `count` bytes at an offset, both within the content; blocks.
+    ///
+    /// - Throws: ``SegmentDamage`` or `FileError`; no part of a batch is returned unchecked.
     package func read(at offset: UInt64, count: Int) throws -> ByteSlice {
         precondition(offset + UInt64(count) <= byteCount, "\(offset) + \(count) of \(byteCount)")
-        let storage = ByteStorage(capacity: max(count, 1))
-        var done = 0
-        if offset < UInt64(header.count) {
-            let piece = header.dropFirst(Int(offset)).prefix(count)
-            piece.withUnsafeBytes { source in
-                guard let start = source.baseAddress else { return }
-                storage.start.copyMemory(from: start, byteCount: source.count)
-            }
-            done = piece.count
+        var out = ByteWriter(capacity: max(count, 1))
+        while out.count < count {
+            let piece = try piece(at: offset + UInt64(out.count), limit: count - out.count)
+            piece.prefix(count - out.count).withUnsafeBytes { out.write(contentsOf: $0) }
         }
-        while done < count {
-            let position = offset + UInt64(done)
-            guard let place = starts.lastIndex(where: { $0 <= position }) else {
-                preconditionFailure("byte \(position) lies in no segment")
-            }
-            let segment = segments[place]
-            let start = Int(position - starts[place])
-            // A segment may be empty: the next begins at the same place.
-            let n = min(count - done, segment.size - start)
-            precondition(n > 0, "byte \(position) lies beyond segment \(segment.baseOffset)")
-            let bytes = try segment.files.log().read(n, at: start)
-            bytes.withUnsafeBytes { source in
-                guard let from = source.baseAddress else { return }
-                (storage.start + done).copyMemory(from: from, byteCount: n)
-            }
-            done += n
+        return out.finishContiguous()
+    }
+
+    /// Some bytes from a position on, at least one.
+    private func piece(at position: UInt64, limit: Int) throws -> ByteSlice {
+        if position < UInt64(header.count) { return header.dropFirst(Int(position)) }
+        if let progress, layout.batches[progress.segment].contains(position) {
+            return try batches(of: progress.segment, at: position)
         }
-        return storage.slice(0..<count)
+        if let place = layout.batches.firstIndex(where: { $0.contains(position) }) {
+            return try batches(of: place, at: position)
+        }
+        guard let place = layout.indexes.firstIndex(where: { $0.contains(position) }) else {
+            preconditionFailure("byte \(position) lies in no part of the snapshot")
+        }
+        let range = layout.indexes[place]
+        let count = min(limit, Int(range.upperBound - position))
+        // The receiver checks the one entry it uses, and can do without.
+        let entries = try? checkpoint.segments[place].files.index()
+            .read(count, at: Int(position - range.lowerBound))
+        return entries ?? ByteSlice([UInt8](repeating: 0xff, count: count))
+    }
+
+    /// The rest of the batch that holds a position.
+    private func batches(of place: Int, at position: UInt64) throws -> ByteSlice {
+        let wanted = Int(position - layout.batches[place].lowerBound)
+        var current: Progress
+        if let known = progress.take(), known.segment == place,
+            (known.reader.position - known.batch.count...known.reader.position).contains(wanted)
+        {
+            current = known
+        } else {
+            let segment = checkpoint.segments[place]
+            let reader = try SegmentReader(segment, holding: wanted, epochs: checkpoint.epochs)
+            current = Progress(segment: place, reader: reader)
+        }
+        if current.reader.position <= wanted {
+            guard let batch = try current.reader.next() else {
+                preconditionFailure("byte \(wanted) lies beyond its segment")
+            }
+            current.batch = batch.bytes
+        }
+        progress = current
+        return current.batch.dropFirst(wanted - (current.reader.position - current.batch.count))
     }
 
     /// Nobody reads it any more; blocks if the log has dropped some of it meanwhile.
     package func release() throws(FileError) {
-        for segment in segments { try segment.files.unpin() }
+        var failure: FileError?
+        for segment in checkpoint.segments {
+            do { try segment.files.unpin() } catch { failure = error }
+        }
+        if let failure { throw failure }
     }
 }
 

@@ -4,8 +4,8 @@ package import Platform
 
 /// A ``LogSnapshot`` that arrives: written beside the log it is to replace, and checked on the way.
 ///
-/// What the log has of it already stays: its files get second names, and only what follows is wanted
-/// (``next``). That the first batch to arrive begins where those end shows that they fit.
+/// What the log has of it already stays: its files get second names, and only the batches from the
+/// offset where those end are wanted (``next``).
 ///
 /// | a crash | leaves |
 /// |---|---|
@@ -13,32 +13,47 @@ package import Platform
 /// | after it | the new log; the old one's files go when it is opened |
 package final class LogSnapshotIntake: @unchecked Sendable {
     // Unchecked: used on one worker, one call at a time.
+
+    /// What the header says, and what was made of it so far.
+    private struct Transfer {
+        /// The sender's.
+        let checkpoint: Checkpoint
+        let format: LogFormat
+        let layout: SnapshotLayout
+        let kept: [Segment]
+        let writer: SegmentWriter
+
+        /// Batches below this offset are not wanted.
+        var firstWanted: Offset { kept.last?.nextOffset ?? .zero }
+    }
+
+    /// What the next bytes are.
+    private enum Stage {
+        case header
+        /// The index of the sender's segment in which the kept ones end, and its best entry so far.
+        case index(Transfer, segment: Int, entry: ByteSlice?)
+        /// The batch that this entry names.
+        case indexedBatch(Transfer, segment: Int, entry: ByteSlice)
+        case batches(Transfer, segment: Int, BatchCursor)
+        case complete(Checkpoint, LogFormat)
+        case discarded
+    }
+
     private let directory: ClaimedDirectory
-    private let home: String
-    private let generation: UInt64
+    private let home: SegmentDirectory
+    private let raftIndex: UInt64
     private let membership: ByteSlice
     private let configuration: LogConfiguration
     private let files: FileSystem
     private let own: LogPrefix
+    private var stage = Stage.header
     /// The place in the content of what is wanted next: behind what has arrived, or what is kept.
     package private(set) var next: UInt64 = 0
-    /// What has arrived and is not yet whole: the header, or a batch.
-    private var rest: [UInt8] = []
-    private var checkpoint: Checkpoint?
-    private var current: Arriving?
-    /// Segments that have arrived whole.
-    private var done = 0
-    private var isStarted = false
-
-    fileprivate struct Arriving {
-        /// As it was where it comes from.
-        let promised: Segment
-        var segment: Segment
-        let log: File
-        var index: [UInt8] = []
-        var timeIndex: [UInt8] = []
-        var sinceIndex: Int
-    }
+    /// What has arrived and is not used yet; it ends at ``next``.
+    private var pending = ByteSlice()
+    /// Chunks that follow `pending`, joined to it once a step has enough bytes.
+    private var chunks: [ByteSlice] = []
+    private var chunkBytes = 0
 
     /// Takes in the snapshot as of the Raft entry `raftIndex`, where `membership` is the group's; of
     /// the log it replaces, `own` may stay.
@@ -51,12 +66,12 @@ package final class LogSnapshotIntake: @unchecked Sendable {
     ) {
         precondition(raftIndex > 0, "a snapshot of nothing")
         self.directory = directory
+        self.raftIndex = raftIndex
         self.membership = membership
         self.configuration = configuration
-        files = directory.files
         self.own = own
-        generation = raftIndex
-        home = Checkpoint.segmentDirectory(directory.path, generation: raftIndex)
+        files = directory.files
+        home = directory.place.segments(ofSnapshot: raftIndex)
     }
 
     // MARK: Content
@@ -65,196 +80,227 @@ package final class LogSnapshotIntake: @unchecked Sendable {
     ///
     /// - Throws: `FileError`, or ``LogDamage`` when they are not what they should be.
     package func write(_ bytes: ByteSlice) throws {
-        if !isStarted {
-            isStarted = true
-            try directory.make()
-            try files.removeTree(home)
-            try files.createDirectory(home)
-        }
-        rest += bytes.array
+        chunks.append(bytes)
+        chunkBytes += bytes.count
         next += UInt64(bytes.count)
-        if checkpoint == nil, try !takeHeader() { return }
-        try takeBatches()
+        do {
+            while try step() {}
+        } catch let found as SegmentDamage {
+            throw damage("\(found.reason) at offset \(found.offsets.lowerBound)")
+        }
     }
 
-    private func damage(_ problem: String) -> LogDamage {
-        LogDamage(path: home, problem: "the snapshot is damaged: \(problem)")
+    /// False when more bytes are needed.
+    private func step() throws -> Bool {
+        switch stage {
+        case .header: return try takeHeader()
+        case .index(let transfer, let segment, let entry):
+            return try takeIndexEntry(transfer, segment, best: entry)
+        case .indexedBatch(let transfer, let place, let entry):
+            guard let header = peek(RecordBatch.headerBytes) else { return false }
+            let segment = transfer.checkpoint.segments[place]
+            guard let location = SegmentIndex.confirm(entry, by: header, in: segment) else {
+                throw damage("the index of segment \(segment.baseOffset) is wrong")
+            }
+            let cursor = BatchCursor(segment, epochs: transfer.checkpoint.epochs, at: location)
+            stage = .batches(transfer, segment: place, cursor)
+            return true
+        case .batches(let transfer, let segment, let cursor):
+            return try takeBatches(transfer, segment, from: cursor)
+        case .complete, .discarded:
+            guard position == next else { throw damage("\(next - position) bytes follow its end") }
+            return false
+        }
     }
 
     private func takeHeader() throws -> Bool {
-        guard rest.count >= LogSnapshot.prefixBytes else { return false }
-        var reader = ByteReader(ByteSlice(Array(rest.prefix(LogSnapshot.prefixBytes))))
-        let (magic, version) = (try reader.readUInt32(), try reader.read(UInt16.self))
-        let count = Int(try reader.readUInt32())
-        guard magic == LogSnapshot.magic, version == LogSnapshot.version else {
-            throw damage("version \(version) of magic \(magic)")
+        guard let prefix = peek(SnapshotLayout.prefixBytes) else { return false }
+        guard let (format, count) = SnapshotLayout.decode(prefix: prefix) else {
+            throw damage("its header is of an unknown kind")
         }
-        guard count <= Checkpoint.maxBytes else { throw damage("a checkpoint of \(count) bytes") }
-        let end = LogSnapshot.prefixBytes + count
-        guard rest.count >= end else { return false }
-        var checkpoint = try Checkpoint(
-            decoding: ByteSlice(Array(rest[LogSnapshot.prefixBytes..<end])),
-            directory: directory.path,
-            files,
-            as: generation
+        guard let header = peek(count) else { return false }
+        let checkpoint = try Checkpoint(
+            decoding: header.dropFirst(SnapshotLayout.prefixBytes).copied(),
+            in: directory.place,
+            snapshotIndex: raftIndex
         )
-        guard checkpoint.raftIndex == generation else {
-            throw damage("it is of entry \(checkpoint.raftIndex), not of \(generation)")
+        guard checkpoint.raftIndex == raftIndex else {
+            throw damage("it is of entry \(checkpoint.raftIndex), not of \(raftIndex)")
         }
-        checkpoint.membership = membership
-        var next = checkpoint.segments.first?.baseOffset ?? checkpoint.logEndOffset
-        for segment in checkpoint.segments {
-            guard segment.baseOffset == next, segment.nextOffset >= next else {
-                throw damage("segment \(segment.baseOffset) after offset \(next)")
-            }
-            next = segment.nextOffset
+        let end = checkpoint.segments.last?.nextOffset ?? checkpoint.logEndOffset
+        guard end == checkpoint.logEndOffset else {
+            throw damage("it ends at \(end), not at \(checkpoint.logEndOffset)")
         }
-        guard next == checkpoint.logEndOffset else {
-            throw damage("it ends at \(next), not at \(checkpoint.logEndOffset)")
+        let transfer = Transfer(
+            checkpoint: checkpoint,
+            format: format,
+            layout: SnapshotLayout(checkpoint.segments, headerBytes: count, format: format),
+            kept: try link(own.kept(in: checkpoint)),
+            writer: SegmentWriter(in: home, configuration: configuration, created: 0)
+        )
+        let segments = checkpoint.segments
+        let place = segments.firstIndex { $0.nextOffset > transfer.firstWanted } ?? segments.count
+        if place < segments.count, segments[place].baseOffset < transfer.firstWanted {
+            skip(to: transfer.layout.indexes[place].lowerBound)
+            stage = .index(transfer, segment: place, entry: nil)
+        } else {
+            try beginSegment(place, of: transfer)
         }
-        rest.removeFirst(end)
-        let skipped = try keep(in: &checkpoint)
-        self.checkpoint = checkpoint
-        self.next += UInt64(max(0, skipped - rest.count))
-        rest.removeFirst(min(skipped, rest.count))
         return true
     }
 
-    /// Puts segments of the log that is replaced in the place of those that were promised.
-    ///
-    /// - Returns: How many bytes of the promised ones are not wanted.
-    private func keep(in checkpoint: inout Checkpoint) throws(FileError) -> Int {
-        let kept: LogPrefix.Kept
-        var linked: [Segment] = []
+    /// Makes the new log's directory, with second names for the segments that stay.
+    private func link(_ kept: [Segment]) throws(FileError) -> [Segment] {
+        try directory.make()
+        try files.removeTree(home.path)
+        try files.createDirectory(home.path)
+        var linked = kept
         do {
-            guard let found = try own.kept(in: checkpoint) else { return 0 }
-            kept = found
-            for segment in kept.segments { linked.append(try segment.linked(into: home, files)) }
+            for place in kept.indices {
+                linked[place].files = try kept[place].files.linked(into: home)
+            }
+            return linked
         } catch {
             // Retention was faster, or the file system has no second names: all of it is wanted.
-            try files.removeTree(home)
-            try files.createDirectory(home)
-            return 0
+            return try link([])
         }
-        let promised = checkpoint.segments
-        var segments = linked
-        for (place, segment) in promised.enumerated().dropFirst(kept.passed) {
-            let before = place == kept.passed ? kept.bytesBefore : 0
-            segments.append(segment.rest(from: kept.end, after: before, in: home, files))
-        }
-        checkpoint.segments = segments
-        done = linked.count
-        return promised[..<kept.passed].reduce(kept.bytesBefore) { $0 + $1.size }
     }
 
-    private func takeBatches() throws {
-        let whole = ByteSlice(rest)
-        var position = 0
-        while try openNext(), whole.count - position >= RecordBatch.headerBytes {
-            guard let arriving = current else { break }
-            let left = arriving.promised.size - arriving.segment.size
-            let length = Int(whole.loadBigEndian(at: position + 8) as Int32)
-            let count = length + RecordBatch.lengthPrefixBytes
-            guard count >= RecordBatch.headerBytes, count <= left else {
-                throw damage("a batch of \(count) bytes where \(left) are left")
+    private func takeIndexEntry(_ transfer: Transfer, _ place: Int, best: ByteSlice?) throws -> Bool
+    {
+        let segment = transfer.checkpoint.segments[place]
+        if position < transfer.layout.indexes[place].upperBound {
+            guard let entry = peek(SegmentIndex.entryBytes) else { return false }
+            let relative = Int64(entry.loadBigEndian(at: 0, as: UInt32.self))
+            let start = Int(entry.loadBigEndian(at: 4, as: UInt32.self))
+            if relative < transfer.firstWanted.rawValue - segment.baseOffset.rawValue,
+                start + RecordBatch.headerBytes <= segment.size
+            {
+                skip(to: position + UInt64(entry.count))
+                stage = .index(transfer, segment: place, entry: entry)
+                return true
             }
-            guard whole.count - position >= count else { break }
-            try take(RecordBatch(committed: whole[position..<position + count]))
-            position += count
         }
-        rest.removeFirst(position)
-        guard rest.isEmpty || done < checkpoint?.segments.count ?? 0 else {
-            throw damage("\(rest.count) bytes follow its end")
+        guard let best else {
+            try beginSegment(place, of: transfer)
+            return true
         }
+        let start = UInt64(best.loadBigEndian(at: 4, as: UInt32.self))
+        skip(to: transfer.layout.batches[place].lowerBound + start)
+        stage = .indexedBatch(transfer, segment: place, entry: best)
+        return true
     }
 
-    /// Makes the segment ready that comes next; false when all have arrived.
-    private func openNext() throws -> Bool {
-        while let checkpoint, done < checkpoint.segments.count {
-            if let current {
-                guard current.segment.size == current.promised.size else { return true }
-                try close(current)
-                continue
+    private func beginSegment(_ place: Int, of transfer: Transfer) throws {
+        var checkpoint = transfer.checkpoint
+        if place < checkpoint.segments.count {
+            skip(to: transfer.layout.batches[place].lowerBound)
+            let cursor = BatchCursor(checkpoint.segments[place], epochs: checkpoint.epochs)
+            stage = .batches(transfer, segment: place, cursor)
+            return
+        }
+        skip(to: transfer.layout.byteCount)
+        try transfer.writer.finish()
+        checkpoint.membership = membership
+        checkpoint.segments = transfer.kept + transfer.writer.segments
+        stage = .complete(checkpoint, transfer.format)
+    }
+
+    private func takeBatches(
+        _ transfer: Transfer,
+        _ place: Int,
+        from start: BatchCursor
+    ) throws -> Bool {
+        var cursor = start
+        transfer.writer.created = cursor.segment.created
+        while !cursor.isAtEnd {
+            guard let head = peek(RecordBatch.headerBytes),
+                case let header = try cursor.header(head), let bytes = peek(header.byteCount)
+            else {
+                stage = .batches(transfer, segment: place, cursor)
+                return false
             }
-            let promised = checkpoint.segments[done]
-            let segment = Segment(
-                baseOffset: promised.baseOffset,
-                created: promised.created,
-                files: promised.files
-            )
-            current = Arriving(
-                promised: promised,
-                segment: segment,
-                log: try files.open(promised.files.logPath, .replace),
-                sinceIndex: configuration.indexIntervalBytes
-            )
+            let batch = RecordBatch(committed: bytes)
+            try cursor.verify(batch)
+            if batch.baseOffset >= transfer.firstWanted {
+                try transfer.writer.append(batch)
+            } else if batch.nextOffset >= transfer.firstWanted {
+                try compareWithLastKept(batch, transfer)
+            }
+            cursor.advance(over: header)
+            skip(to: position + UInt64(header.byteCount))
         }
-        return false
+        guard cursor.offset == cursor.segment.nextOffset else {
+            throw damage("segment \(cursor.segment.baseOffset) lacks batches at its end")
+        }
+        try transfer.writer.seal()
+        try beginSegment(place + 1, of: transfer)
+        return true
     }
 
-    private static let syncBytes = 16 << 20
-
-    private func take(_ batch: RecordBatch) throws {
-        guard var arriving = current else { preconditionFailure("a batch without a segment") }
-        let position = arriving.segment.size
-        guard batch.bytes[16] == 2, batch.isIntact, batch.lastOffsetDelta >= 0,
-            batch.baseOffset == arriving.segment.nextOffset,
-            batch.nextOffset <= arriving.promised.nextOffset
-        else {
-            throw damage("the batch at byte \(position) of segment \(arriving.segment.baseOffset)")
-        }
-        try Self.write(batch.bytes, to: arriving.log, at: position)
-        // Not all at its end: others wait for the disk.
-        if (position + batch.bytes.count) / Self.syncBytes > position / Self.syncBytes {
-            try arriving.log.sync()
-        }
-        arriving.note(batch, at: position, interval: configuration.indexIntervalBytes)
-        current = arriving
-    }
-
-    private static func write(_ bytes: ByteSlice, to file: File, at offset: Int) throws(FileError) {
-        try bytes.withUnsafeBytes { (buffer) throws(FileError) in try file.write(buffer, at: offset)
+    /// The one batch that both logs must have shows that what follows fits behind what is kept.
+    private func compareWithLastKept(_ batch: RecordBatch, _ transfer: Transfer) throws {
+        guard let last = transfer.kept.last else { return }
+        let epochs = transfer.checkpoint.epochs
+        var reader = try SegmentReader(last, from: last.nextOffset - 1, epochs: epochs)
+        guard try reader.next() == batch else {
+            throw damage("it differs from this log before offset \(last.nextOffset)")
         }
     }
 
-    private func close(_ arriving: Arriving) throws {
-        guard arriving.segment.nextOffset == arriving.promised.nextOffset else {
-            throw damage("segment \(arriving.segment.baseOffset) lacks batches at its end")
-        }
-        try arriving.log.sync()
-        let paths = arriving.promised.files
-        for (path, bytes) in [
-            (paths.indexPath, arriving.index), (paths.timeIndexPath, arriving.timeIndex),
-        ] {
-            let file = try files.open(path, .replace)
-            try Self.write(ByteSlice(bytes), to: file, at: 0)
-            try file.sync()
-        }
-        checkpoint?.segments[done] = arriving.segment
-        current = nil
-        done += 1
+    private func damage(_ problem: String) -> LogDamage {
+        LogDamage(path: home.path, problem: "the snapshot is damaged: \(problem)")
+    }
+
+    // MARK: Bytes that have arrived
+
+    /// The place in the content of the first byte that is not used yet.
+    private var position: UInt64 { next - UInt64(pending.count + chunkBytes) }
+
+    /// The bytes from ``position`` on; `nil` until so many have arrived.
+    private func peek(_ count: Int) -> ByteSlice? {
+        guard count <= pending.count + chunkBytes else { return nil }
+        if count > pending.count { joinChunks() }
+        return pending.prefix(count)
+    }
+
+    private func skip(to target: UInt64) {
+        let count = min(target, next) - position
+        if count > pending.count { joinChunks() }
+        pending = pending.dropFirst(Int(count))
+        next = max(next, target)
+    }
+
+    private func joinChunks() {
+        var rope = ByteRope(pending)
+        for chunk in chunks { rope.append(chunk) }
+        (pending, chunks, chunkBytes) = (rope.joined() ?? ByteSlice(), [], 0)
     }
 
     // MARK: Ends
 
     /// All of the content must have arrived by now.
     ///
-    /// - Throws: `FileError`, or ``LogDamage`` when something is missing.
+    /// - Throws: ``LogDamage`` when something is missing.
     package func checkWhole() throws { _ = try whole() }
 
-    private func whole() throws -> Checkpoint {
-        guard try !openNext(), rest.isEmpty, let checkpoint else {
+    private func whole() throws -> (checkpoint: Checkpoint, format: LogFormat) {
+        guard case .complete(let checkpoint, let format) = stage else {
             throw damage("its end is missing")
         }
-        return checkpoint
+        return (checkpoint, format)
     }
 
     /// Everything in the segments that are to take the log's place, to be read before they do.
     ///
-    /// - Throws: `FileError`, or ``LogDamage`` when something is missing.
+    /// - Throws: ``LogDamage`` when something is missing.
     package func replay() throws -> SegmentReplay {
-        let checkpoint = try whole()
-        return SegmentReplay(segments: checkpoint.segments, logStart: checkpoint.logStartOffset)
+        let checkpoint = try whole().checkpoint
+        return SegmentReplay(
+            segments: checkpoint.segments,
+            epochs: checkpoint.epochs,
+            logStart: checkpoint.logStartOffset
+        )
     }
 
     /// Puts what has arrived in the log's place, durably and at once.
@@ -262,48 +308,20 @@ package final class LogSnapshotIntake: @unchecked Sendable {
     /// - Throws: `FileError`, or ``LogDamage`` when something is missing; the log goes on as it was,
     ///   and it may be tried again.
     package func install() throws -> LogReplacement {
-        let checkpoint = try whole()
-        try files.syncDirectory(home)
+        let (checkpoint, format) = try whole()
+        try files.syncDirectory(home.path)
         try files.syncDirectory(directory.path)
-        try checkpoint.write(to: directory.path, files)
+        try checkpoint.write(to: directory.place, format: format)
         // This is the log now, whatever happens. What cannot be removed goes when it is opened.
-        try? PartitionLog.removeStrays(beside: checkpoint, directory.path, files)
+        try? LogRecovery.removeStrays(beside: checkpoint, in: directory.place)
+        // The last kept segment may have been the old log's newest, and padded.
+        for segment in checkpoint.segments.dropLast() { SegmentWriter.trim(segment) }
         return LogReplacement(checkpoint: checkpoint)
     }
 
     /// It is not wanted any more.
     package func discard() throws(FileError) {
-        current = nil
-        try files.removeTree(home)
-    }
-}
-
-extension LogSnapshotIntake.Arriving {
-    /// What a ``SegmentWriter`` would have noted of the batch.
-    fileprivate mutating func note(_ batch: RecordBatch, at position: Int, interval: Int) {
-        let relative = UInt32(batch.lastOffset.rawValue - segment.baseOffset.rawValue)
-        if sinceIndex >= interval {
-            Self.append(UInt64(relative) << 32 | UInt64(position), 8, to: &index)
-            segment.indexEntries += 1
-            sinceIndex = 0
-        }
-        if batch.maxTimestamp > segment.maxTimestamp {
-            segment.maxTimestamp = batch.maxTimestamp
-            segment.maxTimestampOffset = batch.lastOffset
-            if sinceIndex == 0 {
-                Self.append(UInt64(bitPattern: batch.maxTimestamp), 8, to: &timeIndex)
-                Self.append(UInt64(relative), 4, to: &timeIndex)
-                segment.timeIndexEntries += 1
-            }
-        }
-        sinceIndex += batch.bytes.count
-        segment.size += batch.bytes.count
-        segment.nextOffset = batch.nextOffset
-    }
-
-    private static func append(_ number: UInt64, _ bytes: Int, to out: inout [UInt8]) {
-        for place in 0..<bytes {
-            out.append(UInt8(truncatingIfNeeded: number >> UInt64(8 * (bytes - 1 - place))))
-        }
+        stage = .discarded
+        try files.removeTree(home.path)
     }
 }

@@ -7,13 +7,27 @@ package import Platform
 /// or before their removal is durable. The topic's id tells them apart.
 package struct PartitionDirectory: Sendable {
     fileprivate static let identityName = "partition.metadata"
+    static let snapshotPrefix = "snapshot-"
 
     package let path: String
     package let files: FileSystem
+    private let openFiles: OpenFileCache
 
-    package init(path: String, files: FileSystem) {
+    /// A node gives all its partitions the same `openFiles`.
+    package init(path: String, files: FileSystem, openFiles: OpenFileCache = .init(limit: 16)) {
         self.path = path
         self.files = files
+        self.openFiles = openFiles
+    }
+
+    /// Where the segments are of a log that began with the snapshot at a Raft index, or at 0
+    /// without one.
+    package func segments(ofSnapshot index: UInt64) -> SegmentDirectory {
+        SegmentDirectory(
+            path: index == 0 ? path : "\(path)/\(Self.snapshotPrefix)\(index)",
+            files: files,
+            openFiles: openFiles
+        )
     }
 
     /// Whether it looks like what a partition left, whole or partly removed.
@@ -48,10 +62,17 @@ package final class ClaimedDirectory: @unchecked Sendable {
     private static let identityLimit = 4 << 10
     private static let idKey = "topic_id: "
 
-    private let place: PartitionDirectory
+    private enum State {
+        case unknown
+        /// The identity is written under its temporary name, and awaits the volume's sync.
+        case staged
+        /// Directory and identity are there, durably.
+        case made
+    }
+
+    package let place: PartitionDirectory
     private let topicID: String
-    /// Directory and identity are there, durably.
-    private var isMade = false
+    private var state = State.unknown
 
     /// The directory as that of the topic with an id, as Kafka writes it.
     package init(_ place: PartitionDirectory, topicID: String) {
@@ -70,14 +91,14 @@ package final class ClaimedDirectory: @unchecked Sendable {
         guard try isOwn() else { return try place.remove() }
         // A process that was killed may have left a checkpoint under a name that is not durable.
         try files.syncDirectory(path)
-        isMade = true
+        state = .made
     }
 
     /// Makes the directory, if that was not done yet: before anything is written into it.
     ///
     /// After an error everything is done again: names that are there may not be durable.
     func make() throws(FileError) {
-        guard !isMade else { return }
+        guard state != .made else { return }
         if files.exists(path) {
             try files.syncDirectory(FileSystem.parent(of: path))
         } else {
@@ -86,11 +107,29 @@ package final class ClaimedDirectory: @unchecked Sendable {
         if files.exists(identityPath), try isOwn() {
             try files.syncDirectory(path)
         } else {
-            let identity = "version: 0\n\(Self.idKey)\(topicID)\n"
-            try files.replaceAtomically(identityPath, with: ByteSlice(identity))
+            try files.replaceAtomically(identityPath, with: identity)
         }
-        isMade = true
+        state = .made
     }
+
+    /// The same as ``make()`` for a ``FlushRound``, which syncs the volume before ``publish()`` and
+    /// before ``published()``.
+    func stage(_ scope: SyncScope) throws(FileError) {
+        guard case .volume(let volume) = scope, state != .made else { return try make() }
+        try volume.createDirectory(path)
+        try files.open(identityPath + ".tmp", .replace).write(identity, at: 0)
+        state = .staged
+    }
+
+    var isStaged: Bool { state == .staged }
+
+    func publish() throws(FileError) {
+        if isStaged { try files.rename(identityPath + ".tmp", to: identityPath) }
+    }
+
+    func published() { state = .made }
+
+    private var identity: ByteSlice { ByteSlice("version: 0\n\(Self.idKey)\(topicID)\n") }
 
     /// Whether another topic of the name has it.
     package func isAnothers() throws(FileError) -> Bool {

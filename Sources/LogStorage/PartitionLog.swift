@@ -23,22 +23,37 @@ package final class PartitionLog: @unchecked Sendable {
     /// Bytes of batches that went into segments since the log was opened.
     package private(set) var flushedBytes = 0
 
+    /// The offset after the last batch in segments.
+    package private(set) var flushedOffset: Offset
+    /// What features keep in the checkpoint; a change is saved by the next flush.
+    package var sections: CheckpointSections {
+        didSet { if sections != oldValue { needsCheckpoint = true } }
+    }
+
+    private enum Lifecycle {
+        case open
+        /// A snapshot is about to take the place of everything.
+        case replacing
+        /// It is deleted: nothing is written any more, or its directory would come back.
+        case discarded
+    }
+
+    private enum Flush {
+        case idle(SegmentWriter.SegmentEnd?)
+        case underWay
+        case failed
+    }
+
     private let directory: ClaimedDirectory
     private let cache: TailCache
-    private var writer: SegmentWriter
-    private var segments: [Segment]
-    private var flushedOffset: Offset
-    /// Milliseconds since 1970 at which retention first met what is in memory alone.
-    private var unflushedSince: Int64?
-    private var segmentGrowth = LastGrowth()
-    private var logGrowth = LastGrowth()
-    private var isFlushing = false
-    /// A snapshot is about to take the place of everything.
-    private var isReplacing = false
-    /// It is deleted: nothing is written any more, or its directory would come back.
-    private var isDiscarded = false
+    private var manifest: SegmentManifest
+    private var lifecycle = Lifecycle.open
+    private var flush = Flush.idle(nil)
+    private var rewrite: SegmentRewrite?
+    private var lastGeneration: UInt32
+    private var retention = RetentionClock()
     private var needsCheckpoint = false
-    private var hasUnnamedFiles = false
+    private var hasUnnamedFiles: Bool
     private var tail = BatchWindow()
     /// The last checkpoint that was written.
     private var checkpoint: Checkpoint
@@ -47,30 +62,21 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// Opens the log as its checkpoint describes it; blocks, and looks at no data.
     ///
-    /// A log that has no directory yet has been in nothing but the write-ahead log so far; it is made
-    /// when something is flushed or a snapshot arrives.
+    /// Its directory is made when something is flushed or a snapshot arrives. Segments that are
+    /// missing or short are in ``damage``.
     ///
-    /// - Throws: `FileError`, or ``LogDamage`` when the files lack what the checkpoint vouches for.
+    /// - Throws: `FileError`, or ``LogDamage`` when the checkpoint is damaged.
     package static func open(
         directory: ClaimedDirectory,
         configuration: LogConfiguration,
         cache: TailCache
     ) throws -> PartitionLog {
-        try directory.open()
-        let (path, files) = (directory.path, directory.files)
-        let checkpoint = try Checkpoint.read(from: path, files)
-        if let checkpoint {
-            try removeStrays(beside: checkpoint, path, files)
-            try checkSizes(checkpoint, files)
-        }
-        let log = PartitionLog(
-            checkpoint ?? Checkpoint(),
+        PartitionLog(
+            try LogRecovery(directory),
             directory: directory,
             configuration: configuration,
             cache: cache
         )
-        log.hasUnnamedFiles = checkpoint == nil && files.exists(path)
-        return log
     }
 
     /// Work that removes the files of a directory that has no checkpoint; `nil` if there are none.
@@ -82,21 +88,22 @@ package final class PartitionLog: @unchecked Sendable {
         guard hasUnnamedFiles else { return nil }
         hasUnnamedFiles = false
         return { [directory] () throws(FileError) in
-            try Self.removeStrays(beside: Checkpoint(), directory.path, directory.files)
+            try LogRecovery.removeStrays(beside: Checkpoint(), in: directory.place)
         }
     }
 
     private init(
-        _ checkpoint: Checkpoint,
+        _ found: LogRecovery,
         directory: ClaimedDirectory,
         configuration: LogConfiguration,
         cache: TailCache
     ) {
+        let checkpoint = found.checkpoint ?? Checkpoint()
         self.configuration = configuration
         self.directory = directory
         self.cache = cache
         self.checkpoint = checkpoint
-        writer = SegmentWriter(directory, generation: checkpoint.generation)
+        hasUnnamedFiles = found.hasUnnamedFiles
         logStartOffset = checkpoint.logStartOffset
         logEndOffset = checkpoint.logEndOffset
         flushedOffset = checkpoint.logEndOffset
@@ -108,49 +115,10 @@ package final class PartitionLog: @unchecked Sendable {
         appliedRaftIndex = checkpoint.raftIndex
         appliedTerm = checkpoint.raftTerm
         flushedRaftIndex = checkpoint.raftIndex
-        segments = checkpoint.segments
-    }
-
-    /// Removes what a crash left beyond the checkpoint, or a snapshot that took the log's place.
-    static func removeStrays(
-        beside checkpoint: Checkpoint,
-        _ directory: String,
-        _ files: FileSystem
-    ) throws(FileError) {
-        var known: Set<String> = []
-        for segment in checkpoint.segments {
-            for path in [
-                segment.files.logPath, segment.files.indexPath, segment.files.timeIndexPath,
-            ] { known.insert(path) }
-        }
-        let home = Checkpoint.segmentDirectory(directory, generation: checkpoint.generation)
-        for name in try files.list(directory) where Checkpoint.isSegmentDirectory(name) {
-            let path = directory + "/" + name
-            if path != home { try files.removeTree(path) }
-        }
-        for folder in home == directory ? [home] : [directory, home] where files.exists(folder) {
-            for name in try files.list(folder) where Self.isSegmentFile(name) {
-                let path = folder + "/" + name
-                if !known.contains(path) { try files.remove(path) }
-            }
-        }
-    }
-
-    private static func checkSizes(_ checkpoint: Checkpoint, _ files: FileSystem) throws {
-        for segment in checkpoint.segments {
-            let size = try files.open(segment.files.logPath, .read).size()
-            guard size < segment.size else { continue }
-            throw LogDamage(
-                path: segment.files.logPath,
-                problem: "the segment has \(size) of its \(segment.size) bytes;"
-                    + " restore the partition from a backup"
-            )
-        }
-    }
-
-    /// Whether a file is the log's to remove: a segment's, or one that was not finished.
-    private static func isSegmentFile(_ name: String) -> Bool {
-        [".log", ".index", ".timeindex", ".tmp"].contains { name.hasSuffix($0) }
+        sections = checkpoint.sections
+        manifest = SegmentManifest(checkpoint.segments)
+        lastGeneration = checkpoint.segments.map(\.generation).max() ?? 0
+        for damage in found.damage { _ = manifest.record(damage) }
     }
 
     // MARK: Committed batches
@@ -205,7 +173,8 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// Frees the memory of a log that is deleted; nothing of it is flushed any more.
     package func discard() {
-        isDiscarded = true
+        lifecycle = .discarded
+        abandonRewrite()
         forget()
     }
 
@@ -216,8 +185,9 @@ package final class PartitionLog: @unchecked Sendable {
             unflushed: tail.unflushedMemory
         )
         tail = BatchWindow()
-        unflushedSince = nil
-        segments = []
+        retention.unflushedSince = nil
+        manifest = SegmentManifest()
+        checkpoint.segments = []
     }
 
     // MARK: Reading
@@ -228,19 +198,22 @@ package final class PartitionLog: @unchecked Sendable {
         case offsetOutOfRange
     }
 
-    /// Whole batches from the one that holds `offset`, up to `maxBytes`, at least one if asked.
+    package var segments: [Segment] { manifest.segments }
+
+    /// Whole batches from the first that ends at or after `offset`, up to `maxBytes`, at least one
+    /// if asked.
     package func read(from offset: Offset, maxBytes: Int, minOneBatch: Bool) -> ReadResult {
         guard offset >= logStartOffset, offset <= logEndOffset else { return .offsetOutOfRange }
         if offset == logEndOffset { return .bytes(ByteRope()) }
         if let first = tail.firstOffset, offset >= first {
             return .bytes(tail.read(from: offset, maxBytes: maxBytes, minOneBatch: minOneBatch))
         }
-        let place = segments.lastIndex { $0.baseOffset <= offset }
-        guard let place, segments[place].nextOffset > offset else { return .offsetOutOfRange }
+        guard let segment = manifest.segment(reaching: offset) else { return .offsetOutOfRange }
         CoverageMark.coldRead.hit()
         return .cold(
             ColdRead(
-                segment: segments[place],
+                segment: segment,
+                epochs: epochs,
                 offset: offset,
                 maxBytes: maxBytes,
                 minOneBatch: minOneBatch
@@ -273,6 +246,7 @@ package final class PartitionLog: @unchecked Sendable {
         }
         return TimeLookup(
             segments: older,
+            epochs: epochs,
             batch: tail.firstBatch(from: start, reaching: timestamp),
             timestamp: timestamp,
             start: start
@@ -289,6 +263,7 @@ package final class PartitionLog: @unchecked Sendable {
         return LargestTimestampLookup(
             known: max(whole ?? RecordBatch.noTimestamp, inMemory ?? RecordBatch.noTimestamp),
             segment: segments.first { $0.baseOffset < start && start < $0.nextOffset },
+            epochs: epochs,
             batch: cutBatch,
             start: start
         )
@@ -313,21 +288,54 @@ package final class PartitionLog: @unchecked Sendable {
     }
 
     /// Bytes in segments and not yet in them.
-    package var byteCount: Int { segments.reduce(0) { $0 + $1.size } + tail.unflushedBytes }
+    package var byteCount: Int { manifest.byteCount + tail.unflushedBytes }
+
+    /// Everything in segments, to be read where blocking is allowed.
+    package var replay: SegmentReplay {
+        SegmentReplay(segments: segments, epochs: epochs, logStart: logStartOffset)
+    }
+
+    // MARK: Damage
+
+    /// Known damage of the segments, by offset; it ends when its segment is replaced or dropped.
+    package var damage: [SegmentDamage] { manifest.damage }
+
+    /// The segment that a damage concerns; `nil` if it was dropped or replaced since it was read.
+    package func segment(of damage: SegmentDamage) -> Segment? { manifest.segment(of: damage) }
+
+    /// - Returns: Whether it concerns a current segment, and was not known.
+    @discardableResult
+    package func recordDamage(_ damage: SegmentDamage) -> Bool { manifest.record(damage) }
+
+    /// Replaces what is known of a segment's damage by what a whole check has found.
+    package func setDamage(_ damage: [SegmentDamage], of segment: Segment) {
+        manifest.setDamage(damage, of: segment)
+    }
 
     // MARK: Flushing
 
-    private var mayFlush: Bool { !isFlushing && !isReplacing && !isDiscarded }
+    private var isFlushing: Bool { if case .underWay = flush { true } else { false } }
+
+    private var mayFlush: Bool { !isFlushing && lifecycle == .open }
+
+    /// Whether files wait for a checkpoint before they can be removed.
+    package var hasRetiredSegments: Bool { !manifest.retired.isEmpty }
+
+    /// Has the next flush write a checkpoint, even if nothing has changed.
+    package func requireCheckpoint() { needsCheckpoint = true }
 
     /// What is to be written now; `nil` when there is nothing, or a flush is under way.
     ///
     /// `membership` is that of the group as of ``appliedRaftIndex``.
-    package func beginFlush(now: Int64, membership: @autoclosure () -> ByteSlice) -> FlushWork? {
+    package func beginFlush(
+        now: Int64,
+        membership: @autoclosure () -> ByteSlice,
+        format: LogFormat = .level2
+    ) -> FlushWork? {
         guard mayFlush, appliedRaftIndex > flushedRaftIndex || needsCheckpoint else { return nil }
-        isFlushing = true
         needsCheckpoint = false
         var checkpoint = Checkpoint()
-        checkpoint.generation = self.checkpoint.generation
+        checkpoint.snapshotIndex = self.checkpoint.snapshotIndex
         checkpoint.membership = membership()
         checkpoint.raftIndex = appliedRaftIndex
         checkpoint.raftTerm = appliedTerm
@@ -337,42 +345,50 @@ package final class PartitionLog: @unchecked Sendable {
         checkpoint.segments = segments
         checkpoint.producers = producers.producers
         checkpoint.forgottenThrough = producers.forgottenThrough
+        checkpoint.sections = sections
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .producersForgotten { checkpoint.producers = [:] }
         #endif
-        segmentGrowth.observe(logEndOffset, at: now)
-        var batches = tail.unflushed
+        retention.segmentGrowth.observe(logEndOffset, at: now)
+        var work = begin(checkpoint, format, now: now)
+        work.batches = tail.unflushed
         // What was deleted before it got to a segment never does, where that leaves no gap.
-        if segments.isEmpty { batches.removeAll { $0.nextOffset <= logStartOffset } }
-        return FlushWork(
-            writer: writer,
-            batches: batches,
-            checkpoint: checkpoint,
-            configuration: configuration,
-            now: now
-        )
+        if segments.isEmpty { work.batches.removeAll { $0.nextOffset <= logStartOffset } }
+        work.sealsNewest = manifest.isNewestSealed
+        return work
     }
 
     /// A flush that only takes what retention has dropped out of the checkpoint; `nil` while another
     /// is under way.
     ///
     /// It takes next to no space. What is not yet in segments stays due.
-    package func beginRemoval(now: Int64) -> FlushWork? {
+    package func beginRemoval(now: Int64, format: LogFormat = .level2) -> FlushWork? {
         guard mayFlush else { return nil }
-        isFlushing = true
         var checkpoint = checkpoint
         let firstKept = segments.first?.baseOffset ?? checkpoint.logEndOffset
-        checkpoint.segments.removeAll { $0.baseOffset < firstKept }
+        checkpoint.segments.removeAll { $0.nextOffset <= firstKept }
         checkpoint.logStartOffset = min(
             max(logStartOffset, checkpoint.logStartOffset),
             checkpoint.logEndOffset
         )
         checkpoint.epochs.truncate(before: checkpoint.logStartOffset)
+        return begin(checkpoint, format, now: now)
+    }
+
+    private func begin(_ checkpoint: Checkpoint, _ format: LogFormat, now: Int64) -> FlushWork {
+        var end: SegmentWriter.SegmentEnd?
+        var hasFailed = true
+        if case .idle(let known) = flush { (end, hasFailed) = (known, false) }
+        flush = .underWay
+        defer { manifest.retired = [] }
         return FlushWork(
-            writer: writer,
-            batches: [],
+            directory: directory,
             checkpoint: checkpoint,
+            end: end,
+            retired: manifest.retired,
             configuration: configuration,
+            format: format,
+            syncsAlone: hasFailed,
             now: now
         )
     }
@@ -382,30 +398,27 @@ package final class PartitionLog: @unchecked Sendable {
     /// - Throws: Why it failed; nothing is vouched for that was not before, and another may be
     ///   begun.
     package func finishFlush(_ result: FlushResult) throws(FileError) {
-        isFlushing = false
-        switch result.outcome {
-        case .done(let written):
-            take(written)
-            flushedRaftIndex = written.raftIndex
-        case .nothingWritten(let error):
-            needsCheckpoint = true
-            throw error
-        case .checkpointFailed(let error, let written):
-            take(written)
+        flush = result.error == nil ? .idle(result.written?.end) : .failed
+        if lifecycle != .discarded {
+            manifest.retired += result.retired
+            if let written = result.written { take(written) }
+        }
+        if let error = result.error {
             needsCheckpoint = true
             throw error
         }
+        flushedRaftIndex = checkpoint.raftIndex
     }
 
     /// Segments hold what they hold, whatever the checkpoint says.
-    private func take(_ written: Checkpoint) {
-        checkpoint = written
-        segments = written.segments
-        flushedOffset = written.logEndOffset
+    private func take(_ written: FlushWork.Staged) {
+        checkpoint = written.checkpoint
+        manifest.apply(.append(written.appended))
+        flushedOffset = checkpoint.logEndOffset
         let memory = tail.unflushedMemory
         let count = tail.markFlushed(through: flushedOffset)
         guard count > 0 else { return }
-        unflushedSince = nil
+        retention.unflushedSince = nil
         flushedBytes += count
         let end = flushedOffset
         cache.flushed(memory - tail.unflushedMemory, of: ObjectIdentifier(self)) { [unowned self] in
@@ -418,32 +431,104 @@ package final class PartitionLog: @unchecked Sendable {
     /// It must be given to the worker that performs the flushes, before another is begun. `nil`
     /// while one is under way, whose batches it would cut off.
     package func beginTrim() -> (@Sendable () -> Void)? {
-        guard mayFlush, !segments.isEmpty else { return nil }
-        return { [writer, checkpoint] in writer.trim(checkpoint) }
+        guard mayFlush, let newest = segments.last else { return nil }
+        return { SegmentWriter.trim(newest) }
+    }
+
+    // MARK: Rewriting
+
+    /// Later flushes begin a new segment; false while one under way may still append to the newest.
+    @discardableResult
+    package func sealNewestSegment() -> Bool {
+        defer { manifest.sealNewest() }
+        return !isFlushing
+    }
+
+    /// Begins to replace the segments that overlap a range; only from feature level 2 on.
+    ///
+    /// `nil` if there are none, and while another rewrite, a snapshot or a flush into one of them
+    /// is under way. ``finishRewrite(_:)`` or ``cancelRewrite(_:)`` must follow.
+    package func beginRewrite(of offsets: Range<Offset>) -> SegmentRewrite? {
+        let sources = segments.filter { $0.offsets.overlaps(offsets) }
+        guard lifecycle == .open, rewrite == nil, let last = sources.last,
+            last.files !== segments.last?.files || sealNewestSegment()
+        else { return nil }
+        lastGeneration += 1
+        rewrite = SegmentRewrite(
+            sources,
+            epochs: epochs,
+            generation: lastGeneration,
+            configuration: configuration
+        )
+        return rewrite
+    }
+
+    /// Puts a finished rewrite's segments in place; the next flush makes that durable.
+    ///
+    /// - Returns: False if its sources are gone; then it is cancelled.
+    package func finishRewrite(_ finished: SegmentRewrite) -> Bool {
+        precondition(finished.isFinished, "a rewrite that is not synced")
+        guard rewrite === finished,
+            manifest.apply(.replace(old: finished.sources, new: finished.replacements))
+        else {
+            cancelRewrite(finished)
+            return false
+        }
+        rewrite = nil
+        needsCheckpoint = true
+        cache.evicted(tail.evict(through: finished.offsets.upperBound))
+        return true
+    }
+
+    /// Drops a rewrite, between two of its calls; its files go with the next flush.
+    package func cancelRewrite(_ cancelled: SegmentRewrite) {
+        guard rewrite === cancelled else { return }
+        abandonRewrite()
+        manifest.retired += cancelled.begunFiles
+        if hasRetiredSegments { needsCheckpoint = true }
+    }
+
+    /// Leaves the rewrite's files to whatever removes or replaces the whole directory.
+    private func abandonRewrite() {
+        rewrite?.cancel()
+        rewrite = nil
+    }
+
+    /// Takes the entry counts of a sealed segment whose indexes were written anew.
+    package func replaceIndexes(of segment: Segment) {
+        if manifest.apply(.reindex(segment)) { needsCheckpoint = true }
     }
 
     // MARK: Snapshots
 
     /// What segments and checkpoint hold now, which stays readable whatever the log does next.
-    package var snapshot: LogSnapshot { LogSnapshot(checkpoint) }
+    package func snapshot(format: LogFormat = .level2) -> LogSnapshot {
+        LogSnapshot(checkpoint, format: format)
+    }
 
     /// What of the log may stay when a snapshot takes its place.
-    package var prefix: LogPrefix { LogPrefix(checkpoint) }
+    package var prefix: LogPrefix {
+        guard LogPrefix.isPossible(with: sections) else { return .none }
+        let end = damage.first?.offsets.lowerBound ?? flushedOffset
+        return LogPrefix(segments.prefix { $0.nextOffset <= end }, epochs: checkpoint.epochs)
+    }
 
     /// Who belonged to the group as of the last flush or the snapshot that the log came as; empty
     /// before.
     package var membership: ByteSlice { checkpoint.membership }
 
     /// From now on nothing is flushed, until ``finishReplacing(with:)``.
-    package func beginReplacing() { isReplacing = true }
+    package func beginReplacing() {
+        if lifecycle == .open { lifecycle = .replacing }
+        abandonRewrite()
+    }
 
     /// The log is what a snapshot holds; `nil`: what it was.
     package func finishReplacing(with replacement: LogReplacement?) {
-        isReplacing = false
+        if lifecycle == .replacing { lifecycle = .open }
         guard let checkpoint = replacement?.checkpoint else { return }
         forget()
         self.checkpoint = checkpoint
-        writer = SegmentWriter(directory, generation: checkpoint.generation)
         // Retention is each replica's own: what was gone here does not come back.
         logStartOffset = min(
             max(logStartOffset, checkpoint.logStartOffset),
@@ -460,7 +545,8 @@ package final class PartitionLog: @unchecked Sendable {
         appliedRaftIndex = checkpoint.raftIndex
         appliedTerm = checkpoint.raftTerm
         flushedRaftIndex = checkpoint.raftIndex
-        segments = checkpoint.segments
+        sections = checkpoint.sections
+        manifest = SegmentManifest(checkpoint.segments)
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .logStartGoesBack {
             logStartOffset = checkpoint.logStartOffset
@@ -472,26 +558,6 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Retention
 
-    /// Segments to remove, which the log no longer has.
-    package struct Removal: Sendable {
-        let segments: [Segment]
-
-        /// Removes what can be removed; returns what is left, and why.
-        package func perform() -> (left: Removal, error: FileError)? {
-            var left: [Segment] = []
-            var problem: FileError?
-            for segment in segments {
-                do throws(FileError) {
-                    try segment.files.remove()
-                } catch {
-                    left.append(segment)
-                    problem = error
-                }
-            }
-            return problem.map { (Removal(segments: left), $0) }
-        }
-    }
-
     /// Drops what is too old, too much, or below the log's start.
     ///
     /// What is in memory alone is a segment in the making: it grows old as one, and is written when
@@ -500,49 +566,52 @@ package final class PartitionLog: @unchecked Sendable {
     /// - Parameters:
     ///   - now: Milliseconds since 1970.
     ///   - expires: Whether anything may grow old: not while the clock may be wrong.
-    /// - Returns: Files to remove once the next checkpoint no longer names them; a flush is due.
-    package func applyRetention(now: Int64, expires: Bool = true) -> Removal? {
+    /// - Returns: Whether a flush is due, which also removes the files.
+    package func applyRetention(now: Int64, expires: Bool = true) -> Bool {
         var configuration = configuration
         if !expires { configuration.retentionMilliseconds = -1 }
-        for segment in segments { segment.files.closeUnused() }
-        guard !isFlushing, !isReplacing else { return nil }
-        if tail.unflushedBytes > 0, unflushedSince == nil { unflushedSince = now }
-        let drop = Retention.segmentsToDrop(
+        guard lifecycle == .open else { return false }
+        if tail.unflushedBytes > 0, retention.unflushedSince == nil {
+            retention.unflushedSince = now
+        }
+        var drop = Retention.segmentsToDrop(
             segments,
             logStart: logStartOffset,
             total: byteCount,
             configuration,
-            lastWritten: segmentGrowth.observe(flushedOffset, at: now),
+            lastWritten: isFlushing ? now : retention.segmentGrowth.observe(flushedOffset, at: now),
             now: now
         )
-        logGrowth.observe(logEndOffset, at: now)
+        // The flush may append to the newest.
+        let isDeferred = isFlushing && drop == segments.count
+        if isDeferred { drop = max(0, drop - 1) }
+        retention.deferred = isDeferred ? (expires ? .all : .withoutExpiry) : nil
+        retention.logGrowth.observe(logEndOffset, at: now)
         if expires { producers.expire(before: now - configuration.producerMilliseconds) }
-        let removed = Array(segments[..<drop])
-        segments.removeFirst(drop)
+        manifest.apply(.dropPrefix(count: drop))
         let start = logStartOffset
         deleteRecords(
             before: segments.first?.baseOffset ?? startWithoutSegments(configuration, now)
         )
-        let isOverdue = abs(now - (unflushedSince ?? now)) > configuration.segmentMilliseconds
-        guard drop > 0 || logStartOffset > start || isOverdue else { return nil }
-        if drop > 0 || logStartOffset > start { CoverageMark.retentionDropped.hit() }
+        let age = abs(now - (retention.unflushedSince ?? now))
+        let hasDropped = drop > 0 || logStartOffset > start
+        guard hasDropped || age > configuration.segmentMilliseconds else { return false }
+        if hasDropped { CoverageMark.retentionDropped.hit() }
         needsCheckpoint = true
-        return Removal(segments: removed)
+        return true
+    }
+
+    /// Completes a check that a flush had limited; returns whether another flush is due.
+    package func applyDeferredRetention(now: Int64) -> Bool {
+        retention.deferred.map { applyRetention(now: now, expires: $0 == .all) } ?? false
     }
 
     private func startWithoutSegments(_ configuration: LogConfiguration, _ now: Int64) -> Offset {
         let newest = tail.batchOfMaxTimestamp(from: max(flushedOffset, logStartOffset))
-        let written = logGrowth.observe(logEndOffset, at: now)
+        let written = retention.logGrowth.observe(logEndOffset, at: now)
         guard let newest,
             Retention.isTooOld(newest.maxTimestamp, lastWritten: written, configuration, now: now)
         else { return flushedOffset }
         return logEndOffset
-    }
-}
-
-extension PartitionLog {
-    /// Everything in segments, to be read where blocking is allowed.
-    package var replay: SegmentReplay {
-        SegmentReplay(segments: segments, logStart: logStartOffset)
     }
 }

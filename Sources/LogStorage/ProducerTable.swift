@@ -10,7 +10,7 @@ package struct ProducerTable: Sendable, Equatable {
         package let baseSequence: Int32
         package let lastSequence: Int32
         package let baseOffset: Offset
-        /// The time that the broker stamped it with, or -1; a checkpoint does not keep it.
+        /// The time that the broker stamped it with, or -1.
         package var logAppendTime = RecordBatch.noTimestamp
 
         package static func == (a: Batch, b: Batch) -> Bool {

@@ -2,61 +2,120 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Looks positions up in a segment's index files, without keeping them in memory.
+/// Looks places up in a segment's index files, without keeping them in memory; blocks.
+///
+/// The files have no checksums, so an entry counts only if the batch it names confirms it. A bad
+/// entry costs time, never a record: the search begins earlier, and the index is marked as damaged.
 struct SegmentIndex {
+    /// Where a batch begins.
+    struct Location: Equatable {
+        let position: Int
+        let baseOffset: Offset
+    }
+
     static let entryBytes = 8
     static let timeEntryBytes = 12
+    /// Bad entries in a row after which the search begins at the segment's start.
+    private static let attempts = 4
 
     let segment: Segment
 
-    /// Where to begin to look for the batch with `offset`: at or before it.
-    func position(before offset: Offset) throws(FileError) -> Int {
-        let file = try segment.files.index()
+    /// A batch at or before the one with `offset`; `nil` for the segment's first.
+    func location(before offset: Offset) throws(FileError) -> Location? {
+        guard offset > segment.baseOffset else { return nil }
+        if let position = segment.files.hint(for: offset) {
+            return Location(position: position, baseOffset: offset)
+        }
         let target = UInt32(clamping: offset.rawValue - segment.baseOffset.rawValue)
-        let entry = try last(segment.indexEntries) { (n) throws(FileError) in
-            try read(file, n, Self.entryBytes).loadBigEndian(at: 0, as: UInt32.self) <= target
-        }
-        guard let entry else { return 0 }
-        return Int(try read(file, entry, Self.entryBytes).loadBigEndian(at: 4, as: UInt32.self))
+        return try location { $0.loadBigEndian(at: 0, as: UInt32.self) <= target }
     }
 
-    /// The last beginning of a batch the index knows at or below `position`.
-    func batchStart(atOrBelow position: Int) throws(FileError) -> Int {
-        let file = try segment.files.index()
-        let entry = try last(segment.indexEntries) { (n) throws(FileError) in
-            Int(try read(file, n, Self.entryBytes).loadBigEndian(at: 4, as: UInt32.self))
-                <= position
-        }
-        guard let entry else { return 0 }
-        return Int(try read(file, entry, Self.entryBytes).loadBigEndian(at: 4, as: UInt32.self))
+    /// A batch that begins at or below a byte of the file; `nil` for the segment's first.
+    func location(atOrBelow position: Int) throws(FileError) -> Location? {
+        guard position > 0 else { return nil }
+        return try location { Int($0.loadBigEndian(at: 4, as: UInt32.self)) <= position }
     }
 
-    /// Where to begin to look for the first batch with a timestamp of at least `timestamp`.
-    func position(beforeTimestamp timestamp: Int64) throws(FileError) -> Int {
-        let file = try segment.files.timeIndex()
-        let entry = try last(segment.timeIndexEntries) { (n) throws(FileError) in
-            try read(file, n, Self.timeEntryBytes).loadBigEndian(at: 0, as: Int64.self) < timestamp
-        }
-        guard let entry else { return 0 }
-        let relative: UInt32 = try read(file, entry, Self.timeEntryBytes).loadBigEndian(at: 8)
-        return try position(before: segment.baseOffset + Int64(relative))
+    /// The last entry of the time index below a timestamp, which its batch has yet to confirm.
+    func entry(before timestamp: Int64) throws(FileError) -> (timestamp: Int64, offset: Offset)? {
+        let entry = try lastEntries(
+            1,
+            of: segment.timeIndexEntries,
+            bytes: Self.timeEntryBytes,
+            open: { () throws(FileError) in try segment.files.timeIndex() }
+        ) { $0.loadBigEndian(at: 0, as: Int64.self) < timestamp }.first
+        guard let entry else { return nil }
+        let relative = Int64(entry.loadBigEndian(at: 8, as: UInt32.self))
+        return (entry.loadBigEndian(at: 0), Offset(segment.baseOffset.rawValue &+ relative))
     }
 
-    /// The last of the entries for which `holds`, which holds for a first part of them.
-    private func last(
-        _ count: Int,
-        where holds: (Int) throws(FileError) -> Bool
-    ) throws(FileError) -> Int? {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if try holds(middle) { low = middle + 1 } else { high = middle }
+    private func location(where holds: (ByteSlice) -> Bool) throws(FileError) -> Location? {
+        let entries = try lastEntries(
+            Self.attempts,
+            of: segment.indexEntries,
+            bytes: Self.entryBytes,
+            open: { () throws(FileError) in try segment.files.index() },
+            where: holds
+        )
+        for entry in entries {
+            do {
+                let header = try segment.files.log().read(
+                    RecordBatch.headerBytes,
+                    at: Int(entry.loadBigEndian(at: 4, as: UInt32.self))
+                )
+                if let location = Self.confirm(entry, by: header, in: segment) { return location }
+            } catch {
+                guard SegmentDamage.isDamage(error) else { throw error }
+            }
+            segment.files.isIndexDamaged = true
         }
-        return low == 0 ? nil : low - 1
+        return nil
     }
 
-    private func read(_ file: File, _ entry: Int, _ bytes: Int) throws(FileError) -> ByteSlice {
-        try file.read(bytes, at: entry * bytes)
+    /// Where an entry leads, if the header found there is of the batch that it names.
+    static func confirm(_ entry: ByteSlice, by header: ByteSlice, in segment: Segment) -> Location?
+    {
+        let position = Int(entry.loadBigEndian(at: 4, as: UInt32.self))
+        let relative = Int64(entry.loadBigEndian(at: 0, as: UInt32.self))
+        let batch = RecordBatch(committed: header)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .indexEntryTrusted {
+            return Location(position: position, baseOffset: batch.baseOffset)
+        }
+        #endif
+        guard position < segment.size, header[16] == 2, batch.lastOffsetDelta >= 0,
+            segment.offsets.contains(batch.baseOffset),
+            batch.lastOffset.rawValue == segment.baseOffset.rawValue &+ relative
+        else { return nil }
+        return Location(position: position, baseOffset: batch.baseOffset)
+    }
+
+    /// The last `wanted` entries for which `holds`, last first; it holds for a first part of them.
+    private func lastEntries(
+        _ wanted: Int,
+        of count: Int,
+        bytes: Int,
+        open: () throws(FileError) -> File,
+        where holds: (ByteSlice) -> Bool
+    ) throws(FileError) -> [ByteSlice] {
+        guard count > 0 else { return [] }
+        do {
+            let file = try open()
+            var (low, high) = (0, min(count, try file.size() / bytes))
+            if high < count { segment.files.isIndexDamaged = true }
+            while low < high {
+                let middle = (low + high) / 2
+                let isBelow = holds(try file.read(bytes, at: middle * bytes))
+                if isBelow { low = middle + 1 } else { high = middle }
+            }
+            let found = min(wanted, low)
+            let run = try file.read(found * bytes, at: (low - found) * bytes)
+            return (0..<found).reversed().map { run[$0 * bytes..<($0 + 1) * bytes] }.filter(holds)
+        } catch {
+            guard SegmentDamage.isDamage(error) else { throw error }
+            segment.files.isIndexDamaged = true
+            return []
+        }
     }
 }
 
@@ -70,92 +129,5 @@ extension File {
         )
         guard n == count else { throw FileError(.inputOutput, operation: "read", path: path) }
         return storage.slice(0..<count)
-    }
-}
-
-/// Walks over the headers of the batches in a segment.
-struct BatchScan {
-    private static let chunkBytes = 64 << 10
-
-    private let file: File
-    private let end: Int
-    private(set) var position: Int
-    private var chunk = ByteSlice()
-    private var chunkStart = 0
-    private var windowEnd = Int.max
-
-    init(_ segment: Segment, from position: Int) throws(FileError) {
-        file = try segment.files.log()
-        end = segment.size
-        self.position = position
-    }
-
-    /// Walks over what has been read at `base` of a segment's `size` bytes, as far as whole batches
-    /// go.
-    init(_ window: ByteSlice, at base: Int, of file: File, _ size: Int, from position: Int) {
-        self.file = file
-        end = size
-        windowEnd = base + window.count
-        chunk = window
-        chunkStart = base
-        self.position = position
-    }
-
-    struct Header {
-        let position: Int
-        let byteCount: Int
-        let baseOffset: Offset
-        let lastOffset: Offset
-        let maxTimestamp: Int64
-    }
-
-    /// The first batch that ends at `offset` or later.
-    mutating func first(reaching offset: Offset) throws(FileError) -> Header? {
-        while let header = try next() {
-            if header.lastOffset >= offset { return header }
-        }
-        return nil
-    }
-
-    /// The next batch's header; `nil` at the end of the segment or window.
-    mutating func next() throws(FileError) -> Header? {
-        guard position < end, position + RecordBatch.headerBytes <= windowEnd else { return nil }
-        let bytes = try bytes(at: position, count: RecordBatch.headerBytes)
-        let length: Int32 = bytes.loadBigEndian(at: 8)
-        let count = Int(length) + RecordBatch.lengthPrefixBytes
-        guard bytes[16] == 2, count >= RecordBatch.headerBytes, position + count <= end else {
-            throw FileError(
-                .inputOutput,
-                operation: "find a batch at \(position) of",
-                path: file.path
-            )
-        }
-        guard position + count <= windowEnd else { return nil }
-        let batch = RecordBatch(committed: bytes)
-        defer { position += count }
-        return Header(
-            position: position,
-            byteCount: count,
-            baseOffset: batch.baseOffset,
-            lastOffset: batch.lastOffset,
-            maxTimestamp: batch.maxTimestamp
-        )
-    }
-
-    private mutating func bytes(at position: Int, count: Int) throws(FileError) -> ByteSlice {
-        if position < chunkStart || position + count > chunkStart + chunk.count {
-            let wanted = min(Self.chunkBytes, end - position)
-            let storage = ByteStorage(capacity: wanted)
-            let n = try file.read(
-                into: UnsafeMutableRawBufferPointer(start: storage.start, count: wanted),
-                at: position
-            )
-            guard n >= count else {
-                throw FileError(.inputOutput, operation: "read", path: file.path)
-            }
-            chunk = storage.slice(0..<n)
-            chunkStart = position
-        }
-        return chunk[position - chunkStart..<position - chunkStart + count]
     }
 }

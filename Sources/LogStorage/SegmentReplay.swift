@@ -1,38 +1,23 @@
 import Bytes
 package import KafkaProtocol
-import Platform
 
 /// Reads a whole partition's segments, batch by batch; how internal topics are loaded.
 package struct SegmentReplay: Sendable {
     let segments: [Segment]
+    let epochs: LeaderEpochs
     let logStart: Offset
 
     package var isEmpty: Bool { segments.isEmpty }
 
-    /// - Throws: `FileError`, or ``LogDamage`` when a batch does not match its CRC.
+    /// Calls `body` with each batch that has records.
+    ///
+    /// - Throws: ``SegmentDamage`` or `FileError`.
     package func forEachBatch(_ body: (RecordBatch) throws -> Void) throws {
-        for segment in segments {
-            let file = try segment.files.log()
-            var scan = try BatchScan(segment, from: 0)
-            while let header = try scan.next() {
-                guard header.lastOffset >= logStart else { continue }
-                let storage = ByteStorage(capacity: header.byteCount)
-                let n = try file.read(
-                    into: UnsafeMutableRawBufferPointer(
-                        start: storage.start,
-                        count: header.byteCount
-                    ),
-                    at: header.position
-                )
-                let batch = RecordBatch(committed: storage.slice(0..<header.byteCount))
-                guard n == header.byteCount, batch.isIntact else {
-                    throw LogDamage(
-                        path: file.path,
-                        problem: "the batch at byte \(header.position) is damaged;"
-                            + " restore the partition from a backup"
-                    )
-                }
-                try body(batch)
+        for segment in segments where segment.nextOffset > logStart {
+            var reader = try SegmentReader(segment, from: logStart, epochs: epochs)
+            while let batch = try reader.next() {
+                // A copy, or each batch that is kept would keep the reader's whole chunk.
+                if !batch.isGap { try body(RecordBatch(committed: batch.bytes.copied())) }
             }
         }
     }

@@ -36,6 +36,9 @@ package final class TailCache: @unchecked Sendable {
         evictIfNeeded()
     }
 
+    /// A log has dropped batches that are in segments, ahead of their turn.
+    func evicted(_ count: Int) { bytes -= count }
+
     /// A log is gone, with so much of it here.
     func removed(_ log: ObjectIdentifier, bytes gone: Int, unflushed: Int) {
         bytes -= gone

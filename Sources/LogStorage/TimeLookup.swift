@@ -9,6 +9,7 @@ import Platform
 package struct TimeLookup: Sendable {
     /// The segments that may hold the record, oldest first.
     let segments: [Segment]
+    let epochs: LeaderEpochs
     /// The first batch after them, in memory, that may hold it.
     let batch: RecordBatch?
     let timestamp: Int64
@@ -25,18 +26,32 @@ package struct TimeLookup: Sendable {
 
     package var isEmpty: Bool { segments.isEmpty && batch == nil }
 
-    /// - Throws: `FileError` when a segment cannot be read or is damaged.
+    /// - Throws: ``SegmentDamage`` or `FileError`.
     package func perform() throws -> Found? {
         let decoder = RecordDecoder()
         for segment in segments {
-            let near = try SegmentIndex(segment: segment).position(beforeTimestamp: timestamp)
-            var scan = try BatchScan(segment, from: near)
-            while let header = try scan.next() {
-                guard header.maxTimestamp >= timestamp, header.lastOffset >= start else { continue }
-                if let found = first(in: try segment.batch(at: header), decoder) { return found }
+            var reader = try reader(of: segment)
+            while let batch = try reader.next() {
+                guard batch.maxTimestamp >= timestamp, batch.lastOffset >= start else { continue }
+                if let found = first(in: batch, decoder) { return found }
             }
         }
         return batch.flatMap { first(in: $0, decoder) }
+    }
+
+    /// Begins behind the last batch that the time index knows to be too early.
+    private func reader(of segment: Segment) throws -> SegmentReader {
+        if let entry = try SegmentIndex(segment: segment).entry(before: timestamp),
+            entry.offset >= start
+        {
+            var reader = try SegmentReader(segment, from: entry.offset, epochs: epochs)
+            let batch = try reader.next()
+            if batch?.lastOffset == entry.offset, batch?.maxTimestamp == entry.timestamp {
+                return reader
+            }
+            segment.files.isIndexDamaged = true
+        }
+        return try SegmentReader(segment, from: start, epochs: epochs)
     }
 
     private func first(in batch: RecordBatch, _ decoder: RecordDecoder) -> Found? {
@@ -56,12 +71,13 @@ package struct LargestTimestampLookup: Sendable {
     /// The largest timestamp of the segments and batches that lie wholly in the log.
     let known: Int64
     let segment: Segment?
+    let epochs: LeaderEpochs
     let batch: RecordBatch?
     let start: Offset
 
     /// Negative when no record has a timestamp.
     ///
-    /// - Throws: `FileError` when the segment cannot be read or is damaged.
+    /// - Throws: ``SegmentDamage`` or `FileError`.
     package func perform() throws -> Int64 {
         var largest = known
         let decoder = RecordDecoder()
@@ -70,32 +86,12 @@ package struct LargestTimestampLookup: Sendable {
         }
         if let batch { take(batch) }
         guard let segment, segment.maxTimestamp > largest else { return largest }
-        let near = try SegmentIndex(segment: segment).position(before: start)
-        var scan = try BatchScan(segment, from: near)
-        while let header = try scan.next() {
-            guard header.maxTimestamp > largest, header.lastOffset >= start else { continue }
-            if header.baseOffset >= start {
-                largest = header.maxTimestamp
-            } else {
-                take(try segment.batch(at: header))
-            }
+        var reader = try SegmentReader(segment, from: start, epochs: epochs)
+        while let batch = try reader.next() {
+            guard batch.maxTimestamp > largest else { continue }
+            if batch.baseOffset >= start { largest = batch.maxTimestamp } else { take(batch) }
         }
         return largest
-    }
-}
-
-extension Segment {
-    fileprivate func batch(at header: BatchScan.Header) throws(FileError) -> RecordBatch {
-        let file = try files.log()
-        let batch = RecordBatch(committed: try file.read(header.byteCount, at: header.position))
-        guard batch.isIntact else {
-            throw FileError(
-                .inputOutput,
-                operation: "verify the batch at \(header.position) of",
-                path: file.path
-            )
-        }
-        return batch
     }
 }
 

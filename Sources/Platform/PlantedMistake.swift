@@ -22,6 +22,14 @@ package enum PlantedMistake: Sendable {
     case producersForgotten
     /// A checkpoint vouches for segments that are not synced.
     case checkpointBeforeSync
+    /// A round of flushes renames its checkpoints without having synced the volume.
+    case sharedSyncSkipped
+    /// An index entry is believed without a look at the batch it names.
+    case indexEntryTrusted
+    /// A snapshot keeps a prefix of a compacted log.
+    case compactedPrefixKept
+    /// Retired segments are removed before the checkpoint that no longer names them.
+    case retiredBeforeCheckpoint
     /// A log that came as a snapshot begins where the sender's does.
     case logStartGoesBack
     /// A batch is acknowledged when it is appended.

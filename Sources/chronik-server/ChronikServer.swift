@@ -73,6 +73,10 @@ enum ChronikServer {
                 ["limit": "\(files)", "max-connections": "\(files / 2)"]
             )
         }
+        settings.broker.maxOpenSegmentFiles = min(
+            settings.broker.maxOpenSegmentFiles,
+            max(1, files / 16)
+        )
         let platform = RealPlatform(loopCount: loopCount)
         do {
             settings.cluster?.stage = try security?.stage(on: platform)

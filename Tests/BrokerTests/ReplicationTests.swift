@@ -361,8 +361,11 @@ extension PartitionShard {
     /// Where the log begins after a flush, while which retention was looked at.
     fileprivate func flushWhileRetaining(_ id: TopicPartition) async -> Int64? {
         guard let partition = partition(id) else { return nil }
+        flusher.requestFlush(partition)
         loop.execute {
-            self.assumeIsolated { $0.flusher.applyRetention(to: [partition]) }
+            self.assumeIsolated {
+                _ = partition.log.applyRetention(now: $0.loop.clock.wallMilliseconds)
+            }
         }
         await flusher.flushAndWait(partition)
         await loop.sleep(nanoseconds: .milliseconds(10))

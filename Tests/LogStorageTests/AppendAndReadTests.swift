@@ -190,7 +190,7 @@ import Testing
 
     @Test func `a cold read is a piece of the segment's file, fit for sendfile`() throws {
         let fixture = try LogFixture()
-        fixture.append(count: 20)
+        fixture.append(count: 20, valueBytes: 10_000)
         try fixture.flush()
         try fixture.reopen()
         let result = fixture.log.read(from: Offset(3), maxBytes: 1 << 20, minOneBatch: true)

@@ -42,30 +42,73 @@ import Testing
         try fixture.checkAll()
     }
 
-    @Test func `a last segment shorter than it was refuses to open`() throws {
+    @Test(arguments: [0, 1, 2], [true, false])
+    func `a segment that is missing or short is known as damaged, and the log goes on`(
+        place: Int,
+        isMissing: Bool
+    ) throws {
         let fixture = try flushed()
-        let last = try #require(fixture.log.replay.segments.last)
-        let name = LogFixture.name(last.baseOffset.rawValue)
-        try fixture.damage(name) { $0 = Array($0[..<(last.size - 1)]) }
-        let damage = #expect(throws: LogDamage.self) { try fixture.reopen() }
-        #expect(damage?.path == last.files.logPath)
+        try #require(fixture.log.segments.count == 3)
+        let segment = fixture.log.segments[place]
+        let name = LogFixture.name(segment.baseOffset.rawValue)
+        if isMissing {
+            try LogFixture.realFiles.remove(fixture.path(name))
+        } else {
+            try fixture.damage(name) { $0 = Array($0[..<(segment.size - 1)]) }
+        }
+        try fixture.reopen()
+        #expect(fixture.log.damage.map(\.path) == [segment.files.logPath])
+        #expect(fixture.log.damage.map(\.offsets) == [segment.offsets])
+        #expect(throws: SegmentDamage.self) { try fixture.checkAll() }
+        fixture.append(count: 3)
+        try fixture.flush()
+        try fixture.reopen()
+        try fixture.checkAll(from: segment.nextOffset.rawValue)
     }
 
-    @Test func `a segment that is missing or shorter than it was refuses to open`() throws {
-        for base in [0, 1] {
-            for isMissing in [true, false] {
-                let fixture = try flushed()
-                let segment = fixture.log.replay.segments[base]
-                let name = LogFixture.name(segment.baseOffset.rawValue)
-                if isMissing {
-                    try LogFixture.realFiles.remove(fixture.path(name))
-                } else {
-                    try fixture.damage(name) { $0.removeLast() }
+    @Test func `a flush begins a new segment when the newest has vanished`() throws {
+        let fixture = try flushed(3)
+        try LogFixture.realFiles.remove(fixture.path(LogFixture.name(0)))
+        fixture.append(count: 3)
+        try fixture.flush()
+        try fixture.reopen()
+        #expect(fixture.log.segments.map(\.baseOffset) == [.zero, Offset(3)])
+        try fixture.checkAll(from: 3)
+    }
+
+    @Test func `no flipped bit of a segment is served, and all before it is`() throws {
+        let fixture = try flushed(4)
+        try fixture.reopen()
+        let size = fixture.batches[0].bytes.count
+        let buffers = ReadBuffers(limit: 1)
+        for place in 0..<size * 4 {
+            let bit = UInt8(1) << UInt8(place % 8)
+            try fixture.damage(LogFixture.name(0)) { $0[place] ^= bit }
+            let damaged = Int64(place / size)
+            for buffers in [buffers, nil] {
+                for offset in 0...damaged {
+                    let result = fixture.log.read(
+                        from: Offset(offset),
+                        maxBytes: 9_999,
+                        minOneBatch: true
+                    )
+                    guard case .cold(let read) = result else { throw UnexpectedRead() }
+                    if offset < damaged {
+                        let bytes = try LogFixture.contents(of: read.perform(with: buffers))
+                        #expect(bytes == fixture.bytes(from: offset, to: damaged), "byte \(place)")
+                    } else {
+                        let found = #expect(throws: SegmentDamage.self, "byte \(place)") {
+                            try read.perform(with: buffers)
+                        }
+                        #expect(found?.offsets.lowerBound == Offset(damaged), "byte \(place)")
+                    }
                 }
-                #expect(throws: (any Error).self) { try fixture.reopen() }
             }
+            try fixture.damage(LogFixture.name(0)) { $0[place] ^= bit }
         }
     }
+
+    private struct UnexpectedRead: Error {}
 
     @Test func `a batch without sense in a segment is told, in reading and in looking up`() throws {
         for (place, byte) in [(8, 0x7f), (8, 0xff), (16, 1), (11, 0)] as [(Int, UInt8)] {
@@ -96,7 +139,7 @@ import Testing
         #expect(throws: Never.self) { try fixture.log.replay.forEachBatch { _ in } }
     }
 
-    @Test func `a damaged index never makes a read skip a record`() throws {
+    @Test func `a damaged index neither fails a read nor makes it skip a record`() throws {
         let fixture = try flushed(20)
         let index = LogFixture.name(0, "index")
         let whole = try LogFixture.realFiles.readAll(fixture.path(index), limit: 1 << 20)
@@ -108,15 +151,40 @@ import Testing
                 }
                 try fixture.reopen()
                 for offset in Int64(0)..<6 {
-                    // Right, or refused.
-                    guard let (bytes, _) = try? fixture.read(from: offset, maxBytes: 400) else {
-                        continue
-                    }
+                    let bytes = try #require(try fixture.read(from: offset, maxBytes: 400)).bytes
                     let first = try? RecordBatch.framed(bytes)
                     #expect(first?.baseOffset == Offset(offset), "byte \(place), bit \(bit)")
                 }
             }
         }
+    }
+
+    @Test(arguments: ["index", "timeindex"])
+    func `an index that is flipped, cut or missing is noticed, and changes no answer`(
+        ending: String
+    ) throws {
+        let fixture = try flushed(10)
+        let name = LogFixture.name(0, ending)
+        let whole = try LogFixture.realFiles.readAll(fixture.path(name), limit: 1 << 20).array
+        let flipped = whole.indices.map { place in
+            whole.enumerated().map { $0 == place ? $1 ^ 1 : $1 }
+        }
+        var noticed = 0
+        for content in flipped + whole.indices.map({ Array(whole[..<$0]) }) + [nil] as [[UInt8]?] {
+            try fixture.damage(name) { $0 = content ?? [] }
+            if content == nil { try LogFixture.realFiles.remove(fixture.path(name)) }
+            try fixture.reopen()
+            for offset in (Int64(0)..<10).reversed() {
+                let found = try fixture.log.lookUp(timestamp: 1_000 + offset * 1_000).perform()
+                #expect(found?.offset == Offset(offset))
+                let bytes = try fixture.read(from: offset, maxBytes: 1)?.bytes
+                #expect(bytes == fixture.bytes(from: offset, to: offset + 1))
+            }
+            let isNoticed = fixture.log.segments[0].files.isIndexDamaged
+            #expect(isNoticed || content?.count == whole.count)
+            if isNoticed, content?.count == whole.count { noticed += 1 }
+        }
+        #expect(noticed > 0)
     }
 
     @Test func `a damaged segment never stops the program`() throws {

@@ -68,14 +68,14 @@ import Testing
         let files = try Self.disk(seed: 1)
         let log = try Self.open(files)
         Self.append(to: log)
-        #expect(log.applyRetention(now: 10_000) == nil)
+        #expect(!log.applyRetention(now: 10_000))
         log.deleteRecords(before: Offset(5))
         guard case .bytes = log.read(from: Offset(7), maxBytes: 100, minOneBatch: true) else {
             Issue.record("what was appended cannot be read")
             return
         }
         log.beginTrim()?()
-        #expect(log.snapshot.byteCount > 0 && log.replay.isEmpty)
+        #expect(log.snapshot().byteCount > 0 && log.replay.isEmpty)
         #expect(!files.exists(Self.path))
         try Self.flush(log)
         let names = try files.list(Self.path)

@@ -8,7 +8,7 @@ import Testing
 /// How batches become segments.
 @Suite struct FlushTests {
     private func bases(_ fixture: LogFixture) -> [Int64] {
-        fixture.log.replay.segments.map(\.baseOffset.rawValue)
+        fixture.log.segments.map(\.baseOffset.rawValue)
     }
 
     @Test func `a segment is the batches one after the other, padded until it is closed`() throws {
@@ -102,7 +102,7 @@ import Testing
             fixture.append(batch)
         }
         try fixture.flush()
-        for segment in fixture.log.replay.segments {
+        for segment in fixture.log.segments {
             let reach = segment.nextOffset - segment.baseOffset.rawValue - 1
             #expect(reach.rawValue <= Int64(Int32.max))
         }

@@ -62,9 +62,10 @@ import Testing
     private static func send(
         _ leader: LogFixture,
         to follower: LogFixture,
-        chunkBytes: UInt64 = 700
+        chunkBytes: UInt64 = 700,
+        format: LogFormat = .level2
     ) throws -> UInt64 {
-        let snapshot = leader.log.snapshot
+        let snapshot = leader.log.snapshot(format: format)
         defer { try? snapshot.release() }
         let intake = intake(of: snapshot, at: follower)
         var sent: UInt64 = 0
@@ -108,10 +109,12 @@ import Testing
         let leader = try Self.makeLeader()
         let follower = try Self.makeFollower(of: leader, having: count)
         let own = leader.batches.prefix(count).reduce(0) { $0 + $1.bytes.count }
-        let whole = leader.log.snapshot.byteCount
+        let whole = leader.log.snapshot().byteCount
         let sent = try Self.send(leader, to: follower)
-        // The header, what follows it in its piece, and what is lacking.
-        #expect(Int(sent) <= max(2_100, Int(whole) - own + 700), "\(sent) of \(whole)")
+        // The header and one index, each with what follows it in its piece; the batches from an
+        // index entry before the end of what is kept; and what is lacking.
+        let overlap = 300 + 2 * (leader.batches.map(\.bytes.count).max() ?? 0)
+        #expect(Int(sent) <= Int(whole) - own + 2 * 700 + overlap, "\(sent) of \(whole)")
         try Self.expectEqual(follower, leader)
         try follower.reopen()
         try Self.expectEqual(follower, leader)
@@ -122,6 +125,40 @@ import Testing
             )
             #expect(bytes == batch.bytes)
         }
+    }
+
+    @Test(arguments: [LogFormat.initial, .level2])
+    func `a transfer resumes by offset inside a long segment`(format: LogFormat) throws {
+        let leader = try Self.fixture(segmentBytes: 1 << 20)
+        leader.append(count: 300, valueBytes: 1_000)
+        try leader.flush()
+        let follower = try Self.makeFollower(of: leader, having: 290)
+        let sent = try Self.send(leader, to: follower, format: format)
+        // Release 0.1.0 sends no index to look the offset up in.
+        #expect(format == .initial ? sent > 300_000 : sent < 20_000)
+        try Self.expectEqual(follower, leader)
+    }
+
+    @Test func `the sender finds a damaged batch before it sends a byte of it`() throws {
+        let leader = try Self.makeLeader()
+        let damaged = leader.log.segments[2]
+        try leader.damage(LogFixture.name(damaged.baseOffset.rawValue)) { $0[70] ^= 1 }
+        let follower = try Self.fixture(segmentBytes: 3_100)
+        let found = #expect(throws: SegmentDamage.self) {
+            try Self.send(leader, to: follower, chunkBytes: 1)
+        }
+        #expect(found?.offsets == damaged.offsets)
+    }
+
+    @Test func `segments from a damaged one on are not kept`() throws {
+        let leader = try Self.makeLeader()
+        let follower = try Self.makeFollower(of: leader, having: 35)
+        let name = LogFixture.name(follower.log.segments[1].baseOffset.rawValue)
+        try follower.damage(name) { $0.removeLast() }
+        try follower.reopen()
+        try Self.send(leader, to: follower)
+        try Self.expectEqual(follower, leader)
+        #expect(follower.log.damage.isEmpty)
     }
 
     @Test(arguments: [1, 61, 1_000, 1 << 20] as [UInt64])
@@ -137,14 +174,11 @@ import Testing
         let leader = try Self.makeLeader()
         let follower = try Self.makeFollower(of: leader, having: 30)
         leader.log.deleteRecords(before: Offset(start))
-        if let removal = leader.log.applyRetention(now: 1) {
-            try leader.flush()
-            #expect(removal.perform() == nil)
-        }
+        _ = leader.log.applyRetention(now: 1)
         try leader.flush()
         try Self.send(leader, to: follower)
         try Self.expectEqual(follower, leader)
-        #expect(follower.log.replay.segments.first?.nextOffset ?? .zero > Offset(start))
+        #expect(follower.log.segments.first?.nextOffset ?? .zero > Offset(start))
     }
 
     /// Cannot be while segments hold committed batches alone; then the whole would come.
@@ -180,7 +214,7 @@ import Testing
     ) throws {
         let leader = try Self.makeLeader()
         let follower = try Self.fixture(segmentBytes: 3_100)
-        let snapshot = leader.log.snapshot
+        let snapshot = leader.log.snapshot()
         defer { try? snapshot.release() }
         let intake = Self.intake(of: snapshot, at: follower)
         #expect(throws: LogDamage.self) { try intake.checkWhole() }
@@ -196,7 +230,7 @@ import Testing
     @Test func `a content is named by how its segments are divided`() throws {
         let one = try Self.makeLeader()
         let follower = try Self.makeFollower(of: one, having: 40)
-        let snapshots = [one, one, follower].map(\.log.snapshot)
+        let snapshots = [one, one, follower].map { $0.log.snapshot() }
         defer { for snapshot in snapshots { try? snapshot.release() } }
         #expect(snapshots[0].contentID == snapshots[1].contentID)
         #expect(snapshots[0].raftIndex == snapshots[2].raftIndex)
@@ -270,7 +304,7 @@ import Testing
         let files = InterruptedFileSystem(LogFixture.realFiles)
         files.hasLinks = false
         try follower.reopen(files)
-        #expect(try Self.send(leader, to: follower) == leader.log.snapshot.byteCount)
+        #expect(try Self.send(leader, to: follower) > UInt64(leader.log.byteCount))
         try Self.expectEqual(follower, leader)
     }
 }

@@ -116,16 +116,12 @@ import Testing
         throws
     {
         let fixture = try LogFixture()
-        let whole = Checkpoint().encoded()
+        let whole = Checkpoint().encoded(.initial)
         var bytes = whole.withUnsafeBytes { Array($0.dropLast(12)) }
         bytes[5] = 2
         let sum = bytes.withUnsafeBytes { CRC32C.checksum($0) }
         for shift in [24, 16, 8, 0] as [UInt32] { bytes.append(UInt8(sum >> shift & 0xFF)) }
-        let old = try Checkpoint(
-            decoding: ByteSlice(bytes),
-            directory: fixture.directory,
-            fixture.files
-        )
+        let old = try Checkpoint(decoding: ByteSlice(bytes), in: fixture.claimed.place)
         #expect(old.forgottenThrough == .max)
     }
 

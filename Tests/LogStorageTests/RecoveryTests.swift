@@ -26,7 +26,7 @@ import Testing
         fixture.log.deleteRecords(before: Offset(2))
         try fixture.flush()
         let before = fixture.log
-        let (segments, epochs) = (before.replay.segments, before.epochs)
+        let (segments, epochs) = (before.segments, before.epochs)
         let (producers, newest) = (before.producers, before.maxTimestamp)
         try fixture.reopen()
         let log = fixture.log
@@ -34,7 +34,7 @@ import Testing
         #expect(log.appliedRaftIndex == 33 && log.flushedRaftIndex == 33)
         #expect(log.appliedTerm == LeaderEpoch(5))
         #expect(log.epochs == epochs && log.producers == producers)
-        #expect(log.replay.segments == segments && log.maxTimestamp == newest)
+        #expect(log.segments == segments && log.maxTimestamp == newest)
         #expect(try !fixture.flush(), "nothing is due")
         try fixture.checkAll()
     }
@@ -86,14 +86,16 @@ import Testing
         try fixture.flush()
         try fixture.reopen()
         try fixture.checkAll()
-        #expect(try fixture.log.replay.segments.allSatisfy { try indexIsRight($0) })
+        #expect(try fixture.log.segments.allSatisfy { try indexIsRight($0) })
     }
 
     /// Whether every index entry is the beginning of the batch it names.
     private func indexIsRight(_ segment: Segment) throws -> Bool {
-        var scan = try BatchScan(segment, from: 0)
+        var reader = try SegmentReader(segment, from: .zero, epochs: LeaderEpochs())
         var lastOffsets: [Int: Offset] = [:]
-        while let header = try scan.next() { lastOffsets[header.position] = header.lastOffset }
+        while let batch = try reader.next() {
+            lastOffsets[reader.position - batch.bytes.count] = batch.lastOffset
+        }
         let entries = try LogFixture.realFiles.readAll(segment.files.indexPath, limit: 1 << 20)
         return (0..<segment.indexEntries).allSatisfy {
             let relative = entries.loadBigEndian(at: $0 * 8, as: UInt32.self)

@@ -29,9 +29,9 @@ import Testing
 
     /// As the broker does it: the checkpoint first, then the files.
     private func retain(_ fixture: LogFixture, now: Int64) throws -> Bool {
-        guard let removal = fixture.log.applyRetention(now: now) else { return false }
+        guard fixture.log.applyRetention(now: now) else { return false }
         try fixture.flush()
-        #expect(removal.perform() == nil)
+        #expect(!fixture.log.hasRetiredSegments)
         return true
     }
 
@@ -136,12 +136,11 @@ import Testing
     @Test func `an old segment goes though there are newer records in memory`() throws {
         let fixture = try fixture(batches: 4, retentionMilliseconds: 5_000)
         fixture.append(count: 2, from: 9_000)
-        let removal = try #require(fixture.log.applyRetention(now: 9_001))
+        #expect(fixture.log.applyRetention(now: 9_001))
         #expect(fixture.log.logStartOffset == Offset(4))
         // On a full disk, where those in memory cannot be written.
         let work = try #require(fixture.log.beginRemoval(now: 9_001))
         try fixture.log.finishFlush(work.perform())
-        #expect(removal.perform() == nil)
         #expect(logNames(fixture).isEmpty)
         try fixture.checkAll()
         try fixture.flush()
@@ -253,20 +252,30 @@ import Testing
 
     // MARK: While other things go on
 
-    @Test func `nothing goes while a flush is under way`() throws {
-        let fixture = try fixture(retentionMilliseconds: 0)
+    @Test func `while a flush is under way all may go but the segment it appends to`() throws {
+        let fixture = try fixture(batches: 19, retentionMilliseconds: 0)
         fixture.append()
         let work = try #require(fixture.log.beginFlush(now: 1, membership: ByteSlice()))
-        #expect(fixture.log.applyRetention(now: 1 << 40) == nil)
+        #expect(fixture.log.applyRetention(now: 1 << 40))
         try fixture.log.finishFlush(work.perform())
-        #expect(fixture.log.applyRetention(now: 1 << 40) != nil)
+        #expect(fixture.log.segments.map(\.offsets) == [Offset(16)..<Offset(20)])
+        #expect(logNames(fixture).count == 5, "the checkpoint still names them")
+        #expect(try fixture.flush())
+        #expect(logNames(fixture) == [LogFixture.name(16)])
+        try fixture.reopen()
+        try fixture.checkAll()
     }
 
     @Test func `a process that ends before the files are removed removes them next time`() throws {
         let fixture = try fixture(retentionMilliseconds: 5_000)
-        #expect(fixture.log.applyRetention(now: 22_000) != nil)
+        let files = InterruptedFileSystem(LogFixture.realFiles)
+        try fixture.reopen(files)
+        #expect(fixture.log.applyRetention(now: 22_000))
+        // The checkpoint is opened, written, synced and renamed, and its directory synced.
+        files.endsAt = files.operations + 6
         try fixture.flush()
-        #expect(logNames(fixture).count == 5)
+        #expect(logNames(fixture).count == 5 && fixture.log.hasRetiredSegments)
+        fixture.files = LogFixture.realFiles
         try fixture.reopen()
         #expect(logNames(fixture) == [LogFixture.name(16)])
         try fixture.checkAll()
@@ -274,7 +283,7 @@ import Testing
 
     @Test func `a process that ends before the checkpoint has all as it was`() throws {
         let fixture = try fixture(retentionMilliseconds: 5_000)
-        #expect(fixture.log.applyRetention(now: 22_000) != nil)
+        #expect(fixture.log.applyRetention(now: 22_000))
         #expect(fixture.log.logStartOffset == Offset(16))
         try fixture.reopen()
         #expect(fixture.log.logStartOffset == .zero && logNames(fixture).count == 5)
@@ -301,7 +310,7 @@ import Testing
         let sender = try LogFixture()
         sender.append(count: 20)
         try sender.flush()
-        let snapshot = sender.log.snapshot
+        let snapshot = sender.log.snapshot()
         let receiver = try LogFixture()
         receiver.append(count: 10)
         receiver.log.deleteRecords(before: Offset(6))

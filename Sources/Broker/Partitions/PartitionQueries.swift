@@ -74,11 +74,11 @@ extension PartitionShard {
                     return result(found.offset, timestamp: found.timestamp)
                 }
             } catch {
-                guard log.logStartOffset > start else {
+                guard log.logStartOffset > start || log.isOfReplacedSegment(error) else {
                     return OffsetLookup(error: cannotRead(partition, from: start, error))
                 }
             }
-            // Retention was faster than the search, which is repeated on what is left.
+            // Retention or a rewrite was faster than the search, which is repeated on what is left.
         }
     }
 

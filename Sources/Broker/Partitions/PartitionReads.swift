@@ -68,6 +68,13 @@ struct ResponseSpace: Sendable {
     }
 }
 
+extension PartitionLog {
+    /// Whether a read failed because its segment was replaced or dropped meanwhile.
+    func isOfReplacedSegment(_ error: any Error) -> Bool {
+        (error as? SegmentDamage).map { segment(of: $0) == nil } ?? false
+    }
+}
+
 extension PartitionShard {
     private enum ReadMode {
         case inOrder(ResponseSpace)
@@ -176,6 +183,9 @@ extension PartitionShard {
             }
             switch found {
             case .success(let rope): (outcome.records, outcome.isFinal) = (rope, true)
+            case .failure(let error) where partition.log.isOfReplacedSegment(error):
+                charge?.add(bytes: -expected)
+                return await read(item, mode, charge)
             case .failure(let error):
                 outcome.error = cannotRead(partition, from: Offset(item.offset), error)
             }
@@ -230,6 +240,10 @@ extension PartitionShard {
         guard partitions[partition.id] === partition else { return .notLeaderOrFollower }
         // Retention was faster.
         guard offset >= partition.log.logStartOffset else { return partition.outOfRange }
+        if let damage = error as? SegmentDamage {
+            report(damage, in: partition)
+            return .kafkaStorageError
+        }
         readLimiter.limited { suppressed in
             environment.log.error(
                 "a partition's segments cannot be read",

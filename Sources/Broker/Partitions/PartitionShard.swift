@@ -23,7 +23,9 @@ actor PartitionShard: LoopActor {
     nonisolated let inSync = InSyncTable()
     private let cache: TailCache
     private(set) var partitions: [TopicPartition: Partition] = [:]
+    nonisolated let scheduler: StorageScheduler
     private(set) var flusher: SegmentFlusher
+    private var retention: RetentionCheck
     private(set) lazy var intake = BatchIntake(
         loop: loop,
         worker: environment.codecWorker,
@@ -51,16 +53,19 @@ actor PartitionShard: LoopActor {
             snapshotLimits: environment.snapshotLimits,
             metrics: environment.raftMetrics
         )
-        flusher = SegmentFlusher(
+        scheduler = StorageScheduler(
             loop: loop,
             worker: environment.segmentWriter,
+            budget: environment.diskBudget
+        )
+        flusher = SegmentFlusher(
+            loop: loop,
+            scheduler: scheduler,
             manager: manager,
             cache: cache,
-            budget: environment.budget,
-            keptBytesLimit: environment.keptBytesPerLoop ?? environment.cacheBytesPerLoop / 8,
-            log: environment.log,
-            wal: environment.wal
+            environment: environment
         )
+        retention = RetentionCheck(clock: loop.clock, logger: environment.log)
         diskMonitor = DiskMonitor(environment: environment, flusher: flusher, clock: loop.clock)
         manager.memory = ShardMemory(cache: cache, budget: environment.budget)
     }
@@ -101,7 +106,10 @@ actor PartitionShard: LoopActor {
         }
         if now >= retentionDue {
             retentionDue = now + environment.retentionNanoseconds
-            flusher.applyRetention(to: partitions.values.sorted { $0.groupID < $1.groupID })
+            retention.run(
+                on: partitions.values.sorted { $0.groupID < $1.groupID },
+                flusher: flusher
+            )
         }
         diskMonitor.check(self, at: now)
         let rests = swept.isEmpty && !status.isFull
@@ -163,7 +171,9 @@ actor PartitionShard: LoopActor {
                 reader: environment.coldReader,
                 writer: environment.segmentWriter,
                 directory: directory,
-                log: environment.log
+                log: environment.log,
+                partition: start.id,
+                shard: self
             )
         )
         let storage = try self.storage(for: start, log)
@@ -195,6 +205,7 @@ actor PartitionShard: LoopActor {
         )
         partitions[start.id] = partition
         flusher.follow(partition)
+        for damage in log.damage { logDamage(damage, in: partition) }
         start.prepare?(partition, replayed)
         if replica.isAlone {
             replica.campaign()
@@ -309,17 +320,19 @@ actor PartitionShard: LoopActor {
         partitions.mapValues(read)
     }
 
+    /// Ends background work, and flushes what the time allows.
+    func stop(within nanoseconds: Int64) async {
+        scheduler.stop()
+        await flushAll(within: nanoseconds)
+    }
+
     /// Writes everything into segments, so that the next start has nothing to replay; or what is
     /// most of it, if the time is over before.
     func flushAll(within nanoseconds: Int64 = .max) async {
-        let began = loop.clock.monotonicNanoseconds
         let mostFirst = partitions.values.sorted {
             ($1.log.unflushedBytes, $0.groupID) < ($0.log.unflushedBytes, $1.groupID)
         }
-        for partition in mostFirst {
-            guard loop.clock.monotonicNanoseconds - began < nanoseconds else { break }
-            await flusher.flushAndWait(partition)
-        }
+        await flusher.flushAndWait(mostFirst, within: nanoseconds)
         let trims = mostFirst.compactMap { $0.log.beginTrim() }
         await withUnsafeContinuation { continuation in
             // Queued without a suspension, so that no later flush gets ahead of it.

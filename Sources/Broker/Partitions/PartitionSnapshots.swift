@@ -14,6 +14,8 @@ struct SnapshotPlace: Sendable {
     let writer: Worker
     let directory: ClaimedDirectory
     let log: Logger
+    let partition: TopicPartition
+    weak var shard: PartitionShard?
 }
 
 /// A partition's segments on their way to a follower.
@@ -45,9 +47,16 @@ final class PartitionSnapshotSource: SnapshotSource {
         count: Int,
         _ completion: @escaping @Sendable (Result<ByteSlice, any Error>) -> Void
     ) {
-        place.reader.execute { [snapshot, loop = place.loop] in
+        place.reader.execute { [snapshot, place] in
             let result = Result { try snapshot.read(at: offset, count: count) }
-            loop.execute { completion(result) }
+            place.loop.execute {
+                completion(result)
+                guard case .failure(let damage as SegmentDamage) = result else { return }
+                place.shard?.onLoop { shard in
+                    guard let partition = shard.partition(place.partition) else { return }
+                    shard.report(damage, in: partition)
+                }
+            }
         }
     }
 }
@@ -69,12 +78,14 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         self.stateMachine = stateMachine
         self.place = place
         limiter = LogLimiter(every: .seconds(10), clock: place.loop.clock)
+        // An observer reads all of the new log at once, so no part of it may be unchecked.
+        let keepsPrefix = !stateMachine.wantsWholeSnapshots && stateMachine.observer == nil
         intake = LogSnapshotIntake(
             directory: place.directory,
             raftIndex: metadata.index.rawValue,
             membership: MembershipCoding.encoded(metadata.membership),
             configuration: stateMachine.log.configuration,
-            own: stateMachine.wantsWholeSnapshots ? .none : stateMachine.log.prefix
+            own: keepsPrefix ? stateMachine.log.prefix : .none
         )
     }
 
@@ -104,12 +115,17 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     func install(_ completion: @escaping @Sendable (Result<Void, any Error>) -> Void) {
         // A flush under way ends before; none begins until the log is the new one.
         stateMachine.log.beginReplacing()
-        let isFollowed = stateMachine.onRestored != nil
+        let isFollowed = stateMachine.observer != nil
         place.writer.execute { [self] in
             let result = Result {
                 var batches: [RecordBatch] = []
                 // Before, for afterwards there is no way back.
-                if isFollowed { try intake.replay().forEachBatch { batches.append($0) } }
+                do {
+                    if isFollowed { try intake.replay().forEachBatch { batches.append($0) } }
+                } catch let damage as SegmentDamage where damage.isReadError {
+                    // The replica tries again after a FileError, and fails after any other.
+                    throw FileError(.inputOutput, operation: "read", path: damage.path)
+                }
                 return (try intake.install(), batches)
             }
             place.loop.execute { [self] in

@@ -14,7 +14,6 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     let log: PartitionLog
     private(set) var lastApplied: LogIndex
     weak var observer: (any PartitionObserver)?
-    var onRestored: (any PartitionObserver)? { observer }
 
     /// What was kept of the log for a snapshot did not fit: the next comes whole.
     var wantsWholeSnapshots = false
@@ -75,7 +74,8 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     /// What the segments hold; the Raft log has what came after.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource {
-        PartitionSnapshotSource(log.snapshot, place)
+        let format = place.shard?.environment.logFormat() ?? .initial
+        return PartitionSnapshotSource(log.snapshot(format: format), place)
     }
 
     func makeSnapshotSink(_ metadata: SnapshotMetadata) throws -> any SnapshotSink {

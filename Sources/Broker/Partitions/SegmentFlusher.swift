@@ -3,345 +3,338 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
-import WriteAheadLog
 
-/// Moves committed batches of one loop's partitions from memory into segments.
+/// Moves committed batches of one loop's partitions from memory into segments, in rounds.
 ///
 /// A partition is flushed when it holds enough to make a large write, when memory is short, or when
-/// the WAL wants its files back. Once flushed and synced, its part of the WAL is dropped.
+/// the WAL wants its files back. Once flushed and synced, its part of the WAL is dropped. Until a
+/// flush succeeds the WAL has the batches.
 ///
-/// A flush that fails is tried again, later each time; the WAL has the batches until one succeeds.
-/// When the disk is full, one partition tries for all.
-final class SegmentFlusher {
+/// | state | a request for a flush | ends |
+/// |---|---|---|
+/// | idle | queues it | |
+/// | queued | is covered | when a round takes it |
+/// | flushing | queues it afterwards | with its round |
+/// | backing off | is covered | after a delay, by a retry |
+/// | waiting for space | is covered | when the one partition that retries on a full disk succeeds |
+final class SegmentFlusher: @unchecked Sendable {
+    // Unchecked: confined to its loop.
+
     /// Unflushed bytes of a partition at which it is flushed.
     static let flushBytes = 8 << 20
-    /// Bytes of a partition's entries that are kept at most for replicas that lag.
-    private static let keptBytesOfOne = 16 << 20
+    /// A round ends with the partition that reaches either; its memory and WAL space are free only
+    /// at its end.
+    private static let roundBytes = 16 << 20
+    private static let roundPartitions = 512
     private static let firstRetry = Int64.milliseconds(100)
     private static let lastRetry = Int64.seconds(2)
 
-    private let loop: EventLoop
-    private let worker: Worker
-    private let manager: RaftReplicaManager
-    private let cache: TailCache
-    private let budget: MemoryBudget
-    private let log: Logger
-    private let wal: GroupCommitWAL
-    private let limiter: LogLimiter
-    private let recoveryLimiter: LogLimiter
-    private let keptBytesLimit: Int
-    private var followed: [UInt64: Followed] = [:]
-    /// Bytes of entries that are in segments and kept all the same.
-    private var keptBytes = 0
-    private var reportedUnflushed = 0
-    /// Unflushed bytes from which the largest are looked for again.
-    private var looksFrom = 0
-    /// Memory of the batches of flushes under way or in the queue.
-    private var flushingBytes = 0
-    /// Flushes at the worker: no more, so that others who need it have their turn, and a flush that
-    /// waits takes along what comes meanwhile.
-    private static let mostAtOnce = 2
-    private var underWay = 0
-    private var expiry = ExpiryClock()
-    private var queue: [Followed] = []
-    /// The last flush found no room; true until one succeeds.
-    private(set) var isDiskFull = false
-    /// Who finds out whether there is room again.
-    private var probe: Followed?
+    private enum Scope {
+        case everything
+        /// Only a checkpoint without what retention has dropped: on a full disk that frees space.
+        case retiredSegments
+    }
 
-    private final class Followed {
+    private enum State: Equatable {
+        case idle
+        case queued(Scope)
+        case flushing(isRequestedAgain: Bool)
+        case backingOff
+        case waitingForSpace
+        case forgotten
+    }
+
+    private final class Entry: @unchecked Sendable {
+        // Unchecked: confined to the flusher's loop.
         let partition: Partition
-        var isFlushing = false
-        var isQueued = false
+        var state = State.idle
+        /// The memory that its queued or running flush will free.
         var flushingBytes = 0
-        /// When the flush under way, or the last, was handed to the worker.
-        var began: Int64 = 0
-        var isWanted = false
-        /// It failed, and the time of the next attempt has not come.
-        var isBackingOff = false
         var retryDelay = SegmentFlusher.firstRetry
-        var waiting: [UnsafeContinuation<Void, Never>] = []
         /// The WAL wants its space back, whoever else may need the entries.
         var mustRelease = false
-        /// Ends of flushes whose entries are kept for replicas that lag, and what had been flushed
-        /// by then.
-        var kept: [(index: UInt64, flushedBytes: Int)] = []
-        /// What was flushed when the last entry that is kept no more was.
-        var droppedAt = 0
-        /// Removed once a checkpoint has been written without them.
-        var removals: [PartitionLog.Removal] = []
-        /// Retention came while it was being flushed.
-        var isRetentionDue = false
+        /// Callers that wait for the next flush, and for the running one.
+        var waiting: [FetchSignal] = []
+        var waitingInRound: [FetchSignal] = []
 
         init(_ partition: Partition) { self.partition = partition }
     }
 
+    private let loop: EventLoop
+    private let scheduler: StorageScheduler
+    private let manager: RaftReplicaManager
+    private let cache: TailCache
+    private let environment: ShardEnvironment
+    private let limiter: LogLimiter
+    private let recoveryLimiter: LogLimiter
+    private var entries: [UInt64: Entry] = [:]
+    private var retained: RetainedEntries
+    /// May hold entries that have left the state `queued` since.
+    private var queue = Queue<Entry>()
+    private var isRoundPlanned = false
+    private var reportedUnflushed = 0
+    /// Unflushed bytes from which the largest partitions are looked for again.
+    private var looksFrom = 0
+    private var flushingBytes = 0
+    /// While the disk is full, the partition that finds out when it has free space again.
+    private var probe: Entry?
+
     init(
         loop: EventLoop,
-        worker: Worker,
+        scheduler: StorageScheduler,
         manager: RaftReplicaManager,
         cache: TailCache,
-        budget: MemoryBudget,
-        keptBytesLimit: Int,
-        log: Logger,
-        wal: GroupCommitWAL
+        environment: ShardEnvironment
     ) {
-        self.keptBytesLimit = keptBytesLimit
         self.loop = loop
-        self.worker = worker
+        self.scheduler = scheduler
         self.manager = manager
         self.cache = cache
-        self.budget = budget
-        self.log = log
-        self.wal = wal
+        self.environment = environment
+        retained = RetainedEntries(
+            limit: environment.keptBytesPerLoop ?? environment.cacheBytesPerLoop / 8
+        )
         limiter = LogLimiter(every: .seconds(5), clock: loop.clock)
         recoveryLimiter = LogLimiter(every: .seconds(5), clock: loop.clock)
     }
 
-    func follow(_ partition: Partition) {
-        followed[partition.groupID] = Followed(partition)
-    }
+    /// A flush found no free space, and none has succeeded since.
+    var isDiskFull: Bool { probe != nil }
 
-    func committed(_ partition: Partition) {
-        if let entry = followed[partition.groupID] { committed(entry) }
-    }
-
-    func releaseWanted(_ partition: Partition) {
-        guard let entry = followed[partition.groupID] else { return }
-        entry.mustRelease = true
-        // It is asked again if that does not suffice.
-        if !entry.isFlushing { want(entry) }
-    }
+    func follow(_ partition: Partition) { entries[partition.groupID] = Entry(partition) }
 
     func forget(_ partition: Partition) {
-        guard let entry = followed.removeValue(forKey: partition.groupID) else { return }
-        if entry.isQueued {
-            queue.removeAll { $0 === entry }
-            dequeued(entry)
-        }
-        forgetKept(entry)
+        guard let entry = entries.removeValue(forKey: partition.groupID) else { return }
+        enter(.forgotten, entry)
+        retained.forget(partition)
         finishWaiting(entry)
         reportMemory()
+        if probe === entry { endDiskFull() }
     }
 
-    /// Returns once the partition is in its segments, or could not be written to them.
-    func flushAndWait(_ partition: Partition) async {
-        guard let entry = followed[partition.groupID] else { return }
-        await withUnsafeContinuation { continuation in
-            entry.waiting.append(continuation)
-            want(entry)
-        }
-    }
+    // MARK: Requests
 
-    /// Drops what is deleted, too much, or too old.
-    func applyRetention(to partitions: [Partition]) {
-        let newest = partitions.lazy.compactMap { $0.log.maxTimestamp?.timestamp }
-        let expires = expiry.mayExpire(by: loop.clock, newest: newest.max()) {
-            log.warning(
-                "the clock is far from where it was when records were last written: none expires for"
-                    + " an hour; see that it is right"
-            )
-        }
-        let now = loop.clock.wallMilliseconds
-        for partition in partitions {
-            guard let entry = followed[partition.groupID] else { continue }
-            entry.isRetentionDue = entry.isFlushing
-            if let removal = partition.log.applyRetention(now: now, expires: expires) {
-                entry.removals.append(removal)
-            } else if !isDiskFull || entry.removals.isEmpty || entry.isFlushing {
-                continue
-            }
-            if isDiskFull { beginRemoving(entry) } else { want(entry) }
-        }
-    }
-
-    /// The checkpoint no longer names them.
-    private func performRemovals(_ entry: Followed) {
-        let removals = entry.removals
-        entry.removals = []
-        // The files of a partition that is gone go with its directory; others may have their names.
-        guard !removals.isEmpty, followed[entry.partition.groupID] === entry else { return }
-        // What is left is tried again after the next flush.
-        let keep = LoopCompletion<PartitionLog.Removal> { entry.removals.append($0) }
-        worker.execute { [log, loop] in
-            for removal in removals {
-                guard let (left, error) = removal.perform() else { continue }
-                log.warning("old segments could not be removed", ["error": "\(error)"])
-                loop.execute { keep.run(left) }
-            }
-        }
-    }
-
-    private func committed(_ entry: Followed) {
+    func committed(_ partition: Partition) {
+        guard let entry = entries[partition.groupID] else { return }
         reportMemory()
-        if entry.partition.log.unflushedBytes >= Self.flushBytes { want(entry) }
-        if isDiskFull || entry.partition.replica.cannotRelease { holdBack(entry) }
-        // What is being written will not be there much longer.
+        if partition.log.unflushedBytes >= Self.flushBytes { request(entry) }
+        if isDiskFull || partition.replica.cannotRelease { holdBack(entry) }
         if cache.isOverBudget(without: flushingBytes) { flushLargest() }
     }
 
-    /// While segments cannot be written, a replica takes in no more than is written at once: it would
-    /// be in memory for as long.
-    private func holdBack(_ entry: Followed) {
-        let (log, replica) = (entry.partition.log, entry.partition.replica)
-        // A snapshot has taken the place of what could not be written.
-        if log.unflushedBytes == 0 {
-            replica.cannotRelease = false
-            entry.isBackingOff = false
-        }
-        let isMuch = log.unflushedBytes >= Self.flushBytes
-        // On a full disk all of them wait, and together hold more than each may.
-        let lacksRoom = isDiskFull && !replica.usesReserve && (isMuch || cache.isOverBudget)
-        replica.isHeldBack = lacksRoom || (replica.cannotRelease && isMuch)
+    /// The WAL wants the files back that hold the partition's oldest entries.
+    func releaseWanted(_ partition: Partition) {
+        guard let entry = entries[partition.groupID] else { return }
+        entry.mustRelease = true
+        // It is asked again if the running flush does not suffice.
+        if case .flushing = entry.state { return }
+        request(entry)
     }
 
-    /// Tells the node how much memory cannot be given back before it is flushed.
-    private func reportMemory() {
-        let now = cache.unflushedBytes
-        looksFrom = min(looksFrom, now + cache.budget / 16)
-        budget.addBatches(now - reportedUnflushed)
-        reportedUnflushed = now
+    /// Has the partition's segments and checkpoint brought up to date, and retired files removed.
+    func requestFlush(_ partition: Partition) {
+        guard let entry = entries[partition.groupID] else { return }
+        request(entry)
+        if entry.state == .waitingForSpace, partition.log.hasRetiredSegments {
+            enter(.queued(.retiredSegments), entry)
+        }
+    }
+
+    /// Returns once the partition is in its segments, or could not be written to them.
+    func flushAndWait(_ partition: Partition) async { await flushAndWait([partition]) }
+
+    /// The same for several partitions, in their order; when the time is over, the rest is left.
+    func flushAndWait(_ partitions: [Partition], within nanoseconds: Int64 = .max) async {
+        guard nanoseconds > 0 else { return }
+        let wanted = partitions.compactMap { entries[$0.groupID] }
+        let signals = wanted.map { entry in
+            let signal = FetchSignal()
+            entry.waiting.append(signal)
+            request(entry)
+            return signal
+        }
+        var timer: LoopTimer?
+        if nanoseconds < .max {
+            timer = loop.schedule(after: nanoseconds) { [weak self] in
+                for entry in wanted { self?.withdrawRequest(entry) }
+            }
+        }
+        for signal in signals { await signal.wait() }
+        timer?.cancel()
+    }
+
+    private func withdrawRequest(_ entry: Entry) {
+        switch entry.state {
+        case .queued: enter(.idle, entry)
+        case .flushing:
+            entry.state = .flushing(isRequestedAgain: false)
+            entry.waitingInRound += entry.waiting
+            entry.waiting = []
+        case .idle, .backingOff, .waitingForSpace, .forgotten: break
+        }
+        finishWaiting(entry)
+    }
+
+    private func request(_ entry: Entry) {
+        switch entry.state {
+        case .idle where isDiskFull:
+            enter(.waitingForSpace, entry)
+            finishWaiting(entry)
+        case .idle: enter(.queued(.everything), entry)
+        case .queued: break
+        case .flushing: entry.state = .flushing(isRequestedAgain: true)
+        case .backingOff, .waitingForSpace, .forgotten: finishWaiting(entry)
+        }
     }
 
     /// Flushes enough for a while: there may be very many partitions to look at.
     private func flushLargest() {
         guard !isDiskFull, flushingBytes == 0 || cache.unflushedBytes >= looksFrom else { return }
-        let idle = followed.values.filter { !$0.isFlushing && !$0.isQueued && !$0.isBackingOff }
+        let idle = entries.values.filter { $0.state == .idle }
             .map { (bytes: $0.partition.log.unflushedMemory, id: $0.partition.groupID, entry: $0) }
             .filter { $0.bytes > 0 }
             .sorted { ($1.bytes, $0.id) < ($0.bytes, $1.id) }
         for next in idle {
-            want(next.entry)
+            request(next.entry)
             guard cache.isOverBudget(without: flushingBytes - cache.budget / 8) else { break }
         }
         looksFrom = cache.unflushedBytes + cache.budget / 16
     }
 
-    private func want(_ entry: Followed) {
-        guard !entry.isFlushing else {
-            entry.isWanted = true
-            return
+    // MARK: Rounds
+
+    private func enter(_ state: State, _ entry: Entry) {
+        entry.state = state
+        flushingBytes -= entry.flushingBytes
+        switch state {
+        case .queued, .flushing: entry.flushingBytes = entry.partition.log.unflushedMemory
+        case .idle, .backingOff, .waitingForSpace, .forgotten: entry.flushingBytes = 0
         }
-        guard !entry.isBackingOff && !isDiskFull else {
-            entry.isWanted = true
-            finishWaiting(entry)
-            return
-        }
-        guard underWay >= Self.mostAtOnce else { return begin(entry) }
-        guard !entry.isQueued else { return }
-        entry.isQueued = true
-        entry.flushingBytes = entry.partition.log.unflushedMemory
         flushingBytes += entry.flushingBytes
+        guard case .queued = state else { return }
         queue.append(entry)
+        planRounds()
     }
 
-    private func dequeued(_ entry: Followed) {
-        entry.isQueued = false
-        flushingBytes -= entry.flushingBytes
-        entry.flushingBytes = 0
-    }
-
-    private func beginNext() {
-        var count = 0
-        while underWay < Self.mostAtOnce, count < queue.count {
-            let entry = queue[count]
-            count += 1
-            dequeued(entry)
-            want(entry)
-        }
-        queue.removeFirst(count)
-    }
-
-    private func begin(_ entry: Followed) {
-        if entry.isQueued {
-            queue.removeAll { $0 === entry }
-            dequeued(entry)
-        }
-        let (log, replica) = (entry.partition.log, entry.partition.replica)
-        // In the log the record of a change may be damaged.
-        let work = log.beginFlush(
-            now: loop.clock.wallMilliseconds,
-            membership: MembershipCoding.encoded(
-                replica.membership(at: LogIndex(log.appliedRaftIndex))
-            )
-        )
-        guard let work else {
-            finishWaiting(entry)
-            dropPrefix(entry)
-            return
-        }
-        entry.isWanted = false
-        perform(work, for: entry)
-    }
-
-    /// Removes what retention has dropped, without writing what comes after: on a full disk that is
-    /// what makes room.
-    private func beginRemoving(_ entry: Followed) {
-        guard let work = entry.partition.log.beginRemoval(now: loop.clock.wallMilliseconds) else {
-            return
-        }
-        entry.isWanted = true
-        perform(work, for: entry)
-    }
-
-    private func perform(_ work: FlushWork, for entry: Followed) {
-        entry.isFlushing = true
-        entry.began = loop.clock.monotonicNanoseconds
-        underWay += 1
-        entry.flushingBytes = entry.partition.log.unflushedMemory
-        flushingBytes += entry.flushingBytes
-        let loop = loop
-        let completion = LoopCompletion<FlushResult> { [unowned self] result in
-            finished(entry, result)
-        }
-        worker.execute {
-            let result = work.perform()
-            loop.execute { completion.run(result) }
+    /// After this turn, so that the requests of one turn share a round.
+    private func planRounds() {
+        guard !isRoundPlanned, !queue.isEmpty, scheduler.takesFlushRound else { return }
+        isRoundPlanned = true
+        loop.execute { [self] in
+            while !queue.isEmpty, scheduler.takesFlushRound { beginRound() }
+            isRoundPlanned = false
         }
     }
 
-    private func finished(_ entry: Followed, _ result: FlushResult) {
-        entry.isFlushing = false
-        flushingBytes -= entry.flushingBytes
-        underWay -= 1
-        defer {
-            beginNext()
+    private func beginRound() {
+        var members: [Entry] = []
+        var work: [FlushWork] = []
+        var bytes = 0
+        let (now, format) = (loop.clock.wallMilliseconds, environment.logFormat())
+        while bytes < Self.roundBytes, work.count < Self.roundPartitions,
+            let entry = queue.popFirst()
+        {
+            guard case .queued(let scope) = entry.state else { continue }
+            guard let flush = begin(scope, of: entry.partition, now: now, format) else {
+                skip(entry)
+                continue
+            }
+            enter(.flushing(isRequestedAgain: scope == .retiredSegments), entry)
+            if scope == .everything { swap(&entry.waiting, &entry.waitingInRound) }
+            members.append(entry)
+            work.append(flush)
+            bytes += flush.byteCount
+        }
+        manager.reportRelief()
+        guard !work.isEmpty else { return }
+        let began = loop.clock.monotonicNanoseconds
+        scheduler.flush(FlushRound(work)) { [self, members] results in
+            let duration = (loop.clock.monotonicNanoseconds - began) / Int64(members.count)
+            for (entry, result) in zip(members, results) { finish(entry, result, duration) }
+            reportMemory()
+            manager.reportRelief()
             // No commit may follow that would see it.
             if cache.isOverBudget(without: flushingBytes) { flushLargest() }
+            planRounds()
         }
-        do {
-            try entry.partition.log.finishFlush(result)
-        } catch {
-            failed(entry, error)
-            return
-        }
-        entry.retryDelay = Self.firstRetry
-        entry.partition.replica.cannotRelease = false
-        holdBack(entry)
-        performRemovals(entry)
-        dropPrefix(entry)
-        finishWaiting(entry)
-        reportMemory()
-        if isDiskFull && (probe == nil || probe === entry) { diskHasRoom() }
-        // Whoever waits comes before this one's next.
-        beginNext()
-        // Under load the next flush begins at once.
-        if entry.isRetentionDue { applyRetention(to: [entry.partition]) }
-        if entry.isWanted { want(entry) }
     }
 
-    // MARK: What cannot be written
+    private func begin(
+        _ scope: Scope,
+        of partition: Partition,
+        now: Int64,
+        _ format: LogFormat
+    ) -> FlushWork? {
+        let log = partition.log
+        guard scope == .everything else { return log.beginRemoval(now: now, format: format) }
+        // In the WAL the record of a change of members may be damaged.
+        return log.beginFlush(
+            now: now,
+            membership: MembershipCoding.encoded(
+                partition.replica.membership(at: LogIndex(log.appliedRaftIndex))
+            ),
+            format: format
+        )
+    }
 
-    private func failed(_ entry: Followed, _ error: FileError) {
-        let isCurrent = followed[entry.partition.groupID] === entry
+    /// The partition has nothing to write, or a snapshot is about to take its log's place.
+    private func skip(_ entry: Entry) {
+        enter(.idle, entry)
         finishWaiting(entry)
-        reportMemory()
-        guard isCurrent || error.reason == .noSpace else {
-            if probe === entry { diskHasRoom() }
-            return
+        truncateRaftLog(entry)
+        if probe === entry { endDiskFull() }
+        holdBack(entry)
+        // It commits nothing, so nothing else would ask again.
+        if entry.partition.replica.isHeldBack, entry.state == .idle {
+            backOff(entry, Self.firstRetry)
         }
+    }
+
+    private func finish(_ entry: Entry, _ result: FlushResult, _ duration: Int64) {
+        for signal in entry.waitingInRound { signal.fire() }
+        entry.waitingInRound = []
+        var failure: FileError?
+        do { try entry.partition.log.finishFlush(result) } catch { failure = error }
+        guard case .flushing(let isRequestedAgain) = entry.state else { return }
+        if let failure { return fail(entry, failure, duration) }
+        if let error = result.removalError {
+            environment.log.warning("old segments could not be removed", ["error": "\(error)"])
+        }
+        enter(.idle, entry)
+        entry.retryDelay = Self.firstRetry
+        entry.partition.replica.cannotRelease = false
+        truncateRaftLog(entry)
+        if probe === entry { endDiskFull() }
+        holdBack(entry)
+        let hasDropped = entry.partition.log.applyDeferredRetention(
+            now: loop.clock.wallMilliseconds
+        )
+        if hasDropped { requestFlush(entry.partition) } else if isRequestedAgain { request(entry) }
+    }
+
+    private func truncateRaftLog(_ entry: Entry) {
+        retained.truncate(entry.partition, releasingAll: entry.mustRelease)
+        entry.mustRelease = false
+    }
+
+    private func finishWaiting(_ entry: Entry) {
+        for signal in entry.waiting { signal.fire() }
+        entry.waiting = []
+    }
+
+    /// Reports to the node how much memory cannot be given back before it is flushed.
+    private func reportMemory() {
+        let now = cache.unflushedBytes
+        looksFrom = min(looksFrom, now + cache.budget / 16)
+        environment.budget.addBatches(now - reportedUnflushed)
+        reportedUnflushed = now
+    }
+
+    // MARK: Failures
+
+    private func fail(_ entry: Entry, _ error: FileError, _ duration: Int64) {
         limiter.limited { suppressed in
-            log.error(
+            environment.log.error(
                 "a partition could not be written to its segments; it is tried again",
                 [
                     "partition": "\(entry.partition.id)", "error": "\(error)",
@@ -349,118 +342,53 @@ final class SegmentFlusher {
                 ]
             )
         }
-        entry.isWanted = true
-        if error.reason == .noSpace {
-            if !isDiskFull { budget.setStuck(true) }
-            isDiskFull = true
-            guard probe == nil || probe === entry else { return }
-            probe = entry
-        } else {
+        finishWaiting(entry)
+        guard error.reason == .noSpace else {
             entry.partition.replica.cannotRelease = true
+            // A disk that takes long to fail would keep the worker from all others.
+            backOff(entry, max(entry.retryDelay, min(10 * duration, .seconds(60))))
+            if probe === entry { endDiskFull() }
+            return
         }
-        backOff(entry)
+        guard probe == nil || probe === entry else { return enter(.waitingForSpace, entry) }
+        if probe == nil { environment.budget.setStuck(true) }
+        probe = entry
+        backOff(entry, entry.retryDelay)
         // A full disk stays full for a while; other errors often do not come twice.
-        if error.reason == .noSpace {
-            entry.retryDelay = min(2 * entry.retryDelay, Self.lastRetry)
-        } else if probe === entry {
-            // It failed of something else: another finds out.
-            diskHasRoom()
+        entry.retryDelay = min(2 * entry.retryDelay, Self.lastRetry)
+    }
+
+    private func backOff(_ entry: Entry, _ delay: Int64) {
+        enter(.backingOff, entry)
+        _ = loop.schedule(after: delay) { [weak self] in
+            guard let self, entry.state == .backingOff else { return }
+            let removes = isDiskFull && entry.partition.log.hasRetiredSegments
+            enter(.queued(removes ? .retiredSegments : .everything), entry)
         }
     }
 
-    private func backOff(_ entry: Followed) {
-        entry.isBackingOff = true
-        // A disk that takes long to fail would keep the worker from all others.
-        let took = loop.clock.monotonicNanoseconds - entry.began
-        let delay = max(entry.retryDelay, min(10 * took, .seconds(60)))
-        _ = loop.schedule(after: isDiskFull ? entry.retryDelay : delay) { [unowned self] in
-            retry(entry)
-        }
-    }
-
-    private func retry(_ entry: Followed) {
-        entry.isBackingOff = false
-        let isCurrent = followed[entry.partition.groupID] === entry
-        // What retention has dropped makes room.
-        if isCurrent && !entry.isFlushing && isDiskFull && !entry.removals.isEmpty {
-            beginRemoving(entry)
-        }
-        if isCurrent && !entry.isFlushing { begin(entry) }
-        // A snapshot was about to take the place of the log: nothing else would ask again.
-        if isCurrent && !entry.isFlushing && entry.partition.replica.isHeldBack {
-            entry.began = loop.clock.monotonicNanoseconds
-            backOff(entry)
-        }
-        // Its topic was deleted, or nothing is left to write: another finds out.
-        if probe === entry && !entry.isFlushing { diskHasRoom() }
-    }
-
-    /// Everybody who waited for room has a try.
-    private func diskHasRoom() {
-        if isDiskFull { budget.setStuck(false) }
-        isDiskFull = false
+    /// All that waited for free space try again.
+    private func endDiskFull() {
         probe = nil
-        for entry in followed.values where entry.partition.replica.isHeldBack { holdBack(entry) }
-        let waiting = followed.values.filter { $0.isWanted && !$0.isFlushing && !$0.isBackingOff }
-        for entry in waiting.sorted(by: { $0.partition.groupID < $1.partition.groupID }) {
-            entry.isWanted = false
-            want(entry)
+        environment.budget.setStuck(false)
+        for entry in entries.values.sorted(by: { $0.partition.groupID < $1.partition.groupID }) {
+            if entry.partition.replica.isHeldBack { holdBack(entry) }
+            if entry.state == .waitingForSpace { enter(.queued(.everything), entry) }
         }
-        recoveryLimiter.limited { _ in log.info("the disk may have room for segments again") }
+        recoveryLimiter.limited { _ in
+            environment.log.info("the disk may have free space for segments again")
+        }
     }
 
-    /// Drops entries that are in segments, but for the last few if somebody may need them: to bring
-    /// those costs less than a snapshot.
-    private func dropPrefix(_ entry: Followed) {
+    /// While segments cannot be written, a replica takes in no more than is written at once: it would
+    /// be in memory for as long.
+    private func holdBack(_ entry: Entry) {
         let (log, replica) = (entry.partition.log, entry.partition.replica)
-        let flushed = log.flushedRaftIndex
-        if replica.isAlone || entry.mustRelease || replica.lowestMatch >= .init(flushed) {
-            entry.mustRelease = false
-            forgetKept(entry)
-            replica.truncatePrefix(through: .init(flushed))
-        } else {
-            keep(entry, upTo: flushed)
-        }
-        manager.reportRelief()
+        // A snapshot has taken the place of what could not be written.
+        if log.unflushedBytes == 0 { replica.cannotRelease = false }
+        let isMuch = log.unflushedBytes >= Self.flushBytes
+        // On a full disk all of them wait, and together hold more than each may.
+        let lacksSpace = isDiskFull && !replica.usesReserve && (isMuch || cache.isOverBudget)
+        replica.isHeldBack = lacksSpace || (replica.cannotRelease && isMuch)
     }
-
-    private func keep(_ entry: Followed, upTo flushed: UInt64) {
-        let (log, replica) = (entry.partition.log, entry.partition.replica)
-        if entry.kept.last?.index ?? 0 < flushed {
-            let before = entry.kept.last?.flushedBytes ?? entry.droppedAt
-            keptBytes += log.flushedBytes - before
-            entry.kept.append((flushed, log.flushedBytes))
-        }
-        let needed = replica.lowestMatch.rawValue
-        while let first = entry.kept.first {
-            let isTooMuch =
-                log.flushedBytes - entry.droppedAt > Self.keptBytesOfOne
-                || keptBytes > keptBytesLimit
-            guard isTooMuch || first.index <= needed else { break }
-            keptBytes -= first.flushedBytes - entry.droppedAt
-            entry.droppedAt = first.flushedBytes
-            entry.kept.removeFirst()
-            replica.truncatePrefix(through: .init(first.index))
-        }
-    }
-
-    private func forgetKept(_ entry: Followed) {
-        if let last = entry.kept.last { keptBytes -= last.flushedBytes - entry.droppedAt }
-        entry.kept = []
-        entry.droppedAt = entry.partition.log.flushedBytes
-    }
-
-    private func finishWaiting(_ entry: Followed) {
-        let waiting = entry.waiting
-        entry.waiting = []
-        for waiter in waiting { waiter.resume() }
-    }
-}
-
-/// Carries a loop-confined completion through a worker and back.
-private final class LoopCompletion<Value>: @unchecked Sendable {
-    // Unchecked: made and run on the same loop.
-    let run: (Value) -> Void
-
-    init(_ run: @escaping (Value) -> Void) { self.run = run }
 }

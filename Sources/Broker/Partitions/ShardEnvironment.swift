@@ -41,11 +41,16 @@ struct ShardEnvironment: Sendable {
     var keptBytesPerLoop: Int?
     /// The rack of a broker, as the metadata has it.
     var rackOf: @Sendable (Int32) -> String? = { _ in nil }
+    /// What the feature level allows logs to write and send.
+    var logFormat: @Sendable () -> LogFormat = { .level2 }
+    var openFiles = OpenFileCache(limit: BrokerSettings().maxOpenSegmentFiles)
+    var diskBudget = DiskBudget(bytesPerSecond: BrokerSettings().backgroundBytesPerSecond)
 
     func directory(of id: TopicPartition) -> PartitionDirectory {
         PartitionDirectory(
             path: "\(dataDirectory)/topics/\(id.topic)-\(id.partition)",
-            files: files
+            files: files,
+            openFiles: openFiles
         )
     }
 }

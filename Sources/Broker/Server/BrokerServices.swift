@@ -198,6 +198,10 @@ package struct BrokerSettings: Sendable {
     /// Memory for the small entries that a start finds in the log; `nil` for half of all there is.
     package var recoveryBytes: Int?
     package var maxConnections = 10_000
+    /// Segment files that stay open for reading; as many again may be held by responses.
+    package var maxOpenSegmentFiles = 4_096
+    /// For repairs, compaction and scrubbing together.
+    package var backgroundBytesPerSecond = 64 << 20
     package var maxIdleMilliseconds: Int64 = 600_000
     package var retentionCheckMilliseconds: Int64 = 300_000
     package var producerExpirationMilliseconds: Int64 = 86_400_000

@@ -2,10 +2,14 @@
 #include "clinux.h"
 #include <fcntl.h>
 #include <linux/falloc.h>
+#include <linux/magic.h>
 #include <pthread.h>
 #include <sched.h>
+#include <stdio.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <sys/utsname.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 int clinux_accept_nonblocking(int listener) {
@@ -15,6 +19,24 @@ int clinux_fallocate_keep_nothing(int fd, off_t offset, off_t length) {
     return fallocate(fd, 0, offset, length);
 }
 int clinux_sync_file_system(int fd) { return syncfs(fd); }
+int clinux_sync_file_system_is_reliable(int fd) {
+    struct utsname system;
+    struct statfs volume;
+    unsigned major, minor;
+    if (uname(&system) != 0 || fstatfs(fd, &volume) != 0) return 0;
+    if (sscanf(system.release, "%u.%u", &major, &minor) != 2) return 0;
+    /* Before Linux 5.17, syncfs drops the errors of the journal's commit. */
+    if (major < 5 || (major == 5 && minor < 17)) return 0;
+    switch ((uint32_t)volume.f_type) {
+    case EXT4_SUPER_MAGIC:
+    case XFS_SUPER_MAGIC:
+    case BTRFS_SUPER_MAGIC:
+    case TMPFS_MAGIC:
+        return 1;
+    default:
+        return 0;
+    }
+}
 int clinux_open(const char *path, int flags, unsigned mode) {
     return open(path, flags | O_CLOEXEC, mode);
 }

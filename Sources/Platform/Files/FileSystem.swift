@@ -70,6 +70,9 @@ open class FileSystem: @unchecked Sendable {
         try syncDirectory(Self.parent(of: path))
     }
 
+    /// The volume that holds a directory; `nil` if it cannot be synced reliably as a whole.
+    open func openVolume(of directory: String) -> (any Volume)? { nil }
+
     /// Bytes that may still be written under `path`.
     open func availableBytes(_ path: String) throws(FileError) -> Int {
         preconditionFailure("a file system without an implementation")

@@ -30,6 +30,7 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case coldRead = "cold-read"
     case segmentRolled = "segment-rolled"
     case segmentNotWritten = "segment-not-written"
+    case flushSyncShared = "flush-sync-shared"
     case retentionDropped = "retention-dropped"
     case snapshotBehindLogStart = "snapshot-behind-log-start"
     // Partitions.

@@ -104,6 +104,8 @@ final class RealFileSystem: FileSystem, @unchecked Sendable {
         }
     }
 
+    override func openVolume(of directory: String) -> (any Volume)? { RealVolume(directory) }
+
     override func availableBytes(_ path: String) throws(FileError) -> Int {
         let status = try volumeStatus(path)
         return Int(status.f_bavail) * Int(status.f_frsize)

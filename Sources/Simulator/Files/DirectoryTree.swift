@@ -127,6 +127,11 @@ struct DirectoryTree {
         unsynced.removeAll { $0.directory == directory }
     }
 
+    mutating func syncAll() {
+        durable = current
+        unsynced = []
+    }
+
     /// Keeps the durable names, and none, some or all of the others.
     mutating func losePower(_ generator: inout SeededGenerator, keepsNothing: Bool) {
         let mode = keepsNothing ? 0 : 1 + generator.below(3)

@@ -41,6 +41,9 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     package var shortRead: ((_ path: String, _ offset: Int, _ count: Int) -> Int)?
     package private(set) var isOn = true
     package private(set) var syncs = 0
+    package private(set) var directorySyncs = 0
+    /// Whether the disk can be synced as a whole; each such sync counts among ``syncs``.
+    package var hasVolumeSync = true
     /// Direct reads and writes refused because they were not aligned.
     package private(set) var misaligned = 0
     /// Ends the process that runs.
@@ -285,10 +288,14 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         if path.isEmpty || path == "/" || exists(path) { return }
         let parent = Self.parent(of: path)
         try createDirectory(parent)
+        try linkDirectory(path)
+        try syncDirectory(parent)
+    }
+
+    fileprivate func linkDirectory(_ path: String) throws(FileError) {
         let isCut = try begin(.createDirectory, path)
         tree.link(path, .directory)
         try end(isCut, .createDirectory, path)
-        try syncDirectory(parent)
     }
 
     package override func remove(_ path: String) throws(FileError) {
@@ -318,9 +325,31 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     }
 
     package override func syncDirectory(_ path: String) throws(FileError) {
+        directorySyncs += 1
         let isCut = try begin(.syncDirectory, path)
         try end(isCut, .syncDirectory, path)
         if !lies.aboutDirectorySync { tree.sync(path) }
+    }
+
+    package override func openVolume(of directory: String) -> (any Volume)? {
+        hasVolumeSync ? SimulatedVolume(system: self, path: directory) : nil
+    }
+
+    /// A failure spares the files outside `path`, whose owners would get errors of their own.
+    fileprivate func syncVolume(_ path: String) throws(FileError) {
+        syncs += 1
+        let isCut: Bool
+        do {
+            isCut = try begin(.sync, path)
+        } catch {
+            for file in tree.files where error.reason != .powerCut && file.path.hasPrefix(path) {
+                file.image.failSync(&generator, sector: sectorBytes)
+            }
+            throw error
+        }
+        try end(isCut, .sync, path)
+        if !lies.aboutSync { for file in tree.files { file.image.sync() } }
+        if !lies.aboutDirectorySync { tree.syncAll() }
     }
 
     package override func availableBytes(_ path: String) throws(FileError) -> Int {
@@ -342,6 +371,19 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
             locks.remove(path)
         }
     }
+}
+
+private struct SimulatedVolume: Volume {
+    let system: SimulatedFileSystem
+    let path: String
+
+    func contains(_ directory: String) -> Bool { true }
+
+    func createDirectory(_ path: String) throws(FileError) {
+        if !system.exists(path) { try system.linkDirectory(path) }
+    }
+
+    func sync() throws(FileError) { try system.syncVolume(path) }
 }
 
 /// Gives a lock back when nobody holds it any more.

@@ -222,3 +222,8 @@ final class LogFixture {
         }
     }
 }
+
+extension FlushWork {
+    /// In a round of its own.
+    func perform() -> FlushResult { FlushRound([self]).perform()[0] }
+}

@@ -1,0 +1,30 @@
+import LogStorage
+import Platform
+
+/// The periodic check that drops what is deleted, too much or too old from one loop's partitions.
+struct RetentionCheck {
+    private let clock: any Clock
+    private let logger: Logger
+    private var expiry = ExpiryClock()
+
+    init(clock: any Clock, logger: Logger) {
+        self.clock = clock
+        self.logger = logger
+    }
+
+    mutating func run(on partitions: [Partition], flusher: SegmentFlusher) {
+        let newest = partitions.lazy.compactMap { $0.log.maxTimestamp?.timestamp }
+        let expires = expiry.mayExpire(by: clock, newest: newest.max()) { [logger] in
+            logger.warning(
+                "the system clock jumped; time-based retention is paused for an hour. Check the clock"
+            )
+        }
+        let now = clock.wallMilliseconds
+        for partition in partitions {
+            let isDue = partition.log.applyRetention(now: now, expires: expires)
+            if isDue || flusher.isDiskFull && partition.log.hasRetiredSegments {
+                flusher.requestFlush(partition)
+            }
+        }
+    }
+}

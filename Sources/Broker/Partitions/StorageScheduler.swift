@@ -1,0 +1,129 @@
+import LogStorage
+import Platform
+import Synchronization
+
+/// Orders all work on the segments of one loop's partitions, on that loop's writer.
+///
+/// Flushes, which also carry out retention, go first and are never throttled: producers depend on
+/// them. Repairs, cleaning and scrubbing run between them, one bounded step at a time, within the
+/// node's ``DiskBudget``. One worker does it all, so changes to a directory keep their order.
+final class StorageScheduler: @unchecked Sendable {
+    // Unchecked: confined to its loop.
+    enum Priority: Int, CaseIterable {
+        case repair, cleaning, scrubbing
+    }
+
+    private enum State {
+        case idle
+        /// Until the budget allows the next step.
+        case waiting
+        case running
+        case stopped
+    }
+
+    /// Does its work, and returns the bytes read and written and what to do on the loop then.
+    private typealias Step = @Sendable () -> (bytes: Int, completion: @Sendable () -> Void)
+
+    /// Flush rounds at the worker: one in progress and the next, so that it never idles.
+    ///
+    /// More would delay other users of the worker, and a partition that waits takes along what comes
+    /// meanwhile.
+    private static let mostRounds = 2
+    /// How long a step yields to flushes that keep the worker busy.
+    private static let flushPrecedence = Int64.milliseconds(100)
+
+    private let loop: EventLoop
+    private let worker: Worker
+    private let budget: DiskBudget
+    private var rounds = 0
+    private var steps = Priority.allCases.map { _ in Queue<Step>() }
+    private var state = State.idle
+
+    init(loop: EventLoop, worker: Worker, budget: DiskBudget) {
+        self.loop = loop
+        self.worker = worker
+        self.budget = budget
+    }
+
+    var takesFlushRound: Bool { rounds < Self.mostRounds }
+
+    /// Hands a round to the worker at once; `completion` is called on the loop.
+    func flush(_ round: FlushRound, completion: @escaping @Sendable ([FlushResult]) -> Void) {
+        rounds += 1
+        worker.execute { [self] in
+            let results = round.perform()
+            loop.execute { [self] in
+                rounds -= 1
+                completion(results)
+            }
+        }
+    }
+
+    /// Runs one step of background work, a few megabytes of I/O at most, when its turn comes.
+    ///
+    /// Must be called on the loop. After ``stop()`` it never returns.
+    func run<Result: Sendable>(
+        _ priority: Priority,
+        _ step: @escaping @Sendable () -> (result: Result, bytes: Int)
+    ) async -> Result {
+        precondition(loop.isCurrent, "a step scheduled outside the loop")
+        return await withUnsafeContinuation { continuation in
+            steps[priority.rawValue].append {
+                let (result, bytes) = step()
+                return (bytes, { continuation.resume(returning: result) })
+            }
+            planNextStep()
+        }
+    }
+
+    /// The node stops: no further step begins.
+    func stop() { state = .stopped }
+
+    private func planNextStep() {
+        guard state == .idle, steps.contains(where: { !$0.isEmpty }) else { return }
+        state = .waiting
+        let delay = max(
+            budget.delay(now: loop.clock.monotonicNanoseconds),
+            takesFlushRound ? 0 : Self.flushPrecedence
+        )
+        _ = loop.schedule(after: delay) { [weak self] in self?.runNextStep() }
+    }
+
+    private func runNextStep() {
+        guard state == .waiting, let priority = steps.firstIndex(where: { !$0.isEmpty }),
+            let step = steps[priority].popFirst()
+        else { return }
+        state = .running
+        worker.execute { [self] in
+            let began = loop.clock.monotonicNanoseconds
+            let (bytes, completion) = step()
+            budget.charge(bytes, from: began, to: loop.clock.monotonicNanoseconds)
+            loop.execute { [self] in
+                if state == .running { state = .idle }
+                completion()
+                planNextStep()
+            }
+        }
+    }
+}
+
+/// What the background work of a whole node may take of its disk, and of a processor.
+final class DiskBudget: Sendable {
+    private let bytesPerSecond: Int
+    /// When the steps so far are paid for, on the monotonic clock.
+    private let paidUntil = Mutex(Int64(0))
+
+    init(bytesPerSecond: Int) {
+        precondition(bytesPerSecond > 0, "a budget of \(bytesPerSecond) bytes per second")
+        self.bytesPerSecond = bytesPerSecond
+    }
+
+    func delay(now: Int64) -> Int64 { max(0, paidUntil.withLock { $0 } - now) }
+
+    /// A step costs its bytes, and at least twice its time: decompression moves few bytes.
+    func charge(_ bytes: Int, from began: Int64, to ended: Int64) {
+        let transfer = Int64(Double(bytes) / Double(bytesPerSecond) * 1e9)
+        let cost = max(transfer, 2 * (ended - began))
+        paidUntil.withLock { $0 = max($0, began) + cost }
+    }
+}

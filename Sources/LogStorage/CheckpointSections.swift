@@ -1,0 +1,45 @@
+package import Bytes
+
+/// Tagged additions to a checkpoint, by which a feature keeps its state without a new format.
+///
+/// Layout: u16 count, then each section by ascending tag: tag u16, length u32, bytes. Sections
+/// with unknown tags are kept as they are. None may be set before feature level 2.
+package struct CheckpointSections: Sendable, Equatable {
+    package enum Tag: UInt16, Sendable {
+        /// A u32 per segment.
+        case generations = 1
+        /// An i64 per remembered batch, in the order of the producers.
+        case logAppendTimes = 2
+        case compaction = 3
+    }
+
+    private var contents: [UInt16: ByteSlice] = [:]
+
+    package init() {}
+
+    var isEmpty: Bool { contents.isEmpty }
+
+    package subscript(tag: Tag) -> ByteSlice? {
+        get { contents[tag.rawValue] }
+        set { contents[tag.rawValue] = newValue }
+    }
+
+    func encode(to out: inout ByteWriter) {
+        out.write(UInt16(contents.count))
+        for (tag, bytes) in contents.sorted(by: { $0.key < $1.key }) {
+            out.write(tag)
+            out.write(UInt32(bytes.count))
+            bytes.withUnsafeBytes { out.write(contentsOf: $0) }
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        let count = try reader.readUInt16()
+        // The count must still fit when the known tags are added.
+        guard count <= UInt16.max - 16 else { throw .invalidLength(Int64(count)) }
+        for _ in 0..<count {
+            let tag = try reader.readUInt16()
+            contents[tag] = try reader.readSlice(Int(try reader.readUInt32())).copied()
+        }
+    }
+}

@@ -1,0 +1,139 @@
+package import KafkaProtocol
+package import Platform
+import Synchronization
+
+/// A directory that holds segments.
+package struct SegmentDirectory: Sendable {
+    package let path: String
+    package let files: FileSystem
+    let openFiles: OpenFileCache
+
+    package func segment(at baseOffset: Offset, generation: UInt32 = 0) -> SegmentFiles {
+        SegmentFiles(in: self, baseOffset: baseOffset, generation: generation)
+    }
+}
+
+/// The three files of a segment, opened for reading through the node's ``OpenFileCache``.
+///
+/// They are named `<base offset, 20 digits>.log`, `.index` and `.timeindex`; from generation 1 on,
+/// `<base offset>.<generation>.log` and so on, which Kafka's DumpLogSegments still accepts.
+package final class SegmentFiles: Sendable {
+    private struct State {
+        /// Where batches begin that a sequential reader will want next.
+        var hints: [(offset: Int64, position: Int)] = []
+        /// Snapshots that are being read.
+        var pins = 0
+        var isRemovalDue = false
+        var isIndexDamaged = false
+        weak var lease: File?
+    }
+
+    private static let hintsKept = 16
+
+    package let baseOffset: Offset
+    package let generation: UInt32
+    package let directory: SegmentDirectory
+    private let state = Mutex(State())
+
+    fileprivate init(in directory: SegmentDirectory, baseOffset: Offset, generation: UInt32) {
+        self.directory = directory
+        self.baseOffset = baseOffset
+        self.generation = generation
+    }
+
+    deinit { close() }
+
+    private var stem: String {
+        let digits = String(baseOffset.rawValue)
+        let name = String(repeating: "0", count: 20 - digits.count) + digits
+        return directory.path + "/" + name + (generation == 0 ? "" : ".\(generation)")
+    }
+
+    package var logPath: String { stem + ".log" }
+    package var indexPath: String { stem + ".index" }
+    package var timeIndexPath: String { stem + ".timeindex" }
+
+    // MARK: Reading
+
+    func log() throws(FileError) -> File { try open(.log, logPath) }
+
+    /// The log past the page cache, for reads that are aligned.
+    func directLog() throws(FileError) -> File { try open(.directLog, logPath) }
+
+    func index() throws(FileError) -> File { try open(.index, indexPath) }
+
+    func timeIndex() throws(FileError) -> File { try open(.timeIndex, timeIndexPath) }
+
+    /// The log for a response, which may hold it for long; `nil` while too many files are held so.
+    func leaseLog() throws(FileError) -> File? {
+        if let lease = state.withLock({ $0.lease }) { return lease }
+        let lease = directory.openFiles.lease(try log())
+        state.withLock { $0.lease = lease }
+        return lease
+    }
+
+    /// Closes the cached descriptors, so that the next read opens the files by their names.
+    package func close() { directory.openFiles.close(ObjectIdentifier(self)) }
+
+    private func open(
+        _ kind: OpenFileCache.Kind,
+        _ path: @autoclosure () -> String
+    ) throws(FileError) -> File {
+        try directory.openFiles.file(kind, of: ObjectIdentifier(self)) { () throws(FileError) in
+            try directory.files.open(path(), .read, direct: kind == .directLog)
+        }
+    }
+
+    /// A read found an index file missing, short or wrong.
+    package var isIndexDamaged: Bool {
+        get { state.withLock { $0.isIndexDamaged } }
+        set { state.withLock { $0.isIndexDamaged = newValue } }
+    }
+
+    func hint(for offset: Offset) -> Int? {
+        state.withLock { $0.hints.first { $0.offset == offset.rawValue }?.position }
+    }
+
+    func setHint(_ offset: Offset, _ position: Int) {
+        state.withLock { state in
+            state.hints.removeAll { $0.offset == offset.rawValue }
+            if state.hints.count == Self.hintsKept { state.hints.removeFirst() }
+            state.hints.append((offset.rawValue, position))
+        }
+    }
+
+    // MARK: Removing
+
+    /// Keeps the files until ``unpin()``, whoever removes them.
+    func pin() { state.withLock { $0.pins += 1 } }
+
+    func unpin() throws(FileError) {
+        let isDue = state.withLock { state in
+            state.pins -= 1
+            return state.pins == 0 && state.isRemovalDue
+        }
+        if isDue { try remove() }
+    }
+
+    func remove() throws(FileError) {
+        let isPinned = state.withLock { state in
+            state.isRemovalDue = state.pins > 0
+            return state.isRemovalDue
+        }
+        guard !isPinned else { return }
+        for path in [indexPath, timeIndexPath, logPath] where directory.files.exists(path) {
+            try directory.files.remove(path)
+        }
+        // Their space is free only once no descriptor is open.
+        close()
+    }
+
+    /// Gives the files second names in another directory.
+    func linked(into other: SegmentDirectory) throws(FileError) -> SegmentFiles {
+        let there = other.segment(at: baseOffset, generation: generation)
+        try directory.files.link(logPath, to: there.logPath)
+        try directory.files.link(indexPath, to: there.indexPath)
+        try directory.files.link(timeIndexPath, to: there.timeIndexPath)
+        return there
+    }
+}

@@ -1,0 +1,139 @@
+import KafkaProtocol
+
+/// The segments of a log, oldest first, each beginning where the last ended.
+///
+/// Only its log changes it, on the partition's loop. Workers return edits instead of lists, so
+/// flushes, retention and rewrites can overlap without losing each other's changes.
+struct SegmentManifest {
+    enum Edit {
+        /// New segments; the first may be the newest one, grown.
+        case append([Segment])
+        /// Segments that cover the same offsets as `old`; some may be among those.
+        case replace(old: [Segment], new: [Segment])
+        case dropPrefix(count: Int)
+        /// The entry counts of a segment whose indexes were rebuilt.
+        case reindex(Segment)
+    }
+
+    private(set) var segments: [Segment]
+    /// Files that the manifest does not name, and the last checkpoint may.
+    var retired: [SegmentFiles] = []
+    /// Known damage of the segments, by offset.
+    private(set) var damage: [SegmentDamage] = []
+    /// No batch is appended to a segment that begins below this offset.
+    private var sealedBefore = Offset.zero
+
+    init(_ segments: [Segment] = []) { self.segments = segments }
+
+    var byteCount: Int { segments.reduce(0) { $0 + $1.size } }
+
+    var isNewestSealed: Bool { segments.last.map { $0.baseOffset < sealedBefore } ?? false }
+
+    mutating func sealNewest() {
+        if let newest = segments.last { sealedBefore = max(sealedBefore, newest.baseOffset + 1) }
+    }
+
+    /// The first segment that ends after an offset.
+    func segment(reaching offset: Offset) -> Segment? {
+        var (low, high) = (0, segments.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if segments[middle].nextOffset <= offset { low = middle + 1 } else { high = middle }
+        }
+        return low < segments.count ? segments[low] : nil
+    }
+
+    // MARK: Edits
+
+    /// - Returns: False if the segments that it concerns are gone; then nothing has changed.
+    @discardableResult
+    mutating func apply(_ edit: Edit) -> Bool {
+        switch edit {
+        case .append(let new): segments = Self.appending(new, to: segments)
+        case .replace(let old, let new): return replace(old, with: new)
+        case .dropPrefix(let count):
+            retire(Array(segments[..<count]))
+            segments.removeFirst(count)
+        case .reindex(let segment):
+            guard let place = place(of: segment), segments[place].size == segment.size else {
+                return false
+            }
+            segments[place].indexEntries = segment.indexEntries
+            segments[place].timeIndexEntries = segment.timeIndexEntries
+        }
+        return true
+    }
+
+    static func appending(_ new: [Segment], to segments: [Segment]) -> [Segment] {
+        guard let first = new.first else { return segments }
+        let kept = segments.last?.files === first.files ? segments.dropLast() : segments[...]
+        precondition(
+            kept.last?.nextOffset ?? first.baseOffset == first.baseOffset,
+            "segment \(first.baseOffset) does not continue the log"
+        )
+        return kept + new
+    }
+
+    /// Retention may have dropped the first of `old` meanwhile: what replaces those goes too.
+    private mutating func replace(_ old: [Segment], with new: [Segment]) -> Bool {
+        guard let last = old.last, let end = place(of: last) else { return false }
+        let range = max(0, end + 1 - old.count)..<end + 1
+        let current = Array(segments[range])
+        let stays = Dictionary(
+            uniqueKeysWithValues: current.map { (ObjectIdentifier($0.files), $0) }
+        )
+        let start = current[0].baseOffset
+        let replacements = new.filter { $0.nextOffset > start }
+            .map { stays[ObjectIdentifier($0.files)] ?? $0 }
+        precondition(replacements.last?.nextOffset == segments[end].nextOffset, "a short rewrite")
+        let kept = Set(replacements.map { ObjectIdentifier($0.files) })
+        let dropped = Set(old.map { ObjectIdentifier($0.files) })
+        retire(current.filter { !kept.contains(ObjectIdentifier($0.files)) })
+        retire(
+            new.filter { $0.nextOffset <= start && !dropped.contains(ObjectIdentifier($0.files)) }
+        )
+        segments.replaceSubrange(range, with: replacements)
+        return true
+    }
+
+    private mutating func retire(_ gone: [Segment]) {
+        retired += gone.map(\.files)
+        guard !damage.isEmpty else { return }
+        let paths = Set(gone.map(\.files.logPath))
+        damage.removeAll { paths.contains($0.path) }
+    }
+
+    private func place(of segment: Segment) -> Int? {
+        segments.lastIndex { $0.files === segment.files }
+    }
+
+    // MARK: Damage
+
+    /// The segment that a damage concerns; `nil` if it was dropped or replaced since it was read.
+    func segment(of found: SegmentDamage) -> Segment? {
+        segment(reaching: found.offsets.lowerBound).flatMap {
+            $0.files.logPath == found.path ? $0 : nil
+        }
+    }
+
+    /// - Returns: Whether it concerns a current segment, and was not known.
+    mutating func record(_ found: SegmentDamage) -> Bool {
+        guard let segment = segment(of: found) else { return false }
+        let known = damage.filter { $0.path == found.path }
+        guard !known.contains(where: { $0.offsets.contains(found.offsets.lowerBound) }) else {
+            return false
+        }
+        let others = known.filter { !found.offsets.contains($0.offsets.lowerBound) }
+        setDamage(others + [found], of: segment)
+        return true
+    }
+
+    mutating func setDamage(_ found: [SegmentDamage], of segment: Segment) {
+        guard let place = place(of: segment) else { return }
+        let path = segment.files.logPath
+        damage = (damage.filter { $0.path != path } + found).sorted {
+            $0.offsets.lowerBound < $1.offsets.lowerBound
+        }
+        if !found.isEmpty, place == segments.count - 1 { sealNewest() }
+    }
+}

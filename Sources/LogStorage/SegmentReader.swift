@@ -1,0 +1,150 @@
+import Bytes
+package import KafkaProtocol
+import Platform
+
+/// Reads a segment's batches in order, and returns none that is not checked; blocks.
+///
+/// Its calls throw ``SegmentDamage``, or `FileError` where the file is not at fault.
+package struct SegmentReader {
+    package enum Access: Sendable {
+        case cached
+        /// Past the page cache: what is on the disk, without displacing what others read.
+        case direct
+    }
+
+    private static let block = FileSystem.directAlignment
+    /// A greater length is rare, and is confirmed before memory is taken for it.
+    private static let longestBatch = 16 << 20
+
+    private var cursor: BatchCursor
+    private let access: Access
+    private let chunkBytes: Int
+    private var chunk = ByteSlice()
+    private var chunkStart = 0
+    /// Batches that end before this offset are passed over.
+    private let first: Offset
+
+    /// Begins with the first batch that ends at or after an offset.
+    package init(
+        _ segment: Segment,
+        from offset: Offset,
+        epochs: LeaderEpochs,
+        access: Access = .cached,
+        chunkBytes: Int = 256 << 10
+    ) throws {
+        let start = try SegmentIndex(segment: segment).location(before: offset)
+        cursor = BatchCursor(segment, epochs: epochs, at: start)
+        first = offset
+        self.access = access
+        self.chunkBytes = chunkBytes
+    }
+
+    /// Begins with the batch that holds a byte of the file.
+    init(_ segment: Segment, holding position: Int, epochs: LeaderEpochs) throws {
+        let start = try SegmentIndex(segment: segment).location(atOrBelow: position)
+        cursor = BatchCursor(segment, epochs: epochs, at: start)
+        first = segment.baseOffset
+        access = .cached
+        chunkBytes = 256 << 10
+        while let header = try peek(), cursor.position + header.byteCount <= position {
+            cursor.advance(over: header)
+        }
+    }
+
+    /// Where the next batch begins in the file.
+    package var position: Int { cursor.position }
+
+    /// The base offset of the next batch.
+    package var offset: Offset { cursor.offset }
+
+    /// The next batch, which may be a gap; `nil` at the end of the segment.
+    package mutating func next() throws -> RecordBatch? {
+        guard let header = try peek() else { return nil }
+        return try take(header)
+    }
+
+    /// The header of the next batch; `nil` at the end of the segment.
+    mutating func peek() throws -> BatchCursor.Header? {
+        while !cursor.isAtEnd {
+            let header = try cursor.header(try bytes(RecordBatch.headerBytes))
+            if header.nextOffset > first { return header }
+            cursor.advance(over: header)
+        }
+        return nil
+    }
+
+    /// The batch whose header ``peek()`` has returned.
+    mutating func take(_ header: BatchCursor.Header) throws -> RecordBatch {
+        if header.byteCount > Self.longestBatch { try confirmLength(header) }
+        let batch = RecordBatch(committed: try bytes(header.byteCount))
+        try cursor.verify(batch)
+        cursor.advance(over: header)
+        return batch
+    }
+
+    /// The next header tells a long batch from a flipped bit in the length.
+    private func confirmLength(_ header: BatchCursor.Header) throws {
+        var after = self
+        after.cursor.advance(over: header)
+        do {
+            _ = try after.peek()
+        } catch is SegmentDamage {
+            throw cursor.damage("a batch with a wrong length")
+        }
+    }
+
+    // MARK: Reading the file
+
+    /// Whether so many bytes from ``position`` on were read already.
+    func hasBuffered(_ count: Int) -> Bool {
+        position >= chunkStart && position + count <= chunkStart + chunk.count
+    }
+
+    /// Reads up to `count` bytes ahead into a buffer, which the batches then keep.
+    mutating func fill(_ buffer: ReadBuffer, count: Int) throws {
+        let (start, wanted) = extent(count)
+        let read = try read(min(wanted, ReadBuffers.bytes), at: start, into: buffer.storage.start)
+        (chunk, chunkStart) = (buffer.slice(0..<read), start)
+    }
+
+    private mutating func bytes(_ count: Int) throws -> ByteSlice {
+        if !hasBuffered(count) {
+            let (start, wanted) = extent(max(count, chunkBytes))
+            let storage = ByteStorage(
+                capacity: wanted,
+                alignment: access == .direct ? Self.block : 16
+            )
+            let read = try read(wanted, at: start, into: storage.start)
+            (chunk, chunkStart) = (storage.slice(0..<read), start)
+            guard hasBuffered(count) else { throw cursor.damage("the file ends too early") }
+        }
+        return chunk[position - chunkStart..<position - chunkStart + count]
+    }
+
+    /// What to read for `count` bytes from ``position`` on.
+    private func extent(_ count: Int) -> (start: Int, count: Int) {
+        let end = position + min(count, cursor.segment.size - position)
+        guard access == .direct else { return (position, end - position) }
+        let start = position & ~(Self.block - 1)
+        return (start, (end - start + Self.block - 1) & ~(Self.block - 1))
+    }
+
+    /// Returns how many of the bytes that were read belong to the segment.
+    private func read(
+        _ count: Int,
+        at start: Int,
+        into memory: UnsafeMutableRawPointer
+    ) throws -> Int {
+        let files = cursor.segment.files
+        do throws(FileError) {
+            let file = try access == .direct ? files.directLog() : files.log()
+            let buffer = UnsafeMutableRawBufferPointer(start: memory, count: count)
+            return min(try file.read(into: buffer, at: start), cursor.segment.size - start)
+        } catch {
+            guard SegmentDamage.isDamage(error) else { throw error }
+            throw cursor.damage(
+                error.reason == .notFound ? "the file is missing" : SegmentDamage.readError
+            )
+        }
+    }
+}

@@ -1,0 +1,111 @@
+package import KafkaProtocol
+import Platform
+import Synchronization
+
+/// New segments that are to replace some of a log's, written beside them under a new generation.
+///
+/// It is used on the worker that writes the partition's files, one call at a time. The log begins
+/// it, and then finishes or cancels it. After an error it can only be cancelled.
+package final class SegmentRewrite: @unchecked Sendable {
+    // Unchecked: the loop touches it only between the worker's calls, but for the atomic flag.
+
+    /// The log was deleted or replaced by a snapshot, and its directory may be another's by now.
+    package struct Cancelled: Error {}
+
+    /// The segments to replace, oldest first.
+    package let sources: [Segment]
+    package let epochs: LeaderEpochs
+
+    private let writer: SegmentWriter
+    private let isCancelled = Atomic(false)
+    private var kept: [Segment] = []
+    /// The first offset that nothing covers yet.
+    private var nextOffset: Offset
+    /// The source that holds the last batch written.
+    private var source = 0
+    private(set) var isFinished = false
+
+    init(
+        _ sources: [Segment],
+        epochs: LeaderEpochs,
+        generation: UInt32,
+        configuration: LogConfiguration
+    ) {
+        self.sources = sources
+        self.epochs = epochs
+        nextOffset = sources[0].baseOffset
+        writer = SegmentWriter(
+            in: sources[0].files.directory,
+            generation: generation,
+            configuration: configuration,
+            created: sources[0].created
+        )
+    }
+
+    package var offsets: Range<Offset> {
+        sources[0].baseOffset..<sources[sources.count - 1].nextOffset
+    }
+
+    /// Appends a checked batch that lies within ``offsets``, after all earlier ones.
+    ///
+    /// Skipped offsets become a gap; a gap batch counts as skipped, so adjacent gaps merge, unless
+    /// it carries a producer's last sequence.
+    package func append(_ batch: RecordBatch) throws {
+        try checkCancellation()
+        guard !batch.isGap || batch.hasProducer else { return }
+        precondition(batch.nextOffset <= offsets.upperBound, "a batch beyond its rewrite")
+        try skip(to: batch.baseOffset)
+        try write(batch)
+    }
+
+    /// Leaves a source as it is; nothing at or after its base offset may have been appended.
+    package func keep(_ source: Segment) throws {
+        try checkCancellation()
+        try skip(to: source.baseOffset)
+        try writer.seal()
+        kept.append(source)
+        nextOffset = source.nextOffset
+    }
+
+    /// Covers the remaining offsets by a gap, and makes the new segments durable.
+    package func finish() throws {
+        try checkCancellation()
+        try skip(to: offsets.upperBound)
+        try writer.seal()
+        try writer.finish()
+        isFinished = true
+    }
+
+    private func skip(to offset: Offset) throws(FileError) {
+        precondition(offset >= nextOffset, "offset \(offset) is rewritten after \(nextOffset)")
+        while nextOffset < offset {
+            let end =
+                nextOffset + min(offset.rawValue - nextOffset.rawValue, RecordBatch.longestGap)
+            try write(.gap(nextOffset..<end, leaderEpoch: epochs.epoch(at: end - 1)))
+        }
+    }
+
+    private func write(_ batch: RecordBatch) throws(FileError) {
+        // Retention dates records without a usable timestamp by when their segment was begun.
+        while sources[source].nextOffset <= batch.baseOffset {
+            source += 1
+            writer.created = sources[source].created
+        }
+        try writer.append(batch)
+        nextOffset = batch.nextOffset
+    }
+
+    private func checkCancellation() throws(Cancelled) {
+        if isCancelled.load(ordering: .acquiring) { throw Cancelled() }
+    }
+
+    // MARK: For the log
+
+    func cancel() { isCancelled.store(true, ordering: .releasing) }
+
+    var replacements: [Segment] {
+        (kept + writer.segments).sorted { $0.baseOffset < $1.baseOffset }
+    }
+
+    var begunFiles: [SegmentFiles] { writer.begun }
+}

@@ -1,0 +1,167 @@
+import Bytes
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+
+@testable import LogStorage
+
+/// Many partitions that are flushed together, and read through few descriptors.
+@Suite struct FlushRoundTests {
+    private final class Partitions {
+        let disk: SimulatedFileSystem
+        let openFiles = OpenFileCache(limit: 8)
+        private(set) var logs: [PartitionLog] = []
+
+        init(_ count: Int, seed: UInt64 = 1) throws {
+            disk = SimulatedFileSystem(Simulation(seed: seed))
+            try disk.createDirectory("/data/topics")
+            try open(count)
+        }
+
+        func open(_ count: Int) throws {
+            logs = try (0..<count).map { number in
+                let place = PartitionDirectory(
+                    path: "/data/topics/t-\(number)",
+                    files: disk,
+                    openFiles: openFiles
+                )
+                return try PartitionLog.open(
+                    directory: ClaimedDirectory(place, topicID: "one"),
+                    configuration: LogConfiguration(segmentBytes: 1_000),
+                    cache: TailCache(budget: 1)
+                )
+            }
+        }
+
+        var syncs: Int { disk.syncs + disk.directorySyncs }
+
+        func append(until end: Int64, valueBytes: Int = 300) {
+            for log in logs {
+                while log.logEndOffset < Offset(end) {
+                    let batch = LogFixture.batch(valueBytes: valueBytes)
+                    batch.assign(baseOffset: log.logEndOffset, leaderEpoch: LeaderEpoch(1))
+                    log.append(
+                        batch: batch,
+                        raftIndex: log.appliedRaftIndex + 1,
+                        term: LeaderEpoch(1)
+                    )
+                }
+            }
+        }
+
+        /// Returns how many failed.
+        @discardableResult
+        func flush() -> Int {
+            let due = logs.compactMap { log in
+                log.beginFlush(now: 1, membership: ByteSlice()).map { (log: log, work: $0) }
+            }
+            return zip(due, FlushRound(due.map(\.work)).perform())
+                .count { (try? $0.log.finishFlush($1)) == nil }
+        }
+
+        func readAll() throws -> [Int] {
+            try logs.map { log in
+                var count = 0
+                try log.replay.forEachBatch { _ in count += 1 }
+                return count
+            }
+        }
+    }
+
+    @Test func `a round costs three syncs for new directories and two afterwards`() throws {
+        let partitions = try Partitions(200)
+        for (end, expected) in [(1, 3), (2, 2), (7, 2)] as [(Int64, Int)] {
+            partitions.append(until: end)
+            let before = partitions.syncs
+            #expect(partitions.flush() == 0)
+            #expect(partitions.syncs - before == expected)
+        }
+        partitions.disk.powerOn()
+        try partitions.open(200)
+        #expect(try partitions.readAll().allSatisfy { $0 == 7 })
+    }
+
+    @Test func `without a sync of the volume a flush costs three`() throws {
+        let partitions = try Partitions(20)
+        partitions.disk.hasVolumeSync = false
+        partitions.append(until: 1)
+        partitions.flush()
+        partitions.append(until: 2)
+        let before = partitions.syncs
+        #expect(partitions.flush() == 0)
+        #expect(partitions.syncs - before == 3 * 20)
+    }
+
+    @Test(arguments: [0, 1] as [Int64])
+    func `the power may fail at any moment of a round`(before: Int64) throws {
+        var (place, isDone, outcomes) = (0, false, Set<Int>())
+        while !isDone {
+            place += 1
+            let partitions = try Partitions(9, seed: UInt64(place))
+            partitions.append(until: before)
+            partitions.flush()
+            partitions.append(until: 3)
+            partitions.disk.changesUntilPowerCut = place
+            partitions.flush()
+            isDone = partitions.disk.isOn
+            let vouched = partitions.logs.map { Int($0.flushedRaftIndex) }
+            partitions.disk.powerOn()
+            for number in 0..<9 where partitions.disk.exists("/data/topics/t-\(number)/checkpoint")
+            {
+                #expect(partitions.disk.exists("/data/topics/t-\(number)/partition.metadata"))
+            }
+            try partitions.open(9)
+            let counts = try partitions.readAll()
+            #expect(zip(counts, vouched).allSatisfy { $0 >= $1 }, "after \(place) changes")
+            outcomes.formUnion(counts)
+        }
+        #expect(outcomes == [Int(before), 3])
+    }
+
+    @Test(arguments: 1...3)
+    func `a failed sync vouches for nothing, and each partition then syncs alone`(
+        failing: Int
+    ) throws {
+        let partitions = try Partitions(12, seed: UInt64(failing))
+        partitions.append(until: 3)
+        var count = 0
+        partitions.disk.failure = { operation, path in
+            guard operation == .sync, path == "/data/topics" else { return nil }
+            count += 1
+            return count == failing ? .inputOutput : nil
+        }
+        #expect(partitions.flush() == 12)
+        #expect(partitions.logs.allSatisfy { $0.flushedRaftIndex == 0 })
+        #expect(partitions.flush() == 0 && count == failing)
+        partitions.disk.powerOn()
+        try partitions.open(12)
+        #expect(try partitions.readAll().allSatisfy { $0 == 3 })
+    }
+
+    @Test func `one partition that cannot be written does not fail the others`() throws {
+        let partitions = try Partitions(12)
+        partitions.append(until: 3)
+        partitions.disk.failure = { $0 == .write && $1.contains("/t-5/0") ? .inputOutput : nil }
+        #expect(partitions.flush() == 1)
+        #expect(partitions.logs.map(\.flushedRaftIndex) == (0..<12).map { $0 == 5 ? 0 : 3 })
+    }
+
+    @Test func `responses that are never sent hold a bounded number of files`() throws {
+        let partitions = try Partitions(40)
+        partitions.append(until: 1, valueBytes: 70_000)
+        partitions.flush()
+        var responses: [ByteRope] = []
+        for log in partitions.logs {
+            let result = log.read(from: .zero, maxBytes: 1 << 20, minOneBatch: true)
+            if case .cold(let read) = result { responses.append(try read.perform()) }
+            #expect(partitions.openFiles.count <= 16)
+        }
+        #expect(responses.count == 40 && responses.count { $0.contiguous == nil } == 8)
+        for rope in responses {
+            #expect(try RecordBatch.framed(LogFixture.contents(of: rope)).isIntact)
+        }
+        responses = []
+        #expect(partitions.openFiles.count <= 8)
+    }
+}
