@@ -188,7 +188,10 @@ let package = Package(
         ),
         tests(
             "LogStorageTests",
-            ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "LogStorage", "Simulator"]
+            [
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "LogStorage",
+                "Simulator",
+            ]
         ),
         tests(
             "ClusterMetadataTests",

@@ -115,7 +115,10 @@ struct NodeBoot {
                 published.current.featureLevel >= .level2 ? .level2 : .initial
             },
             openFiles: OpenFileCache(limit: settings.broker.maxOpenSegmentFiles),
-            diskBudget: DiskBudget(bytesPerSecond: settings.broker.backgroundBytesPerSecond)
+            diskBudget: DiskBudget(bytesPerSecond: settings.broker.backgroundBytesPerSecond),
+            calls: { [weak link] in link },
+            cleaner: settings.broker.cleaner,
+            cleanerMetrics: CleanerMetrics(in: metrics)
         )
     }
 

@@ -10,6 +10,16 @@ package enum TopicCompression: Sendable, Equatable {
     case zstd(level: Int32)
 }
 
+/// The settings of a topic whose `cleanup.policy` has `compact`.
+package struct TopicCompaction: Sendable, Equatable {
+    package var minDirtyRatio: Double
+    package var minLagMilliseconds: Int64
+    package var maxLagMilliseconds: Int64
+    package var deleteRetentionMilliseconds: Int64
+    /// Whether the policy has `delete` too.
+    package var alsoDeletes: Bool
+}
+
 /// What applies to a topic once overrides, the broker's settings and the defaults are laid over
 /// one another.
 package struct EffectiveTopicConfiguration: Sendable, Equatable {
@@ -25,15 +35,28 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var indexBytes: Int
     package var minInSyncReplicas: Int
     package var compression: TopicCompression
+    /// `nil` unless the topic is compacted.
+    package var compaction: TopicCompaction?
 
     package init(_ lookup: (TopicConfigurationKey) -> String) {
         func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }
-        // A later version may compact instead: nothing of that may go for its age.
-        let deletes = lookup(Keys.cleanupPolicy).split(separator: ",").contains("delete")
+        let policies = lookup(Keys.cleanupPolicy).split(separator: ",")
+        let deletes = policies.contains("delete")
+        if policies.contains("compact") {
+            compaction = TopicCompaction(
+                minDirtyRatio: Double(lookup(Keys.minDirtyRatio)) ?? 1,
+                minLagMilliseconds: long(Keys.minCompactionLag),
+                maxLagMilliseconds: long(Keys.maxCompactionLag),
+                deleteRetentionMilliseconds: long(Keys.deleteRetention),
+                alsoDeletes: deletes
+            )
+        }
+        // The active segment is not compacted, so it must close within the longest lag.
+        let maxLag = compaction?.maxLagMilliseconds ?? .max
         retentionMilliseconds = deletes ? long(Keys.retentionMilliseconds) : -1
         retentionBytes = deletes ? long(Keys.retentionBytes) : -1
         segmentBytes = Int(lookup(Keys.internalSegmentBytes)) ?? Int(long(Keys.segmentBytes))
-        segmentMilliseconds = long(Keys.segmentMilliseconds)
+        segmentMilliseconds = min(long(Keys.segmentMilliseconds), maxLag)
         indexIntervalBytes = Int(long(Keys.indexIntervalBytes))
         maxMessageBytes = Int(long(Keys.maxMessageBytes))
         usesLogAppendTime = lookup(Keys.timestampType) == "LogAppendTime"
@@ -55,6 +78,10 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     /// Looked up once: a topic's configuration is worked out whenever one of its keys changes.
     private enum Keys {
         static let cleanupPolicy = key("cleanup.policy")
+        static let minDirtyRatio = key("min.cleanable.dirty.ratio")
+        static let minCompactionLag = key("min.compaction.lag.ms")
+        static let maxCompactionLag = key("max.compaction.lag.ms")
+        static let deleteRetention = key("delete.retention.ms")
         static let retentionMilliseconds = key("retention.ms")
         static let retentionBytes = key("retention.bytes")
         static let segmentBytes = key("segment.bytes")

@@ -9,6 +9,8 @@ package struct TopicConfigurationKey: Sendable {
         case full
         /// Values other than the default need the level: older nodes would ignore them.
         case since(FeatureLevel)
+        /// A list that holds the value needs the level.
+        case listing(String, since: FeatureLevel)
         /// Every value is stored and described, and changes nothing.
         case noEffect(reason: String)
         /// The value, or a list that holds it, would promise what the broker does not do.
@@ -73,22 +75,32 @@ package struct TopicConfigurationKey: Sendable {
         }
         switch support {
         case .since(let needed) where level < needed && value != defaultValue:
-            throw .init(
-                .invalidConfig,
-                "\(name)=\(value) needs level \(needed) of the feature \(FeatureLevel.featureName),"
-                    + " and the cluster is at \(level); upgrade every node and do not hold the"
-                    + " level back with feature.level.max"
-            )
+            throw levelTooLow(for: value, needed: needed, level: level)
+        case .listing(let gated, let needed)
+        where level < needed && ConfigurationValueType.elements(of: value).contains(gated):
+            throw levelTooLow(for: value, needed: needed, level: level)
         case .refusing(let refused, let remedy)
         where ConfigurationValueType.elements(of: value).contains(refused):
             throw .init(.invalidConfig, "\(name)=\(refused) is not supported: \(remedy)")
         default: return value
         }
     }
+
+    private func levelTooLow(
+        for value: String,
+        needed: FeatureLevel,
+        level: FeatureLevel
+    ) -> MetadataProblem {
+        MetadataProblem(
+            .invalidConfig,
+            "\(name)=\(value) needs level \(needed) of the feature \(FeatureLevel.featureName),"
+                + " and the cluster is at \(level); upgrade every node and do not hold the"
+                + " level back with feature.level.max"
+        )
+    }
 }
 
 extension TopicConfigurationKey {
-    private static let noCompaction = Support.noEffect(reason: "no topic is compacted")
     private static let noThrottle = Support.noEffect(
         reason: "raft.snapshot.bytes.per.second limits the catch-up of all replicas"
     )
@@ -103,11 +115,9 @@ extension TopicConfigurationKey {
             .list(["delete", "compact"]),
             "delete",
             broker: "log.cleanup.policy",
-            support: .refusing(
-                "compact",
-                remedy: "use cleanup.policy=delete with retention.ms and retention.bytes"
-            ),
-            "What happens to old data: 'delete' applies retention, an empty list keeps it all."
+            support: .listing("compact", since: .level2),
+            "What happens to old data: 'delete' applies retention, 'compact' keeps the last record"
+                + " of each key, an empty list keeps it all."
         ),
         .init(
             "compression.gzip.level",
@@ -143,7 +153,6 @@ extension TopicConfigurationKey {
             positiveLong,
             "86400000",
             broker: "log.cleaner.delete.retention.ms",
-            support: noCompaction,
             "How long a compacted topic keeps the markers of deleted keys."
         ),
         .init(
@@ -217,7 +226,6 @@ extension TopicConfigurationKey {
             .long(1...Int64.max),
             "9223372036854775807",
             broker: "log.cleaner.max.compaction.lag.ms",
-            support: noCompaction,
             "The longest a record may stay uncompacted."
         ),
         .init(
@@ -253,7 +261,6 @@ extension TopicConfigurationKey {
             .ratio,
             "0.5",
             broker: "log.cleaner.min.cleanable.ratio",
-            support: noCompaction,
             "The share of uncompacted bytes at which compaction starts."
         ),
         .init(
@@ -261,7 +268,6 @@ extension TopicConfigurationKey {
             positiveLong,
             "0",
             broker: "log.cleaner.min.compaction.lag.ms",
-            support: noCompaction,
             "The shortest a record stays uncompacted."
         ),
         .init(

@@ -55,6 +55,14 @@ package struct ServerConfiguration: Sendable {
     package var rollHoursInMilliseconds = 168 * 3_600_000
     package var logIndexIntervalBytes = 4096
 
+    // Compaction.
+    package var cleanerBackoffMilliseconds = 15_000
+    package var cleanerDedupeBytes: Int?
+    package var cleanerMinCleanableRatio = 0.5
+    package var cleanerMinLagMilliseconds = 0
+    package var cleanerMaxLagMilliseconds: Int?
+    package var cleanerDeleteRetentionMilliseconds = 86_400_000
+
     // Consumer groups and producers.
     package var offsetsTopicPartitions = 50
     package var offsetsRetentionMilliseconds = 10_080 * 60_000

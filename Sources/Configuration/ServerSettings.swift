@@ -6,7 +6,8 @@ import Platform
 package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
-            log, machine, connections, topics, retention, groupsAndProducers, admin, speech, kafka,
+            log, machine, connections, topics, retention, compaction, groupsAndProducers, admin,
+            speech, kafka,
         ]
 
     package static let all = groups.flatMap(\.settings)
@@ -211,8 +212,8 @@ package enum ServerSettings {
             Setting(
                 "log.cleanup.policy",
                 \.cleanupPolicy,
-                .choice(["delete"]),
-                "What happens to old data: retention deletes it; nothing is compacted yet."
+                .cleanupPolicy,
+                "What happens to old data: retention deletes it, compaction keeps each key's last record."
             ),
             Setting(
                 "log.message.timestamp.type",

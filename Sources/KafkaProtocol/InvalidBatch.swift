@@ -17,6 +17,7 @@ package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
     case record(index: Int32, String)
     case timestamp(index: Int32, Int64, allowed: ClosedRange<Int64>)
     case logAppendTime
+    case missingKey(index: Int32)
 
     /// Clients retry CORRUPT_MESSAGE, so it is only for what damage in transit explains.
     package var errorCode: ErrorCode {
@@ -27,7 +28,8 @@ package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
         case .transactional: .transactionalIdAuthorizationFailed
         case .tooLarge, .decompressedTooLarge: .messageTooLarge
         case .timestamp, .logAppendTime: .invalidTimestamp
-        case .truncated, .magic, .counts, .control, .severalBatches, .producer, .payload, .record:
+        case .truncated, .magic, .counts, .control, .severalBatches, .producer, .payload, .record,
+            .missingKey:
             .invalidRecord
         }
     }
@@ -37,7 +39,10 @@ package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
 
     /// The record that breaks a rule of the topic; the client may send the others again.
     package var rejectedRecord: Int32? {
-        if case .timestamp(let index, _, _) = self { index } else { nil }
+        switch self {
+        case .timestamp(let index, _, _), .missingKey(let index): index
+        default: nil
+        }
     }
 
     package var description: String {
@@ -64,6 +69,8 @@ package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
             "record \(index) has the timestamp \(timestamp), outside \(allowed.lowerBound) to"
                 + " \(allowed.upperBound) (message.timestamp.before.max.ms and after.max.ms)"
         case .logAppendTime: "a producer must not set the timestamp type LogAppendTime"
+        case .missingKey(let index):
+            "record \(index) has no key, which a compacted topic requires (cleanup.policy)"
         }
     }
 }

@@ -9,15 +9,19 @@ package struct RecordRules: Sendable {
     package var compressor: Compressor?
     /// The largest batch that is stored, in bytes.
     package var maxBatchBytes: Int
+    /// Whether every record must have a key, as in a compacted topic.
+    package var requiresKeys: Bool
 
     package init(
         timestamps: ClosedRange<Int64>? = .min ... .max,
         compressor: Compressor? = nil,
-        maxBatchBytes: Int = .max
+        maxBatchBytes: Int = .max,
+        requiresKeys: Bool = false
     ) {
         self.timestamps = timestamps
         self.compressor = compressor
         self.maxBatchBytes = maxBatchBytes
+        self.requiresKeys = requiresKeys
     }
 
     /// A batch that passed, and what it took to check it.
@@ -74,6 +78,7 @@ package struct RecordRules: Sendable {
         var walker = RecordWalker(records)
         var largest = RecordBatch.noTimestamp
         var index: Int32 = 0
+        var firstKeyless: Int32?
         while index < count {
             let record: RecordWalker.Entry
             do { record = try walker.next() } catch { throw .record(index: index, "\(error)") }
@@ -81,7 +86,10 @@ package struct RecordRules: Sendable {
                 throw .record(index: index, "its offset delta is \(record.offsetDelta)")
             }
             let timestamp = base &+ record.timestampDelta
-            guard allowed.contains(timestamp) || timestamp == RecordBatch.noTimestamp else {
+            if requiresKeys, record.key == nil {
+                // As in Kafka, another record's bad timestamp decides the error code.
+                firstKeyless = firstKeyless ?? index
+            } else if !allowed.contains(timestamp), timestamp != RecordBatch.noTimestamp {
                 throw .timestamp(index: index, timestamp, allowed: allowed)
             }
             largest = max(largest, timestamp)
@@ -90,6 +98,7 @@ package struct RecordRules: Sendable {
         do { try walker.expectEnd() } catch {
             throw .payload("bytes follow the \(count) records that the batch states")
         }
+        if let firstKeyless { throw .missingKey(index: firstKeyless) }
         return largest
     }
 }

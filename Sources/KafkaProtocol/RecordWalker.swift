@@ -18,7 +18,8 @@ package struct RecordWalker {
     }
 
     private let bytes: UnsafeRawBufferPointer
-    private var position = 0
+    /// Between records: where the next one begins.
+    private(set) var position = 0
     /// The end of the current record; between records, of all bytes.
     private var limit: Int
 

@@ -48,6 +48,14 @@ package enum PlantedMistake: Sendable {
     case decisionNotAwaited
     /// A feature level is finalized as soon as one node supports it.
     case levelFinalizedEarly
+    /// Tombstones are dropped without waiting for `delete.retention.ms`.
+    case tombstoneDroppedEarly
+    /// A record beyond the end of a pass is taken for an older one of its key.
+    case newestRecordRemoved
+    /// A pass does not look at what earlier passes have cleaned.
+    case olderValueKept
+    /// A replica serves what it has not yet cleaned, although others drop its tombstones.
+    case staleReplicaServes
 
     // Set once, before the first node is made.
     nonisolated(unsafe) package static var inForce: PlantedMistake?

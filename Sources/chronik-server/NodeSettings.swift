@@ -95,6 +95,10 @@ enum NodeSettings {
         broker.producerExpirationMilliseconds = Int64(
             configuration.producerIDExpirationMilliseconds
         )
+        broker.cleaner.backoffMilliseconds = Int64(
+            max(100, configuration.cleanerBackoffMilliseconds)
+        )
+        broker.cleaner.keyMapBytes = configuration.keyMapBytes
         broker.fetchSessionSlots = configuration.fetchSessionCacheSlots
         broker.fetchMaxBytes = configuration.fetchMaxBytes
         broker.connection.maxRequestBytes = configuration.requestMaxBytes

@@ -22,7 +22,7 @@ from test_limits import framed, make_topic, produce, read_all
 
 INVALID_CONFIG = 40
 REFUSED = {
-    "cleanup.policy": ("compact", "delete,compact"),
+    "cleanup.policy": ("shred", "delete,shred"),
     "remote.storage.enable": ("true",),
     "unclean.leader.election.enable": ("true",),
     "no.such.key": ("1",),
@@ -46,15 +46,16 @@ def test_what_would_break_a_promise_is_refused(admin, topic, key, value):
     assert key in error.str()
 
 
-def test_the_refusal_of_compaction_says_what_to_use(admin, broker, topic):
+def test_compaction_is_added_to_the_default_policy(admin, broker, topic):
     make_topic(broker, topic)
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
     resource.add_incremental_config(
         ConfigEntry("cleanup.policy", "compact", incremental_operation=AlterConfigOpType.APPEND)
     )
-    with pytest.raises(KafkaException) as refused:
-        admin.incremental_alter_configs([resource])[resource].result(30)
-    assert "retention" in refused.value.args[0].str()
+    admin.incremental_alter_configs([resource])[resource].result(30)
+    resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
+    described = admin.describe_configs([resource])[resource].result(30)
+    assert described["cleanup.policy"].value == "delete,compact"
 
 
 def test_no_key_of_a_topic_is_read_only(admin, broker, topic):
@@ -66,7 +67,7 @@ def test_no_key_of_a_topic_is_read_only(admin, broker, topic):
 
 
 @pytest.mark.parametrize(
-    "setting", ["log.cleanup.policy=compact", "compression.type=brotli", "no.such.setting=1"]
+    "setting", ["log.cleanup.policy=shred", "compression.type=brotli", "no.such.setting=1"]
 )
 def test_a_setting_that_would_have_no_effect_keeps_the_broker_from_starting(tmp_path, setting):
     done = subprocess.run(

@@ -57,7 +57,6 @@ import Testing
         ("compression.lz4.level", "0"), ("compression.zstd.level", "23"),
         ("cleanup.policy", "delete,"), ("cleanup.policy", "Delete"), (throttled, "0:1,*"),
         (throttled, "0"), (throttled, "0:-1"), (throttled, "0:1:2"),
-        ("cleanup.policy", " compact"), ("cleanup.policy", "delete , compact"),
         ("remote.storage.enable", "TRUE"), ("unclean.leader.election.enable", " True"),
         ("retention.ms", String(repeating: "x", count: 32_767)),
     ]
@@ -71,7 +70,10 @@ import Testing
         #expect((error?.message.utf8.count ?? 0) < 500)
     }
 
-    @Test(arguments: [("compression.type", "lz4"), ("internal.segment.bytes", "1000")])
+    @Test(arguments: [
+        ("compression.type", "lz4"), ("internal.segment.bytes", "1000"),
+        ("cleanup.policy", "compact"), ("cleanup.policy", "delete,compact"),
+    ])
     func `what the first release would ignore waits for the level`(
         name: String,
         text: String
@@ -100,6 +102,18 @@ import Testing
     @Test func `an empty cleanup policy keeps everything`() {
         let kept = effective(["cleanup.policy": "", "retention.ms": "5", "retention.bytes": "5"])
         #expect(kept.retentionMilliseconds == -1 && kept.retentionBytes == -1)
+    }
+
+    @Test func `compaction alone has no retention, and its longest lag closes segments`() throws {
+        var topic = ["retention.ms": "5", "max.compaction.lag.ms": "70", "segment.ms": "90"]
+        #expect(effective(topic).compaction == nil && effective(topic).segmentMilliseconds == 90)
+        topic["cleanup.policy"] = "compact"
+        #expect(effective(topic).retentionMilliseconds == -1)
+        #expect(effective(topic).segmentMilliseconds == 70)
+        topic["cleanup.policy"] = "compact,delete"
+        #expect(effective(topic).retentionMilliseconds == 5)
+        #expect(effective(topic).compaction?.alsoDeletes == true)
+        #expect(try validated("cleanup.policy", "", at: .initial) == "")
     }
 
     @Test func `the internal segment size wins, and is listed only where it is set`() {

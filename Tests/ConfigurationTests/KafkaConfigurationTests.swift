@@ -118,7 +118,8 @@ import Testing
                 + "listener.security.protocol.map=A:PLAINTEXT", "advertise that one"
         ),
         ("log.dirs=/a,/b", "one directory"), ("node.id=1\nbroker.id=2", "already set"),
-        ("log.cleanup.policy=", "only delete"), ("log.cleanup.policy=compact", "only delete"),
+        ("log.cleanup.policy=", "or both"), ("log.cleanup.policy=compact,shred", "or both"),
+        ("log.cleaner.min.cleanable.ratio=nan", "from 0 to 1"),
         ("min.insync.replicas=2\nnum.io.threads=1", "for nodes of a cluster"),
     ])
     func `what cannot be done as asked is refused`(_ text: String, _ reason: String) {

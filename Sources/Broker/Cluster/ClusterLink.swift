@@ -96,6 +96,8 @@ final class ClusterLink: NodeCalls {
             case .nodeStatus, .transferLeadership:
                 let admin = self?.admin.withLock { $0 }
                 return await admin?.serve(operation, call.wholePayload)
+            case .cleanedOffsets:
+                return await CleanedOffsets.serve(call.wholePayload, from: shards)
             case .forwardProduce:
                 let produces = self?.produces.withLock { $0 }
                 return await produces?.serve(call.wholePayload)

@@ -42,7 +42,7 @@ extension MetadataService {
                 return MetadataAttempt.notLeading(error).encoded()
             }
         case .describeQuorum: return await describeLedQuorum()?.encoded() ?? ByteSlice()
-        case .nodeStatus, .transferLeadership, .forwardProduce: return nil
+        case .nodeStatus, .transferLeadership, .forwardProduce, .cleanedOffsets: return nil
         }
     }
 

@@ -21,6 +21,8 @@ enum NodeOperation: UInt8, Sendable {
     /// Append batches to partitions that the asked node leads: a ``ForwardedProduce``, answered by
     /// what became of them.
     case forwardProduce = 10
+    /// How far replicas are compacted: see ``CleanedOffsets``. From feature level 2 on.
+    case cleanedOffsets = 12
 }
 
 /// Asks other nodes of the cluster.

@@ -146,7 +146,8 @@ extension RecordRules {
         self.init(
             timestamps: topic.usesLogAppendTime ? nil : earliest...latest,
             compressor: Compressor(setting: topic.compression),
-            maxBatchBytes: min(topic.maxMessageBytes, Self.longestBatch)
+            maxBatchBytes: min(topic.maxMessageBytes, Self.longestBatch),
+            requiresKeys: topic.compaction != nil
         )
     }
 }

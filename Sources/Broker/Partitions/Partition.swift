@@ -24,6 +24,7 @@ final class Partition: @unchecked Sendable {
     private let stateMachine: PartitionStateMachine
     private let clock: any Clock
     var configuration: EffectiveTopicConfiguration { didSet { updateDemand() } }
+    var cleanerProgress = CleanerProgress()
 
     /// The offset the next batch gets; ahead of the log's end by what is not yet committed.
     private var nextOffset: Int64
@@ -358,6 +359,9 @@ final class Partition: @unchecked Sendable {
     /// Moves the log's start, through the log of Raft, so that every replica does.
     func deleteRecords(before offset: Int64) async -> (lowWatermark: Int64, error: ErrorCode) {
         if let error = checkLeadership(clientEpoch: -1) { return (-1, error) }
+        if isCompacted, configuration.compaction?.alsoDeletes == false {
+            return (-1, .policyViolation)
+        }
         let end = log.logEndOffset.rawValue
         let target = offset == -1 ? end : offset
         guard target >= 0 && target <= end else { return (-1, .offsetOutOfRange) }

@@ -137,6 +137,11 @@ extension PartitionShard {
             }
             return outcome
         }
+        if partition.usesCompaction, item.offset < partition.log.logEndOffset.rawValue,
+            !(await cleaner.mayServe(partition, from: Offset(item.offset)))
+        {
+            return ReadOutcome(error: .notLeaderOrFollower)
+        }
         var outcome = ReadOutcome(error: .none)
         outcome.highWatermark = partition.log.logEndOffset.rawValue
         outcome.logStartOffset = partition.log.logStartOffset.rawValue

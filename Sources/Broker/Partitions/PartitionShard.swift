@@ -31,6 +31,7 @@ actor PartitionShard: LoopActor {
         worker: environment.codecWorker,
         shard: self
     )
+    private(set) lazy var cleaner = LogCleaner(of: self)
     private let firstCampaigns: FirstCampaigns
     private let diskMonitor: DiskMonitor
     private var sweepTimer: LoopTimer?
@@ -78,6 +79,7 @@ actor PartitionShard: LoopActor {
 
     /// Produce timeouts, retention, what a full disk asks for.
     func startSweeping() {
+        cleaner.start()
         retentionDue = loop.clock.monotonicNanoseconds + environment.retentionNanoseconds
         planSweep(after: Self.sweepInterval)
     }
@@ -322,6 +324,7 @@ actor PartitionShard: LoopActor {
 
     /// Ends background work, and flushes what the time allows.
     func stop(within nanoseconds: Int64) async {
+        cleaner.stop()
         scheduler.stop()
         await flushAll(within: nanoseconds)
     }

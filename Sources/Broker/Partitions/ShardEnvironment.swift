@@ -45,6 +45,10 @@ struct ShardEnvironment: Sendable {
     var logFormat: @Sendable () -> LogFormat = { .level2 }
     var openFiles = OpenFileCache(limit: BrokerSettings().maxOpenSegmentFiles)
     var diskBudget = DiskBudget(bytesPerSecond: BrokerSettings().backgroundBytesPerSecond)
+    /// To ask the other nodes; `nil` where there are none.
+    var calls: @Sendable () -> (any NodeCalls)? = { nil }
+    var cleaner = CleanerSettings()
+    var cleanerMetrics = CleanerMetrics(in: MetricsRegistry())
 
     func directory(of id: TopicPartition) -> PartitionDirectory {
         PartitionDirectory(

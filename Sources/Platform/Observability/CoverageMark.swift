@@ -33,6 +33,11 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case flushSyncShared = "flush-sync-shared"
     case retentionDropped = "retention-dropped"
     case snapshotBehindLogStart = "snapshot-behind-log-start"
+    // Compaction.
+    case cleaningFinished = "cleaning-finished"
+    case keyMapFull = "key-map-full"
+    case tombstoneDropped = "tombstone-dropped"
+    case staleReadRefused = "stale-read-refused"
     // Partitions.
     case batchCheckedOnWorker = "batch-checked-on-worker"
     case duplicateAnswered = "duplicate-answered"

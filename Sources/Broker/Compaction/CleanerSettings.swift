@@ -1,0 +1,50 @@
+import Platform
+
+/// How a node cleans compacted partitions.
+package struct CleanerSettings: Sendable {
+    /// Time between two checks for partitions to compact.
+    package var backoffMilliseconds: Int64 = 15_000
+    /// Memory for key maps; each event loop gets an equal share.
+    package var keyMapBytes = 128 << 20
+
+    package init() {}
+}
+
+/// What the cleaners of a node have done.
+struct CleanerMetrics: Sendable {
+    let passes: Counter
+    let failures: Counter
+    let supersededRecords: Counter
+    let droppedTombstones: Counter
+    let ioBytes: Counter
+    let refusedFetches: Counter
+    let pendingPartitions: Gauge
+
+    init(in registry: MetricsRegistry) {
+        passes = registry.counter("chronik_cleaner_passes_total", "Cleaning passes that finished.")
+        failures = registry.counter(
+            "chronik_cleaner_failures_total",
+            "Cleaning passes that ended in an error."
+        )
+        supersededRecords = registry.counter(
+            "chronik_cleaner_superseded_records_total",
+            "Records removed because their key has a later record."
+        )
+        droppedTombstones = registry.counter(
+            "chronik_cleaner_dropped_tombstones_total",
+            "Tombstones removed after delete.retention.ms."
+        )
+        ioBytes = registry.counter(
+            "chronik_cleaner_io_bytes_total",
+            "Bytes of segments that the cleaner has read and written."
+        )
+        refusedFetches = registry.counter(
+            "chronik_cleaner_refused_fetches_total",
+            "Partition fetches refused because the replica had to clean first."
+        )
+        pendingPartitions = registry.gauge(
+            "chronik_cleaner_pending_partitions",
+            "Replicas that had cleaning to do at the last check."
+        )
+    }
+}

@@ -1,0 +1,232 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+import RaftRuntime
+
+/// Compacts the partitions of one event loop (docs/decisions/0037-the-leader-decides-compaction.md).
+///
+/// Every `log.cleaner.backoff.ms` it lets the ``CompactionPlanner`` decide for the partitions that
+/// this node leads, and queues the replicas that are behind the committed decisions. One pass runs
+/// at a time, so the loop needs one key map; partitions that need several take turns.
+final class LogCleaner: @unchecked Sendable {
+    // Unchecked: confined to the loop of its shard.
+
+    /// The longest time to the next check while there is work to follow up.
+    private static let followUpNanoseconds = Int64.seconds(1)
+
+    private weak var shard: PartitionShard?
+    private let loop: EventLoop
+    private let environment: ShardEnvironment
+    private let planner: CompactionPlanner
+    private let limiter: LogLimiter
+    /// `nil` before the start and after the stop.
+    private var timer: LoopTimer?
+    private var nextCheck = Int64.max
+    private var isPlanning = false
+    /// The partition whose pass runs.
+    private var current: Partition?
+    private var queue: [Partition] = []
+    private var reportedPending = 0
+
+    private var metrics: CleanerMetrics { environment.cleanerMetrics }
+
+    init(of shard: isolated PartitionShard) {
+        self.shard = shard
+        loop = shard.loop
+        environment = shard.environment
+        limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
+        planner = CompactionPlanner(
+            clock: shard.loop.clock,
+            environment: shard.environment,
+            manager: shard.manager,
+            flusher: shard.flusher
+        )
+    }
+
+    func start() { scheduleCheck(after: .milliseconds(environment.cleaner.backoffMilliseconds)) }
+
+    /// The node stops: no further check or pass begins.
+    func stop() {
+        timer?.cancel()
+        timer = nil
+        queue = []
+    }
+
+    // MARK: Checks
+
+    private func scheduleCheck(after delay: Int64) {
+        timer?.cancel()
+        nextCheck = loop.clock.monotonicNanoseconds + delay
+        timer = loop.schedule(after: delay) { [weak self] in
+            guard let self else { return }
+            start()
+            shard?.onLoop { self.check($0.partitions.values.filter(\.usesCompaction)) }
+        }
+    }
+
+    private func followUp() {
+        let due = loop.clock.monotonicNanoseconds + Self.followUpNanoseconds
+        if timer != nil, due < nextCheck { scheduleCheck(after: Self.followUpNanoseconds) }
+    }
+
+    private func check(_ compacted: [Partition]) {
+        let partitions = compacted.sorted { $0.groupID < $1.groupID }
+        enqueue(partitions.filter { !$0.hasFailed && $0.compactionState.needsCleaning })
+        guard !isPlanning, !partitions.isEmpty else { return }
+        isPlanning = true
+        Task.immediate(executorPreference: loop) { [self] in
+            if await planner.plan(partitions) { followUp() }
+            isPlanning = false
+        }
+    }
+
+    private func enqueue(_ pending: [Partition]) {
+        metrics.pendingPartitions.add(pending.count - reportedPending)
+        reportedPending = pending.count
+        let queued = Set(queue.map(ObjectIdentifier.init))
+        queue += pending.filter { $0 !== current && !queued.contains(ObjectIdentifier($0)) }
+        // Replicas that cannot serve until they are clean come first.
+        queue =
+            queue.filter(\.compactionState.isStale) + queue.filter { !$0.compactionState.isStale }
+        guard current == nil, !queue.isEmpty else { return }
+        current = queue.removeFirst()
+        Task.immediate(executorPreference: loop) { [self] in
+            while let partition = current {
+                if await clean(partition), timer != nil { queue.append(partition) }
+                current = queue.isEmpty ? nil : queue.removeFirst()
+            }
+        }
+    }
+
+    // MARK: Passes
+
+    private func mayClean(_ partition: Partition) -> Bool {
+        timer != nil && !partition.isRemoved && !partition.hasFailed && partition.log.damage.isEmpty
+    }
+
+    /// Runs one pass; true if another is due at once, which after an error the next check decides.
+    private func clean(_ partition: Partition) async -> Bool {
+        let state = partition.compactionState
+        guard let shard, mayClean(partition), state.needsCleaning else { return false }
+        partition.cleanerProgress.cleanBeforePass = state.cleanedThrough
+        defer { partition.cleanerProgress.cleanBeforePass = nil }
+        var pass = CleaningPass(
+            partition.log,
+            keyMapBytes: environment.cleaner.keyMapBytes / environment.loops,
+            host: Host(cleaner: self, shard: shard, partition: partition)
+        )
+        do {
+            record(try await pass.run(), of: partition)
+        } catch is CleaningInterrupted, is SegmentRewrite.Cancelled {
+            return false
+        } catch {
+            await failed(partition, error, on: shard)
+            return false
+        }
+        followUp()
+        return partition.compactionState.needsCleaning
+    }
+
+    private func record(_ counts: CleaningCounts, of partition: Partition) {
+        metrics.passes.increment()
+        metrics.supersededRecords.increment(by: counts.supersededRecords)
+        metrics.droppedTombstones.increment(by: counts.droppedTombstones)
+        guard counts.keylessRecords > 0 || counts.unreadableBatches > 0 else { return }
+        environment.log.warning(
+            "compaction keeps records that have no key or cannot be read, and all tombstones after"
+                + " an unreadable batch; to remove them, use DeleteRecords under"
+                + " cleanup.policy=compact,delete",
+            [
+                "partition": "\(partition.id)", "keyless-records": "\(counts.keylessRecords)",
+                "unreadable-batches": "\(counts.unreadableBatches)",
+            ]
+        )
+    }
+
+    private func failed(
+        _ partition: Partition,
+        _ error: any Error,
+        on shard: PartitionShard
+    ) async {
+        guard !partition.isRemoved else { return }
+        if let damage = error as? SegmentDamage {
+            // Otherwise retention or a snapshot has removed the file, which is no failure.
+            guard partition.log.segment(of: damage) != nil else { return }
+            metrics.failures.increment()
+            partition.log.recordDamage(damage)
+            return
+        }
+        metrics.failures.increment()
+        limiter.limited { suppressed in
+            environment.log.error(
+                "a partition could not be compacted; the next check tries again",
+                [
+                    "partition": "\(partition.id)", "error": "\(error)",
+                    "suppressed": "\(suppressed)",
+                ]
+            )
+        }
+        // Removes what the pass had written.
+        await shard.flush(partition)
+    }
+
+    private struct Host: CleaningHost {
+        let cleaner: LogCleaner
+        let shard: PartitionShard
+        let partition: Partition
+
+        func perform(_ step: @escaping @Sendable () throws -> Int) async throws {
+            guard cleaner.mayClean(partition) else { throw CleaningInterrupted() }
+            cleaner.metrics.ioBytes.increment(by: try await shard.runCleaningStep(step).get())
+        }
+
+        func pause() async throws(CleaningInterrupted) {
+            await cleaner.loop.sleep(nanoseconds: .milliseconds(20))
+            guard cleaner.mayClean(partition) else { throw CleaningInterrupted() }
+        }
+
+        func flush() async { await shard.flush(partition) }
+    }
+
+    // MARK: Serving
+
+    /// Whether the replica may serve records from `offset` on without a deleted key returning.
+    ///
+    /// A reader that gets an old value must find its tombstone on every replica for
+    /// `delete.retention.ms`. That time runs from when the live replicas were clean, so a replica
+    /// that was absent cleans first. A follower cannot know what it has missed, and asks its leader.
+    func mayServe(_ partition: Partition, from offset: Offset) async -> Bool {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .staleReplicaServes { return true }
+        #endif
+        let now = loop.clock.monotonicNanoseconds
+        if partition.leaderEpoch == nil, now >= partition.cleanerProgress.servesUntil {
+            guard (try? await partition.replica.readIndex()) != nil else { return false }
+            let retention = partition.configuration.compaction?.deleteRetentionMilliseconds ?? .max
+            partition.cleanerProgress.servesUntil = now + .milliseconds(min(retention / 10, 1_000))
+        }
+        let state = partition.compactionState
+        guard state.isStale, offset < state.cleanEverywhere else { return true }
+        CoverageMark.staleReadRefused.hit()
+        metrics.refusedFetches.increment()
+        followUp()
+        return false
+    }
+}
+
+extension PartitionShard {
+    fileprivate func flush(_ partition: Partition) async {
+        if !partition.isRemoved { await flusher.flushAndWait(partition) }
+    }
+
+    fileprivate func runCleaningStep(
+        _ step: @escaping @Sendable () throws -> Int
+    ) async -> Result<Int, any Error> {
+        await scheduler.run(.cleaning) {
+            let result = Result { try step() }
+            return (result, (try? result.get()) ?? 0)
+        }
+    }
+}

@@ -1,0 +1,120 @@
+import Bytes
+import KafkaProtocol
+import Platform
+
+/// What a cleaning pass has done.
+package struct CleaningCounts: Sendable, Equatable {
+    package var supersededRecords = 0
+    package var droppedTombstones = 0
+    /// Of the newly compacted part; they are kept.
+    package var keylessRecords = 0
+    /// Of the newly compacted part; they are kept.
+    package var unreadableBatches = 0
+}
+
+/// Decides, batch by batch, which records survive a pass.
+///
+/// A record goes if the map knows a later one of its key, or if it is a tombstone below
+/// `dropBefore`. Everything else stays: records without a key, control batches, and batches that
+/// cannot be read. Such a batch may hold a value of any key, so no tombstone after it is dropped.
+/// Batches must come in the order of their offsets, first to ``map(_:in:)``.
+final class BatchCleaner: @unchecked Sendable {
+    // Unchecked: used by one step of its pass at a time.
+    private let keys: KeyMap
+    private let decoder = RecordDecoder()
+    private let producers: [Int64: ProducerTable.Producer]
+    private var dropBefore: Offset
+    private(set) var counts = CleaningCounts()
+    /// Bytes of records looked at so far, uncompressed: the measure of processor time.
+    private(set) var decodedBytes = 0
+    /// Bytes of the batches that ``clean(_:)`` has returned.
+    private(set) var keptBytes = 0
+
+    init(keys: KeyMap, dropBefore: Offset, producers: [Int64: ProducerTable.Producer]) {
+        self.keys = keys
+        self.dropBefore = dropBefore
+        self.producers = producers
+    }
+
+    /// Adds the keys of the records in `range`; returns the offset of the first that does not fit.
+    func map(_ batch: RecordBatch, in range: Range<Offset>) -> Offset? {
+        guard holdsData(batch) else { return nil }
+        guard let records = records(of: batch) else {
+            counts.unreadableBatches += 1
+            return nil
+        }
+        let (keys, start, end) = (keys, range.lowerBound, range.upperBound)
+        var keyless = 0
+        let unmapped = records.firstOffset { record in
+            guard record.offset >= start, record.offset < end else { return false }
+            guard let key = record.key else {
+                keyless += 1
+                return false
+            }
+            return !keys.put(key, at: record.offset)
+        }
+        counts.keylessRecords += keyless
+        return unmapped
+    }
+
+    /// Whether ``clean(_:)`` would remove a record.
+    func changes(_ batch: RecordBatch) -> Bool {
+        recordsToClean(of: batch)?.firstOffset { fate(of: $0) != .kept } != nil
+    }
+
+    /// What is left of the batch; `nil` if its offsets become a gap.
+    func clean(_ batch: RecordBatch) -> RecordBatch? {
+        var (superseded, dropped) = (0, 0)
+        let thinned = recordsToClean(of: batch)?.removing { record in
+            switch fate(of: record) {
+            case .kept: return false
+            case .superseded: superseded += 1
+            case .expiredTombstone: dropped += 1
+            }
+            return true
+        }
+        counts.supersededRecords += superseded
+        counts.droppedTombstones += dropped
+        let left = thinned ?? batch
+        guard !left.isGap || isLastOfProducer(left) else { return nil }
+        keptBytes += left.bytes.count
+        return left
+    }
+
+    private enum Fate { case kept, superseded, expiredTombstone }
+
+    private func fate(of record: BatchRecords.Entry) -> Fate {
+        guard let key = record.key else { return .kept }
+        if let newest = keys.offset(of: key) {
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .newestRecordRemoved, newest < record.offset {
+                return .superseded
+            }
+            #endif
+            if newest > record.offset { return .superseded }
+        }
+        return !record.hasValue && record.offset < dropBefore ? .expiredTombstone : .kept
+    }
+
+    /// The key of a control record is no key of the topic.
+    private func holdsData(_ batch: RecordBatch) -> Bool { !batch.isControl && !batch.isGap }
+
+    private func recordsToClean(of batch: RecordBatch) -> BatchRecords? {
+        guard holdsData(batch) else { return nil }
+        let records = records(of: batch)
+        if records == nil { dropBefore = min(dropBefore, batch.baseOffset) }
+        return records
+    }
+
+    private func records(of batch: RecordBatch) -> BatchRecords? {
+        let records = try? BatchRecords(batch, decoder: decoder)
+        // What a bad batch has cost is not known, and counts as the most.
+        decodedBytes += records?.byteCount ?? RecordDecoder.maxRecordBytes
+        return records
+    }
+
+    /// Its header keeps the producer's sequence, should the checkpoint be rebuilt from segments.
+    private func isLastOfProducer(_ batch: RecordBatch) -> Bool {
+        producers[batch.producerID]?.recent.last?.baseOffset == batch.baseOffset
+    }
+}

@@ -1,0 +1,81 @@
+package import KafkaProtocol
+import Platform
+
+/// When a partition's leader asks for compaction: the topic's settings, applied to its segments.
+///
+/// All times are in milliseconds.
+package struct CompactionPolicy: Sendable, Equatable {
+    package var minDirtyRatio: Double
+    package var minLag: Int64
+    package var maxLag: Int64
+    package var deleteRetention: Int64
+    /// The age at which the active segment is closed; at most `maxLag`.
+    package var segmentAge: Int64
+
+    package init(
+        minDirtyRatio: Double,
+        minLag: Int64,
+        maxLag: Int64,
+        deleteRetention: Int64,
+        segmentAge: Int64
+    ) {
+        self.minDirtyRatio = minDirtyRatio
+        self.minLag = minLag
+        self.maxLag = maxLag
+        self.deleteRetention = deleteRetention
+        self.segmentAge = segmentAge
+    }
+
+    /// Whether a segment is old enough to be closed; a clock that went back closes it too.
+    package func isDue(_ segment: Segment, now: Int64) -> Bool {
+        abs(now - segment.created) >= segmentAge
+    }
+
+    /// How far to compact now; `state.upTo` if the log is not dirty enough.
+    ///
+    /// - Parameters:
+    ///   - segments: The leader's segments.
+    ///   - state: The decisions so far.
+    ///   - limit: Where the active segment begins or, if that is lower, the last stable offset.
+    ///   - now: The leader's time.
+    /// - Returns: The `upTo` of the next command.
+    package func upTo(
+        _ segments: [Segment],
+        state: CompactionState,
+        limit: Offset,
+        now: Int64
+    ) -> Offset {
+        var (cleanBytes, dirtyBytes) = (0, 0)
+        var end = state.upTo
+        var isOverdue = false
+        for (place, segment) in segments.enumerated() {
+            guard segment.nextOffset > state.upTo else {
+                cleanBytes += segment.size
+                continue
+            }
+            let next = place + 1 < segments.count ? segments[place + 1] : nil
+            let newest = newestTime(of: segment, before: next, now: now)
+            guard segment.baseOffset < limit, minLag == 0 || now - newest >= minLag else { break }
+            dirtyBytes += segment.size
+            end = max(end, min(segment.nextOffset, limit))
+            if now - min(segment.created, newest) >= maxLag { isOverdue = true }
+        }
+        let isDirty = Double(dirtyBytes) > minDirtyRatio * Double(cleanBytes + dirtyBytes)
+        return isDirty || isOverdue ? end : state.upTo
+    }
+
+    /// Records without a timestamp, or with one in the future, age from when they were written.
+    private func newestTime(of segment: Segment, before next: Segment?, now: Int64) -> Int64 {
+        if segment.maxTimestamp >= 0, segment.maxTimestamp <= now { return segment.maxTimestamp }
+        if let next { return min(next.created, now) }
+        return now - segment.created > segmentAge ? segment.created + segmentAge : now
+    }
+
+    /// Below which offset tombstones have been kept for `delete.retention.ms`.
+    package func dropBefore(state: CompactionState, now: Int64) -> Offset {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .tombstoneDroppedEarly { return state.cleanEverywhere }
+        #endif
+        return state.horizons.last { now &- $0.time >= deleteRetention }?.offset ?? state.dropBefore
+    }
+}

@@ -1,0 +1,141 @@
+package import Bytes
+package import KafkaProtocol
+
+/// A leader's decision on compaction, as a Raft entry carries it.
+///
+/// Applying it moves offsets forward only, so a repeated or outdated command changes nothing.
+///
+///     up to i64, drop before i64, clean everywhere i64, time i64
+package struct CompactionCommand: Sendable, Equatable {
+    /// Below this offset only the last record of each key stays.
+    package var upTo: Offset
+    /// Below this offset tombstones go.
+    package var dropBefore: Offset
+    /// How far every live replica had reported its log clean at `time`.
+    package var cleanEverywhere: Offset
+    /// Milliseconds since 1970, by the leader's clock.
+    package var time: Int64
+
+    package init(upTo: Offset, dropBefore: Offset, cleanEverywhere: Offset, time: Int64) {
+        self.upTo = upTo
+        self.dropBefore = dropBefore
+        self.cleanEverywhere = cleanEverywhere
+        self.time = time
+    }
+
+    package func write(to writer: inout ByteWriter) {
+        for offset in [upTo, dropBefore, cleanEverywhere] { writer.write(offset.rawValue) }
+        writer.write(time)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        upTo = Offset(try reader.read())
+        dropBefore = Offset(try reader.read())
+        cleanEverywhere = Offset(try reader.read())
+        time = try reader.read()
+    }
+}
+
+/// What a partition remembers of compaction: the decisions, and how far this replica has come.
+///
+/// `dropBefore <= cleanEverywhere <= upTo` and the horizons are replicated. The other two offsets
+/// describe the segments beside them, in a checkpoint as in a snapshot.
+///
+///     version u8 = 1, up to i64, drop before i64, cleaned through i64,
+///     tombstones dropped before i64, count u8, then per horizon: offset i64, time i64
+package struct CompactionState: Sendable, Equatable {
+    /// At `time`, every live replica was clean below `offset`.
+    package struct Horizon: Sendable, Equatable {
+        package let offset: Offset
+        package let time: Int64
+    }
+
+    static let maxHorizons = 32
+
+    package private(set) var upTo = Offset.zero
+    package private(set) var dropBefore = Offset.zero
+    /// Those above ``dropBefore``, oldest first.
+    package private(set) var horizons: [Horizon] = []
+    /// No record of these segments is superseded by one below this offset.
+    package var cleanedThrough = Offset.zero
+    /// No tombstone at or above this offset was dropped from these segments.
+    package var tombstonesDroppedBefore = Offset.zero
+
+    package init() {}
+
+    /// The state of a log; one that has none, or none that can be read, counts as never cleaned.
+    ///
+    /// The next command restores the decisions, since each repeats all of them.
+    package init(_ sections: CheckpointSections) {
+        self = sections[.compaction].flatMap { try? Self(decoding: $0) } ?? Self()
+    }
+
+    package func store(in sections: inout CheckpointSections) { sections[.compaction] = encoded() }
+
+    /// Below this offset tombstones are gone or their time runs.
+    package var cleanEverywhere: Offset { horizons.last?.offset ?? dropBefore }
+
+    /// Whether this replica may hold a value whose tombstone others drop before a reader gets to it.
+    package var isStale: Bool { cleanedThrough < cleanEverywhere }
+
+    /// The tombstones that the next pass drops: only those whose older values are gone already.
+    var droppableBefore: Offset { min(dropBefore, cleanedThrough) }
+
+    /// Whether the segments are not yet what the decisions ask for.
+    package var needsCleaning: Bool {
+        cleanedThrough < upTo || tombstonesDroppedBefore < droppableBefore
+    }
+
+    /// Notes a committed decision; `logEnd` is the log's end at that entry.
+    package mutating func apply(_ command: CompactionCommand, logEnd: Offset) {
+        upTo = max(upTo, min(command.upTo, logEnd))
+        let clean = min(command.cleanEverywhere, upTo)
+        if clean > cleanEverywhere {
+            // A leader whose clock is behind must not shorten the wait.
+            let time = max(command.time, horizons.last?.time ?? 0)
+            horizons.append(Horizon(offset: clean, time: time))
+        }
+        let drop = max(dropBefore, min(command.dropBefore, cleanEverywhere))
+        dropBefore = drop
+        horizons.removeAll { $0.offset <= drop }
+        if horizons.count > Self.maxHorizons { removeClosestHorizon() }
+    }
+
+    /// The tombstones of a removed horizon wait for the next one: they go later, never earlier.
+    private mutating func removeClosestHorizon() {
+        let all = horizons
+        func span(_ place: Int) -> Int64 { all[place + 1].time &- all[place - 1].time }
+        let closest = (1..<all.count - 1).min { span($0) < span($1) }
+        if let closest { horizons.remove(at: closest) }
+    }
+
+    func encoded() -> ByteSlice {
+        var writer = ByteWriter(capacity: 34 + 16 * horizons.count)
+        writer.write(UInt8(1))
+        for offset in [upTo, dropBefore, cleanedThrough, tombstonesDroppedBefore] {
+            writer.write(offset.rawValue)
+        }
+        writer.write(UInt8(horizons.count))
+        for horizon in horizons {
+            writer.write(horizon.offset.rawValue)
+            writer.write(horizon.time)
+        }
+        return writer.finishContiguous()
+    }
+
+    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+        var reader = ByteReader(bytes)
+        let version: UInt8 = try reader.read()
+        guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
+        upTo = Offset(try reader.read())
+        dropBefore = Offset(try reader.read())
+        cleanedThrough = Offset(try reader.read())
+        tombstonesDroppedBefore = Offset(try reader.read())
+        let count: UInt8 = try reader.read()
+        guard count <= Self.maxHorizons else { throw .invalidLength(Int64(count)) }
+        for _ in 0..<count {
+            horizons.append(Horizon(offset: Offset(try reader.read()), time: try reader.read()))
+        }
+        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+    }
+}

@@ -1,0 +1,206 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+import RaftRuntime
+import Simulator
+import Testing
+
+@testable import Broker
+
+@Suite struct CompactionTests {
+    @Test func `an idle topic is compacted, and still loses its tombstones`() throws {
+        let log = try Changelog(seed: 1)
+        try log.produce([("a", "1"), ("b", "1"), ("a", "2"), ("b", nil)])
+        try log.expectEverywhere(["a=2", "b"])
+        log.run(2_500)
+        for machine in log.cluster.up { #expect(try log.read(from: machine) == ["a=2", "b"]) }
+        // The tombstone's time is replicated: the next leader knows it.
+        try log.leader().kill()
+        try log.expectEverywhere(["a=2"])
+        // Then nothing more is proposed.
+        let leader = try log.leader()
+        let last = try log.inspect(leader) { $0.replica.info.lastIndex }
+        log.run(5_000)
+        #expect(try log.inspect(leader) { $0.replica.info.lastIndex } == last)
+    }
+
+    @Test(arguments: [false, true])
+    func `a replica that was away beyond tombstone removal leads, and no key returns`(
+        needsSnapshot: Bool
+    ) throws {
+        let log = try Changelog(seed: 2, [:])
+        let (cluster, away) = (log.cluster, log.cluster.machine(3))
+        try log.produce([("deleted", "old"), ("kept", "old")])
+        try log.expectEverywhere(["deleted=old", "kept=old"])
+        try away.stop()
+        try log.alter(Changelog.compacted)
+        try log.produce([("deleted", nil), ("kept", "new")])
+        // More than the write-ahead log keeps for a follower.
+        for _ in 0..<(needsSnapshot ? 30 : 0) {
+            try log.put("filler", String(repeating: "x", count: 100_000))
+        }
+        try log.put("filler", nil)
+        try log.expectEverywhere(["kept=new"])
+        away.start()
+        try away.waitReady()
+        try log.wait("it serves") {
+            let served = try log.read(from: away)
+            #expect(served?.contains("deleted=old") != true)
+            return served == ["kept=new"]
+        }
+        #expect(away.disk.paths.contains { $0.contains("snapshot-") } == needsSnapshot)
+        try Self.transfer(log, to: away)
+        try log.put("later", "1")
+        try log.expectEverywhere(["kept=new", "later=1"])
+        #expect(cluster.up.count == 3)
+    }
+
+    private static func transfer(_ log: Changelog, to target: Machine) throws {
+        let id = ReplicaID(node: target.id)
+        try log.wait("node \(target.id) leads") {
+            let leader = try log.leader()
+            _ = try log.inspect(leader) { (try? $0.replica.transferLeadership(to: id)) != nil }
+            return leader === target
+        }
+    }
+
+    @Test func `a replica that has not cleaned neither serves nor keeps leading`() throws {
+        let log = try Changelog(seed: 3, [:])
+        let stale = log.cluster.machine(3)
+        try log.put("deleted", "old")
+        try log.expectEverywhere(["deleted=old"])
+        try stale.stop()
+        try log.alter(Changelog.compacted.merging(["delete.retention.ms": "600000"]) { $1 })
+        try log.put("deleted", nil)
+        try log.wait("the tombstone's time runs") {
+            try log.state(of: log.leader()).cleanEverywhere == Offset(2)
+        }
+        stale.failRewrites(true)
+        stale.start()
+        try stale.waitReady()
+        try log.wait("it has caught up") {
+            #expect(try log.read(from: stale) == nil)
+            return try log.state(of: stale).isStale
+        }
+        try Self.transfer(log, to: stale)
+        #expect(try log.read(from: stale) == nil)
+        try log.wait("it hands over") { try log.leader() !== stale }
+        stale.failRewrites(false)
+        try log.expectEverywhere(["deleted"])
+    }
+
+    @Test func `a live replica that cannot clean holds the tombstones back`() throws {
+        let log = try Changelog(seed: 4)
+        let slow = log.cluster.machine(2)
+        slow.failRewrites(true)
+        try log.produce([("key", "old"), ("key", nil)])
+        log.run(8_000)
+        #expect(try log.read(from: slow) == ["key=old", "key"])
+        #expect(try log.read(from: log.cluster.machine(1)) == ["key"])
+        let metrics = try #require(slow.node).metrics.prometheusText()
+        #expect(metrics.contains("chronik_cleaner_pending_partitions 1\n"))
+        #expect(!metrics.contains("chronik_cleaner_failures_total 0\n"))
+        slow.failRewrites(false)
+        try log.expectEverywhere([])
+    }
+
+    @Test func `records stay in the active segment, and for the shortest lag`() throws {
+        let log = try Changelog(seed: 5, ["cleanup.policy": "compact", "retention.ms": "100"])
+        try log.produce([("key", "1"), ("key", "2")])
+        log.run(3_000)
+        #expect(try log.read(from: log.leader()) == ["key=1", "key=2"])
+        try log.alter(["segment.ms": "100", "min.compaction.lag.ms": "8000"])
+        log.run(4_000)
+        #expect(try log.read(from: log.leader()) == ["key=1", "key=2"])
+        try log.expectEverywhere(["key=2"])
+    }
+
+    @Test func `full segments are compacted although their records were in memory`() throws {
+        let log = try Changelog(seed: 6, ["cleanup.policy": "compact", "segment.bytes": "200"])
+        for n in 0..<9 { try log.put("key", "\(n)") }
+        try log.wait("all but the last segments are compacted") {
+            let records = try log.read(from: log.leader())
+            return records?.last == "key=8" && records?.contains("key=3") == false
+        }
+    }
+
+    @Test func `the policy changes in both directions, with what each refuses`() throws {
+        let log = try Changelog(seed: 7, [:])
+        try log.produce([(nil, "keyless"), ("key", "1"), ("key", "2")])
+        try log.alter(Changelog.compacted)
+        let refused = try log.produce([("key", "3"), (nil, "keyless")])
+        #expect(refused.errorCode == ErrorCode.invalidRecord.rawValue)
+        #expect(refused.recordErrors.map(\.batchIndex) == [1])
+        #expect(try log.deleteRecords(before: 1) == .policyViolation)
+        try log.expectEverywhere(["=keyless", "key=2"])
+
+        try log.alter(["cleanup.policy": "compact,delete"])
+        #expect(try log.deleteRecords(before: 1) == ErrorCode.none)
+        try log.expectEverywhere(["key=2"])
+
+        try log.alter(["cleanup.policy": "delete"])
+        try log.produce([("key", "3"), (nil, "keyless")])
+        log.run(3_000)
+        try log.expectEverywhere(["key=2", "key=3", "=keyless"])
+
+        try log.alter(["cleanup.policy": "compact,delete", "retention.ms": "100"])
+        try log.expectEverywhere([])
+    }
+
+    @Test func `an idempotent producer goes on after its records are gone and all restart`() throws
+    {
+        let log = try Changelog(seed: 8)
+        for sequence: Int32 in 0..<3 {
+            try log.produce([("key", "\(sequence)")], sequence: sequence)
+        }
+        try log.put("key", nil)
+        try log.expectEverywhere([])
+        for machine in log.cluster.machines { machine.kill() }
+        for machine in log.cluster.machines { machine.start() }
+        for machine in log.cluster.machines { try machine.waitReady() }
+        #expect(try log.produce([("key", "2")], sequence: 2).baseOffset == 2)
+        let skipping = try log.produce([("key", "4")], sequence: 4)
+        #expect(skipping.errorCode == ErrorCode.outOfOrderSequenceNumber.rawValue)
+        #expect(try log.produce([("key", "3")], sequence: 3).baseOffset == 4)
+        try log.expectEverywhere(["key=3"])
+    }
+
+    @Test func `nothing is compacted before feature level 2`() throws {
+        let log = try Changelog(seed: 9, [:]) { settings in
+            settings.broker.maxFeatureLevel = .initial
+            settings.broker.brokerConfigs = [
+                "log.cleanup.policy": "compact", "log.cleaner.max.compaction.lag.ms": "100",
+            ]
+        }
+        #expect(try log.alter(["cleanup.policy": "delete,compact"]) == .invalidConfig)
+        try log.produce([("key", "1"), ("key", "2")])
+        log.run(3_000)
+        for machine in log.cluster.machines {
+            #expect(try log.inspect(machine) { $0.log.sections[.compaction] == nil } == true)
+            try machine.stop()
+            machine.support(.level2)
+            machine.start()
+            try machine.waitReady()
+            if machine.id < 3 { log.run(1_000) }
+        }
+        try log.expectEverywhere(["key=2"])
+        // The broker's default does not reach its own topics.
+        let shard = try #require(log.cluster.machine(1).node).admin.shards[0]
+        let found = try log.cluster.perform { _ in await shard.readEach { $0.usesCompaction } }
+        #expect(found[MetadataService.partitionID] == false)
+    }
+
+    @Test func `a malformed request for cleaned offsets gets no response`() async {
+        let request = CleanedOffsets.request([4, 9] as [UInt64])
+        let response = await CleanedOffsets.serve(request, from: [])
+        let offsets = response.flatMap { CleanedOffsets.offsets(in: $0, count: 2) }
+        #expect(offsets == [Offset(-1), Offset(-1)])
+        for bad in [request.prefix(17), ByteSlice(request.array + [0]), ByteSlice([255, 255])] {
+            #expect(await CleanedOffsets.serve(bad, from: []) == nil)
+        }
+    }
+}

@@ -1,0 +1,134 @@
+import Bytes
+import KafkaProtocol
+import Platform
+import Testing
+
+@testable import LogStorage
+
+@Suite struct KeyMapTests {
+    @Test(arguments: [UInt32.max, 3, 0])
+    func `keys stay apart however their hashes collide`(hashMask: UInt32) {
+        var random = SeededGenerator(seed: UInt64(hashMask))
+        let map = KeyMap(limit: 6_000, hashMask: hashMask)
+        var model: [[UInt8]: Offset] = [:]
+        var refused = 0
+        for n in 0..<1_500 {
+            let key = (0..<random.below(9)).map { _ in UInt8(random.below(3)) }
+            if key.withUnsafeBytes({ map.put($0, at: Offset(Int64(n))) }) {
+                model[key] = Offset(Int64(n))
+            } else {
+                #expect(model[key] == nil)
+                refused += 1
+            }
+            #expect(key.withUnsafeBytes(map.offset(of:)) == model[key])
+        }
+        #expect(model.allSatisfy { $0.key.withUnsafeBytes(map.offset(of:)) == $0.value })
+        #expect(refused > 0 && model.count > 100 && map.count == model.count)
+        #expect(map.byteCount <= 6_000)
+    }
+
+    @Test func `an empty map takes one key that is larger than its memory`() {
+        let map = KeyMap(limit: 200)
+        let key = [UInt8](repeating: 1, count: 5_000)
+        #expect(key.withUnsafeBytes { map.put($0, at: Offset(4)) })
+        #expect(![UInt8]().withUnsafeBytes { map.put($0, at: Offset(5)) })
+        #expect(key.withUnsafeBytes(map.offset(of:)) == Offset(4))
+    }
+}
+
+@Suite struct CompactionStateTests {
+    private static func policy(
+        ratio: Double = 0.5,
+        minLag: Int64 = 0,
+        maxLag: Int64 = .max
+    ) -> CompactionPolicy {
+        CompactionPolicy(
+            minDirtyRatio: ratio,
+            minLag: minLag,
+            maxLag: maxLag,
+            deleteRetention: 1_000,
+            segmentAge: min(maxLag, 500)
+        )
+    }
+
+    private static func command(
+        _ upTo: Int64,
+        drop: Int64 = 0,
+        clean: Int64 = 0,
+        at time: Int64 = 0
+    ) -> CompactionCommand {
+        CompactionCommand(
+            upTo: Offset(upTo),
+            dropBefore: Offset(drop),
+            cleanEverywhere: Offset(clean),
+            time: time
+        )
+    }
+
+    @Test func `decisions move forward only, and stay within the log`() {
+        var state = CompactionState()
+        state.apply(Self.command(50, drop: 90, clean: 20, at: 7), logEnd: Offset(40))
+        #expect(state.upTo == Offset(40) && state.dropBefore == Offset(20))
+        let before = state
+        state.apply(Self.command(30, drop: -5, clean: 10, at: 9), logEnd: Offset(60))
+        #expect(state == before)
+        #expect(state.isStale && state.needsCleaning)
+    }
+
+    @Test func `tombstones never go early, and not much later, with a bounded state`() throws {
+        var state = CompactionState()
+        // At each millisecond, one more offset is clean everywhere.
+        for now: Int64 in 1...4_000 {
+            let drop = Self.policy().dropBefore(state: state, now: now).rawValue
+            state.apply(Self.command(now, drop: drop, clean: now, at: now), logEnd: Offset(now))
+            try #require(drop <= max(0, now - 1_000) && drop >= now - 1_150)
+            try #require(state.horizons.count <= CompactionState.maxHorizons)
+        }
+        (state.cleanedThrough, state.tombstonesDroppedBefore) = (Offset(3_000), Offset(2_000))
+        let bytes = state.encoded()
+        #expect(try CompactionState(decoding: bytes) == state)
+        for count in 0..<bytes.count {
+            #expect(throws: MalformedBytes.self) {
+                try CompactionState(decoding: bytes.prefix(count))
+            }
+        }
+    }
+
+    @Test func `the dirty ratio and both lags decide how far to compact`() throws {
+        // Four segments of one size, begun at 10,000, 11,000 and so on; their records at 100 later.
+        let log = try CompactedLog()
+        for _ in 0..<4 {
+            log.append(LogFixture.batch(timestamp: log.now + 100))
+            log.roll()
+            log.now += 1_000
+        }
+        func upTo(_ policy: CompactionPolicy, clean: Int64, limit: Int64 = 4) -> Int64 {
+            var state = CompactionState()
+            state.apply(Self.command(clean), logEnd: Offset(4))
+            return policy.upTo(log.log.segments, state: state, limit: Offset(limit), now: 14_000)
+                .rawValue
+        }
+        #expect(upTo(Self.policy(), clean: 1) == 4)
+        #expect(upTo(Self.policy(), clean: 1, limit: 3) == 3)
+        #expect(upTo(Self.policy(), clean: 2) == 2)
+        #expect(upTo(Self.policy(ratio: 0), clean: 3) == 4)
+        #expect(upTo(Self.policy(ratio: 1), clean: 0) == 0)
+        #expect(upTo(Self.policy(minLag: 1_900), clean: 0) == 3)
+        #expect(upTo(Self.policy(minLag: 1_901), clean: 0) == 2)
+        #expect(upTo(Self.policy(minLag: .max), clean: 0) == 0)
+        #expect(upTo(Self.policy(maxLag: 2_000), clean: 2) == 4)
+        #expect(upTo(Self.policy(maxLag: 2_001), clean: 2) == 2)
+    }
+
+    @Test(arguments: [-1, Int64.max])
+    func `records without a usable timestamp age from their writing`(timestamp: Int64) throws {
+        let log = try CompactedLog()
+        log.append(LogFixture.batch(timestamp: timestamp))
+        log.flush()
+        let found = [11_499, 11_500].map { now in
+            Self.policy(minLag: 1_000)
+                .upTo(log.log.segments, state: CompactionState(), limit: Offset(1), now: now)
+        }
+        #expect(found == [.zero, Offset(1)])
+    }
+}
