@@ -1,0 +1,65 @@
+import Platform
+import Simulator
+import Synchronization
+import Testing
+
+@testable import Broker
+
+/// The order and the pace of background work, in simulated time.
+@Suite struct StorageSchedulerTests {
+    private final class Steps: Sendable {
+        let done = Mutex<[(priority: StorageScheduler.Priority, time: Int64)]>([])
+    }
+
+    private let simulation = Simulation(seed: 1)
+    private let steps = Steps()
+
+    /// Runs jobs of steps of a megabyte each, on a scheduler per loop that share one budget.
+    private func run(
+        _ jobs: [(loop: Int, priority: StorageScheduler.Priority, steps: Int)],
+        stoppingAfter stop: Int64? = nil
+    ) -> [(priority: StorageScheduler.Priority, time: Int64)] {
+        let platform = SimulatedPlatform(simulation, host: "node", loopCount: 2)
+        defer { platform.end() }
+        let budget = DiskBudget(bytesPerSecond: 10_000_000)
+        let schedulers = platform.loops.map {
+            StorageScheduler(loop: $0, worker: platform.makeWorker(name: "segments"), budget: budget)
+        }
+        for job in jobs {
+            let (loop, scheduler) = (platform.loops[job.loop], schedulers[job.loop])
+            Task(executorPreference: loop) { [steps] in
+                for _ in 0..<job.steps {
+                    await scheduler.run(job.priority) {
+                        steps.done.withLock { $0.append((job.priority, loop.clock.monotonicNanoseconds)) }
+                        return ((), 1_000_000)
+                    }
+                }
+            }
+        }
+        if let stop {
+            _ = simulation.run(for: stop)
+            platform.loops[0].execute { schedulers[0].stop() }
+        }
+        _ = simulation.run(for: .seconds(10))
+        return steps.done.withLock { $0 }
+    }
+
+    @Test func `the loops of a node share one budget`() throws {
+        let done = run([(0, .cleaning, 10), (1, .scrubbing, 10)])
+        try #require(done.count == 20)
+        // Each loop may be one step ahead of what is paid for.
+        #expect((.milliseconds(1_700)...Int64.milliseconds(2_000)).contains(done[19].time - done[0].time))
+    }
+
+    @Test func `a repair goes before cleaning, and cleaning before scrubbing`() {
+        let done = run([(0, .scrubbing, 3), (0, .cleaning, 3), (0, .repair, 3)])
+        let last = StorageScheduler.Priority.allCases.compactMap { priority in
+            done.lastIndex { $0.priority == priority }
+        }
+        #expect(done.count == 9 && last == last.sorted())
+    }
+
+    @Test func `no step begins once the node stops`() {
+        #expect(run([(0, .cleaning, 10)], stoppingAfter: .milliseconds(250)).count == 3)
+    }
+}
