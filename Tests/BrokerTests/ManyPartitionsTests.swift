@@ -26,7 +26,11 @@ import WriteAheadLog
     @Test func `a round of flushes costs far less than a sync per partition`() throws {
         let cluster = try NodeCluster(1, seed: 1) {
             $0.cluster = nil
-            $0.wal = WALConfiguration(directory: "/data/wal", fileBytes: 1 << 20, totalBytes: 16 << 20)
+            $0.wal = WALConfiguration(
+                directory: "/data/wal",
+                fileBytes: 1 << 20,
+                totalBytes: 16 << 20
+            )
         }
         let machine = cluster.machine(1)
         try cluster.makeTopics(["t"], on: Array(repeating: [1], count: Self.count))

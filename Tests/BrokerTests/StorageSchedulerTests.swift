@@ -23,14 +23,20 @@ import Testing
         defer { platform.end() }
         let budget = DiskBudget(bytesPerSecond: 10_000_000)
         let schedulers = platform.loops.map {
-            StorageScheduler(loop: $0, worker: platform.makeWorker(name: "segments"), budget: budget)
+            StorageScheduler(
+                loop: $0,
+                worker: platform.makeWorker(name: "segments"),
+                budget: budget
+            )
         }
         for job in jobs {
             let (loop, scheduler) = (platform.loops[job.loop], schedulers[job.loop])
             Task(executorPreference: loop) { [steps] in
                 for _ in 0..<job.steps {
                     await scheduler.run(job.priority) {
-                        steps.done.withLock { $0.append((job.priority, loop.clock.monotonicNanoseconds)) }
+                        steps.done.withLock {
+                            $0.append((job.priority, loop.clock.monotonicNanoseconds))
+                        }
                         return ((), 1_000_000)
                     }
                 }
@@ -48,7 +54,11 @@ import Testing
         let done = run([(0, .cleaning, 10), (1, .scrubbing, 10)])
         try #require(done.count == 20)
         // Each loop may be one step ahead of what is paid for.
-        #expect((.milliseconds(1_700)...Int64.milliseconds(2_000)).contains(done[19].time - done[0].time))
+        #expect(
+            (.milliseconds(1_700)...Int64.milliseconds(2_000)).contains(
+                done[19].time - done[0].time
+            )
+        )
     }
 
     @Test func `a repair goes before cleaning, and cleaning before scrubbing`() {

@@ -24,7 +24,9 @@ def limited(tmp_path, monkeypatch):
 
     monkeypatch.setattr(subprocess, "Popen", with_few_files)
     # The WAL is smaller than what is written, so that partitions are flushed under load too.
-    broker = Broker(tmp_path / "data", "--set", "wal.total.bytes=16MiB", "--set", "wal.file.bytes=2MiB")
+    broker = Broker(
+        tmp_path / "data", "--set", "wal.total.bytes=16MiB", "--set", "wal.file.bytes=2MiB"
+    )
     yield broker.start()
     assert broker.stop() == 0, broker.log[-4_000:]
     shutil.rmtree(broker.data_dir)
