@@ -66,6 +66,11 @@ struct SegmentManifest {
 
     static func appending(_ new: [Segment], to segments: [Segment]) -> [Segment] {
         guard let first = new.first else { return segments }
+        if let last = segments.last, last.files !== first.files, last.nextOffset == first.nextOffset
+        {
+            // The flush has only sealed this segment, which a rewrite has replaced meanwhile.
+            return appending(Array(new.dropFirst()), to: segments)
+        }
         let kept = segments.last?.files === first.files ? segments.dropLast() : segments[...]
         precondition(
             kept.last?.nextOffset ?? first.baseOffset == first.baseOffset,

@@ -250,6 +250,26 @@ import Testing
         #expect(log.steps >= 16)
     }
 
+    @Test func `a flush may end after the segment that it sealed was rewritten`() async throws {
+        let log = try CompactedLog()
+        for value in ["old", "new"] { log.put("key", value) }
+        log.flush()
+        log.decide()
+        var late: FlushResult?
+        // The steps map, look for changes, and rewrite.
+        log.beforeStep = { [unowned log] in
+            guard log.steps == 3 else { return }
+            log.put("later", "value")
+            late = log.log.beginFlush(now: log.now, membership: ByteSlice())?.perform()
+        }
+        try await log.clean()
+        try log.log.finishFlush(#require(late))
+        log.flush()
+        try log.restart()
+        #expect(try log.offsets() == [1, 2])
+        #expect(log.log.segments.map(\.generation) == [1, 0])
+    }
+
     @Test func `damage ends the pass and replaces nothing`() async throws {
         let log = try CompactedLog()
         for n in 0..<10 { log.put("key", "\(n)") }
