@@ -62,7 +62,6 @@ actor PartitionShard: LoopActor {
         flusher = SegmentFlusher(
             loop: loop,
             scheduler: scheduler,
-            manager: manager,
             cache: cache,
             environment: environment
         )

@@ -3,6 +3,7 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
+import WriteAheadLog
 
 /// Moves committed batches of one loop's partitions from memory into segments, in rounds.
 ///
@@ -53,6 +54,8 @@ final class SegmentFlusher: @unchecked Sendable {
         var retryDelay = SegmentFlusher.firstRetry
         /// The WAL wants its space back, whoever else may need the entries.
         var mustRelease = false
+        /// Its last flush failed, and not for lack of space.
+        var hasFailed = false
         /// Callers that wait for the next flush, and for the running one.
         var waiting: [FetchSignal] = []
         var waitingInRound: [FetchSignal] = []
@@ -62,7 +65,6 @@ final class SegmentFlusher: @unchecked Sendable {
 
     private let loop: EventLoop
     private let scheduler: StorageScheduler
-    private let manager: RaftReplicaManager
     private let cache: TailCache
     private let environment: ShardEnvironment
     private let limiter: LogLimiter
@@ -82,13 +84,11 @@ final class SegmentFlusher: @unchecked Sendable {
     init(
         loop: EventLoop,
         scheduler: StorageScheduler,
-        manager: RaftReplicaManager,
         cache: TailCache,
         environment: ShardEnvironment
     ) {
         self.loop = loop
         self.scheduler = scheduler
-        self.manager = manager
         self.cache = cache
         self.environment = environment
         retained = RetainedEntries(
@@ -118,7 +118,7 @@ final class SegmentFlusher: @unchecked Sendable {
         guard let entry = entries[partition.groupID] else { return }
         reportMemory()
         if partition.log.unflushedBytes >= Self.flushBytes { request(entry) }
-        if isDiskFull || partition.replica.cannotRelease { holdBack(entry) }
+        if isDiskFull || entry.hasFailed { updatePressure(entry) }
         if cache.isOverBudget(without: flushingBytes) { flushLargest() }
     }
 
@@ -245,14 +245,12 @@ final class SegmentFlusher: @unchecked Sendable {
             work.append(flush)
             bytes += flush.byteCount
         }
-        manager.reportRelief()
         guard !work.isEmpty else { return }
         let began = loop.clock.monotonicNanoseconds
         scheduler.flush(FlushRound(work)) { [self, members] results in
             let duration = (loop.clock.monotonicNanoseconds - began) / Int64(members.count)
             for (entry, result) in zip(members, results) { finish(entry, result, duration) }
             reportMemory()
-            manager.reportRelief()
             // No commit may follow that would see it.
             if cache.isOverBudget(without: flushingBytes) { flushLargest() }
             planRounds()
@@ -283,9 +281,9 @@ final class SegmentFlusher: @unchecked Sendable {
         finishWaiting(entry)
         truncateRaftLog(entry)
         if probe === entry { endDiskFull() }
-        holdBack(entry)
+        updatePressure(entry)
         // It commits nothing, so nothing else would ask again.
-        if entry.partition.replica.isHeldBack, entry.state == .idle {
+        if entry.partition.replica.flushPressure >= .segmentDiskFull, entry.state == .idle {
             backOff(entry, Self.firstRetry)
         }
     }
@@ -302,10 +300,10 @@ final class SegmentFlusher: @unchecked Sendable {
         }
         enter(.idle, entry)
         entry.retryDelay = Self.firstRetry
-        entry.partition.replica.cannotRelease = false
+        entry.hasFailed = false
         truncateRaftLog(entry)
         if probe === entry { endDiskFull() }
-        holdBack(entry)
+        updatePressure(entry)
         let hasDropped = entry.partition.log.applyDeferredRetention(
             now: loop.clock.wallMilliseconds
         )
@@ -344,7 +342,8 @@ final class SegmentFlusher: @unchecked Sendable {
         }
         finishWaiting(entry)
         guard error.reason == .noSpace else {
-            entry.partition.replica.cannotRelease = true
+            entry.hasFailed = true
+            updatePressure(entry)
             // A disk that takes long to fail would keep the worker from all others.
             backOff(entry, max(entry.retryDelay, min(10 * duration, .seconds(60))))
             if probe === entry { endDiskFull() }
@@ -372,7 +371,7 @@ final class SegmentFlusher: @unchecked Sendable {
         probe = nil
         environment.budget.setStuck(false)
         for entry in entries.values.sorted(by: { $0.partition.groupID < $1.partition.groupID }) {
-            if entry.partition.replica.isHeldBack { holdBack(entry) }
+            if entry.partition.replica.flushPressure == .segmentDiskFull { updatePressure(entry) }
             if entry.state == .waitingForSpace { enter(.queued(.everything), entry) }
         }
         recoveryLimiter.limited { _ in
@@ -382,13 +381,18 @@ final class SegmentFlusher: @unchecked Sendable {
 
     /// While segments cannot be written, a replica takes in no more than is written at once: it would
     /// be in memory for as long.
-    private func holdBack(_ entry: Entry) {
+    private func updatePressure(_ entry: Entry) {
         let (log, replica) = (entry.partition.log, entry.partition.replica)
         // A snapshot has taken the place of what could not be written.
-        if log.unflushedBytes == 0 { replica.cannotRelease = false }
+        if log.unflushedBytes == 0 { entry.hasFailed = false }
         let isMuch = log.unflushedBytes >= Self.flushBytes
-        // On a full disk all of them wait, and together hold more than each may.
-        let lacksSpace = isDiskFull && !replica.usesReserve && (isMuch || cache.isOverBudget)
-        replica.isHeldBack = lacksSpace || (replica.cannotRelease && isMuch)
+        if entry.hasFailed && isMuch {
+            replica.flushPressure = .flushBlocked
+        } else if isDiskFull && (isMuch || cache.isOverBudget) {
+            // On a full disk all of them wait, and together hold more than each may.
+            replica.flushPressure = .segmentDiskFull
+        } else {
+            replica.flushPressure = entry.hasFailed ? .flushFailing : .normal
+        }
     }
 }

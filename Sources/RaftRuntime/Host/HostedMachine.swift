@@ -1,6 +1,7 @@
 import Bytes
 import Platform
 import Raft
+import WriteAheadLog
 
 /// A state machine in memory, whose state the host keeps in images on the disk.
 ///
@@ -87,7 +88,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
             isWriting = false
             switch result {
             case .success:
-                replica.cannotRelease = false
+                replica.flushPressure = .normal
                 replica.truncatePrefix(through: index)
                 finish(.success(index))
             case .failure(let error): failed(error, replica)
@@ -97,13 +98,13 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
 
     /// The other groups must not wait for the log's files: what this one needs of them is moved.
     private func failed(_ error: any Error, _ replica: PartitionReplica) {
-        if !replica.cannotRelease {
+        if replica.flushPressure == .normal {
             Logger("raft").error(
                 "the state of a group could not be written",
                 ["group": "\(group)", "error": "\(error)"]
             )
         }
-        replica.cannotRelease = true
+        replica.flushPressure = .flushFailing
         finish(.failure(.snapshotFailed("\(error)")))
     }
 

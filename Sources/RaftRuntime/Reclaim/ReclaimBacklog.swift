@@ -27,6 +27,8 @@ final class ReclaimBacklog: @unchecked Sendable {
     /// Bytes of entries that were written again since the backlog was last empty.
     private var movedBytes = 0
     private var isAdvanceScheduled = false
+    /// Some group has got on since the last report.
+    private var hasProgress = false
     private var retryTimer: LoopTimer?
 
     init(_ manager: RaftReplicaManager) { self.manager = manager }
@@ -54,6 +56,13 @@ final class ReclaimBacklog: @unchecked Sendable {
         // At once: the pin that has kept its files so far may be removed next.
         report(oldestNeededFile)
         rewriteStates(of: [storage])
+        scheduleAdvance()
+    }
+
+    /// Counts as progress even if the head still waits, since groups may be flushed in any order.
+    func logWasTruncated() {
+        guard !groups.isEmpty else { return }
+        hasProgress = true
         scheduleAdvance()
     }
 
@@ -103,7 +112,6 @@ final class ReclaimBacklog: @unchecked Sendable {
     }
 
     private func advance() {
-        var hasAdvanced = false
         while let file = groups.keys.min(), let storage = groups[file]?.last {
             let isHere = replica(of: storage) != nil || manager.removed[storage.group] === storage
             let needed = isHere ? storage.oldestFile : .max
@@ -114,10 +122,12 @@ final class ReclaimBacklog: @unchecked Sendable {
             groups[file]?.removeLast()
             if groups[file]?.isEmpty == true { groups[file] = nil }
             if needed < target { groups[needed, default: []].append(storage) }
-            hasAdvanced = true
+            hasProgress = true
         }
         if groups.isEmpty { movedBytes = 0 } else { scheduleRetry() }
-        if hasAdvanced { report(oldestNeededFile) }
+        guard hasProgress else { return }
+        hasProgress = false
+        report(oldestNeededFile)
     }
 
     private func moveEntries(of storage: WALRaftStorage) {

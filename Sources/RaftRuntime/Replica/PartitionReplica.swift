@@ -42,17 +42,8 @@ public final class PartitionReplica: @unchecked Sendable {
 
     /// The column of `WritePressure`'s table that applies to the entries it gets from a leader.
     package var writeKind = WriteKind.replication
-    package var usesReserve: Bool { writeKind == .metadata }
-    package var flushPressure: WritePressure {
-        if cannotRelease { return isHeldBack ? .flushBlocked : .flushFailing }
-        return isHeldBack ? .segmentDiskFull : .normal
-    }
-    /// What is applied cannot be made durable elsewhere for now.
-    ///
-    /// Then committed entries are moved out of the WAL's oldest files, too.
-    package var cannotRelease = false
-    /// It takes no entries from a leader for now.
-    package var isHeldBack = false
+    /// Set by whoever makes its applied entries durable outside the log, while that fails.
+    package var flushPressure = WritePressure.normal
 
     // MARK: What the manager keeps here
 
@@ -286,12 +277,13 @@ public final class PartitionReplica: @unchecked Sendable {
     package func truncatePrefix(through index: LogIndex) {
         // One that has left this node may learn late of what was written before; its log is gone.
         guard !isStopped else { return }
+        let first = storage.firstIndex
         storage.truncatePrefix(through: min(index, node.applied))
         while memberships.count > 1, memberships[1].index <= storage.base.index {
             memberships.removeFirst()
         }
         if storage.hasPending { manager.markDirty(self) }
-        manager.reclaimBacklog.scheduleAdvance()
+        if storage.firstIndex > first { manager.reclaimBacklog.logWasTruncated() }
     }
 
     /// Has the entries written again, and so moved out of the WAL's oldest files, if they cannot leave
@@ -300,7 +292,8 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Entries that too few replicas are there to commit, or that the state machine cannot make
     /// durable, would keep those files, and with them all that is written after by other groups.
     func moveEntries(outOfFilesBelow file: UInt64, within room: inout Int) {
-        guard cannotRelease || hasFailed || storage.firstIndex > node.commit else { return }
+        let cannotFlush = flushPressure == .flushFailing || flushPressure == .flushBlocked
+        guard cannotFlush || hasFailed || storage.firstIndex > node.commit else { return }
         if storage.moveEntries(outOfFilesBelow: file, within: &room) { manager.markDirty(self) }
     }
 

@@ -7,13 +7,11 @@ extension RaftReplicaManager {
     /// Moves what the groups need out of the WAL files below `file`.
     ///
     /// `report` gets the oldest file that they may still need, at most `file`: at once, and whenever
-    /// a group has left a file. It replaces the `report` of earlier calls.
+    /// a group has got on. It replaces the `report` of earlier calls.
     package func reclaim(below file: UInt64, report: @escaping (UInt64) -> Void) {
         precondition(loop.isCurrent, "WAL files reclaimed outside the loop")
         reclaimBacklog.reclaim(below: file, report: report)
     }
-
-    package func reportRelief() { reclaimBacklog.scheduleAdvance() }
 
     /// What the WAL and this loop's memory allow.
     func admission(of kind: WriteKind) -> WriteAdmission {
