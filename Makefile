@@ -132,10 +132,12 @@ test-upgrade: setup-tests build build-sim ## a rolling upgrade from release 0.1.
 	old=$${CHRONIK_OLD_SERVER:-$$(scripts/build-release 8fc4309)} && \
 		CHRONIK_OLD_SERVER=$$old $(PYTEST) -m upgrade Tests/Cluster
 
-test-embedding: setup ## a package of its own that has nothing but the product Raft
-	swift build --disable-index-store -debug-info-format none --package-path Tests/EmbeddingProbe \
-		--scratch-path .build/embedding --product embedding-probe
-	folder=$$(mktemp -d) && .build/embedding/debug/embedding-probe $$folder && rm -r $$folder
+test-embedding: setup ## a package of its own that embeds the library and brings a log storage
+	for probe in embedding-probe storage-probe; do \
+		swift build --disable-index-store -debug-info-format none --package-path Tests/EmbeddingProbe \
+			--scratch-path .build/embedding --product $$probe && \
+		folder=$$(mktemp -d) && .build/embedding/debug/$$probe $$folder && rm -r $$folder || exit 1; \
+	done
 
 # Other tasks
 

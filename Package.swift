@@ -165,7 +165,10 @@ let package = Package(
         tests("WriteAheadLogTests", ["Bytes", "Platform", "WriteAheadLog", "Simulator"]),
         tests(
             "RaftRuntimeTests",
-            ["Bytes", "Platform", "Raft", "WriteAheadLog", "RaftRuntime", "Simulator"]
+            [
+                "Bytes", "Platform", "Raft", "WriteAheadLog", "RaftRuntime", "RaftTesting",
+                "Simulator",
+            ]
         ),
         tests(
             "RaftTransportTests",

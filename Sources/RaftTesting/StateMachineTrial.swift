@@ -23,6 +23,10 @@ public struct StateMachineTrial<Machine: StateMachine>: Sendable {
     public var commands = 200
     /// Every so many commands, on average, something fails or a log is compacted; 0: never.
     public var commandsPerFault = 8
+    /// Gives each replica a storage of yours in place of the host's write-ahead log.
+    ///
+    /// It is reopened after every power cut. One that cannot be reopened survives them whole.
+    public var storage: RaftLogStorageFixture?
 
     let make: @Sendable () -> Machine
     let command: @Sendable (UInt64) -> ByteSlice

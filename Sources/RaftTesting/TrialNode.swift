@@ -20,17 +20,20 @@ final class TrialNode<Machine: StateMachine>: @unchecked Sendable {
     private var platform: SimulatedPlatform?
     private(set) var group: Group?
     private(set) var failure: RaftHostError?
-    private var wasCreated = false
+    private let fixture: RaftLogStorageFixture?
+    private var instance: StorageInstance?
 
     init(
         _ id: ReplicaID,
         _ simulation: Simulation,
         addresses: [ReplicaID: String],
+        fixture: RaftLogStorageFixture? = nil,
         make: @escaping @Sendable () -> ObservedMachine<Machine>
     ) {
         self.id = id
         self.simulation = simulation
         self.addresses = addresses
+        self.fixture = fixture
         self.make = make
         disk = SimulatedFileSystem(simulation)
     }
@@ -64,18 +67,35 @@ final class TrialNode<Machine: StateMachine>: @unchecked Sendable {
         do throws(RaftHostError) {
             let host = try await RaftHost.open(configuration, on: threads)
             try host.setPeers(addresses)
-            // Before it was durable nobody heard of it.
-            let isKnown = await host.dormantGroups.contains(Self.group)
-            group =
-                isKnown
-                ? try await host.openGroup(Self.group, stateMachine: make)
-                : try await host.createGroup(
-                    Self.group,
-                    voters: addresses.keys.sorted(),
-                    stateMachine: make
-                )
+            group = try await startGroup(in: host, on: platform.loops[0])
         } catch {
             if platform.isOn { failure = error }
+        }
+    }
+
+    private func startGroup(
+        in host: RaftHost,
+        on loop: EventLoop
+    ) async throws(RaftHostError) -> Group {
+        // Before it was durable nobody heard of it.
+        let isKnown = await host.dormantGroups.contains(Self.group)
+        let (id, voters) = (Self.group, addresses.keys.sorted())
+        guard let storage = try openStorage(on: loop) else {
+            if isKnown { return try await host.openGroup(id, stateMachine: make) }
+            return try await host.createGroup(id, voters: voters, stateMachine: make)
+        }
+        if isKnown { return try await host.openGroup(id, storage: storage, stateMachine: make) }
+        return try await host.createGroup(id, voters: voters, storage: storage, stateMachine: make)
+    }
+
+    private func openStorage(on loop: EventLoop) throws(RaftHostError) -> TrialStorage? {
+        guard let fixture else { return nil }
+        do {
+            let opened = try instance?.reopenAfterCrash?() ?? instance ?? fixture.make()
+            instance = opened
+            return TrialStorage(opened.storage, on: loop)
+        } catch {
+            throw .storage("the storage could not be opened: \(error)")
         }
     }
 

@@ -35,7 +35,9 @@ final class TrialWorld<Machine: StateMachine> {
         let (make, ledger) = (trial.make, ledger)
         for id in ids {
             nodes.append(
-                Node(id, simulation, addresses: addresses) { ObservedMachine(make(), ledger) }
+                Node(id, simulation, addresses: addresses, fixture: trial.storage) {
+                    ObservedMachine(make(), ledger)
+                }
             )
         }
     }

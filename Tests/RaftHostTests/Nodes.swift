@@ -11,16 +11,29 @@ final class Nodes {
     private let folder = Folder()
     private var hosts: [ReplicaID: RaftHost] = [:]
     private var groups: [ReplicaID: RaftGroup<MemoryStateMachine>] = [:]
+    /// Of the nodes whose log is not in their host's write-ahead log.
+    private let journals: [ReplicaID: Journal]
 
-    init(_ count: Int) async throws {
+    init(_ count: Int, withOwnStorage own: [UInt64] = []) async throws {
+        journals = Dictionary(uniqueKeysWithValues: own.map { (ReplicaID($0), Journal()) })
         let voters = (1...count).map { ReplicaID(UInt64($0)) }
         for id in voters {
             let host = try await open(id)
-            groups[id] = try await host.createGroup(Self.id, voters: voters) {
-                MemoryStateMachine()
-            }
+            groups[id] =
+                if let journal = journals[id] {
+                    try await host.createGroup(
+                        Self.id,
+                        voters: voters,
+                        storage: JournalStorage(journal),
+                        stateMachine: Self.make
+                    )
+                } else {
+                    try await host.createGroup(Self.id, voters: voters, stateMachine: Self.make)
+                }
         }
     }
+
+    private static let make: @Sendable () -> MemoryStateMachine = { MemoryStateMachine() }
 
     var ids: [ReplicaID] { groups.keys.sorted() }
 
@@ -41,7 +54,17 @@ final class Nodes {
     }
 
     func start(_ id: ReplicaID) async throws {
-        groups[id] = try await open(id).openGroup(Self.id) { MemoryStateMachine() }
+        let host = try await open(id)
+        groups[id] =
+            if let journal = journals[id] {
+                try await host.openGroup(
+                    Self.id,
+                    storage: JournalStorage(journal),
+                    stateMachine: Self.make
+                )
+            } else {
+                try await host.openGroup(Self.id, stateMachine: Self.make)
+            }
     }
 
     func stop(_ id: ReplicaID) async throws {
@@ -56,7 +79,17 @@ final class Nodes {
 
     func join() async throws -> ReplicaID {
         let id = ReplicaID((hosts.keys.map(\.rawValue).max() ?? 0) + 1)
-        groups[id] = try await open(id).joinGroup(Self.id) { MemoryStateMachine() }
+        let host = try await open(id)
+        groups[id] =
+            if let journal = journals[id] {
+                try await host.joinGroup(
+                    Self.id,
+                    storage: JournalStorage(journal),
+                    stateMachine: Self.make
+                )
+            } else {
+                try await host.joinGroup(Self.id, stateMachine: Self.make)
+            }
         return id
     }
 

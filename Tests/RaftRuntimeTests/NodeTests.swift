@@ -58,7 +58,7 @@ import WriteAheadLog
         try cluster.createGroup()
         try cluster.write(1, "a", "1")
         let node = try cluster.leader()
-        let storage = try #require(node.replica()?.storage)
+        let storage = try #require(node.replica()?.walStorage)
         let index = storage.lastIndex
         let position = try #require(storage.window[index].position)
         for _ in 0..<100 where node.wal?.oldestFile == position.file {
@@ -72,7 +72,7 @@ import WriteAheadLog
         #expect(node.wal?.oldestFile != position.file)
         try node.on { replica in
             guard let replica else { return }
-            node.manager(of: 1).fetch(index...index, [position], for: replica)
+            node.manager(of: 1).fetch(index...index, [position], into: storage, for: replica)
         }
         cluster.run(100)
         #expect(node.failures.isEmpty && node.replica()?.hasFailed == false)

@@ -77,7 +77,7 @@ import WriteAheadLog
             try busy.propose(set("\(number)", bytes: 2_000))
             machine.settle()
         }
-        #expect(idle.storage.oldestFile == 1)
+        #expect(idle.walStorage?.oldestFile == 1)
         let wanted: UInt64 = 3
         var needed: [UInt64] = []
         idle.script.onReleaseWanted = { idle.truncatePrefix(through: idle.info.applied) }
@@ -143,7 +143,7 @@ import WriteAheadLog
         }
         busy.script.onReleaseWanted = { busy.truncatePrefix(through: busy.info.applied) }
         let wanted: UInt64 = 3
-        #expect(stuck.storage.oldestFile < wanted)
+        #expect(try #require(stuck.walStorage).oldestFile < wanted)
         var needed: [UInt64] = []
         replicas.manager.reclaim(below: wanted) { needed.append($0) }
         machine.settle()

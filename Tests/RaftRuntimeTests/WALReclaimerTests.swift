@@ -33,7 +33,7 @@ import WriteAheadLog
             RaftPayload(MemoryStateMachine.Command.set(key: "k", value: value).encoded)
         )
         machine.settle()
-        return try #require(replica.storage.window[index].position).file
+        return try #require(replica.walStorage?.window[index].position).file
     }
 
     private func flush(_ replica: PartitionReplica) {
@@ -49,7 +49,8 @@ import WriteAheadLog
         for (place, replica) in groups.enumerated() {
             while try write(to: replica) <= UInt64(place + 1) {}
         }
-        #expect(groups.map(\.storage.oldestEntryFile) == (1...count).map { UInt64($0) })
+        let files = groups.compactMap { $0.walStorage?.oldestEntryFile }
+        #expect(files == (1...count).map { UInt64($0) })
         return groups
     }
 

@@ -53,7 +53,7 @@ extension MetadataService {
         // One that began in this life, or has acknowledged nothing yet, knows of no promise if it has
         // heard the asking node with this directory alone. It may wait for that node's voice, so
         // without a leader it must not wait to answer.
-        let isEmpty = isNew || partition.replica.storage.isAsFounded
+        let isEmpty = isNew || partition.replica.walStorage?.isAsFounded == true
         if isEmpty && newDirectories[node] == directoryID && leader == nil
             && pipeline.committed.brokers.isEmpty
         {

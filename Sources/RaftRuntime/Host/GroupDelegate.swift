@@ -15,6 +15,8 @@ final class GroupDelegate<Machine: StateMachine>: ReplicaDelegate {
         watch.changed(leader, term)
     }
 
+    func entriesApplied(by replica: PartitionReplica) { hosted.compactIfDue() }
+
     func releaseWanted(by replica: PartitionReplica) { hosted.compact() }
 
     func replica(_ replica: PartitionReplica, failedWith error: any Error) {

@@ -5,10 +5,11 @@ import WriteAheadLog
 
 /// The directory of a host; every call blocks.
 ///
-///     lock              held while a host has the directory
-///     node              whose it is
-///     log/              the write-ahead log of all groups
-///     groups/<n>.image  the last ``GroupImage`` of each group that has one
+///     lock                 held while a host has the directory
+///     node                 whose it is
+///     log/                 the write-ahead log
+///     groups/<n>.image     the last ``GroupImage`` of each group that has one
+///     groups/<n>.external  empty; the group's log is in a storage of the program
 struct HostFiles: Sendable {
     let files: FileSystem
     let directory: String
@@ -77,6 +78,28 @@ struct HostFiles: Sendable {
         try files.replaceAtomically(path(of: group), with: image.encoded())
     }
 
+    private static let externalSuffix = ".external"
+
+    func markExternal(_ group: UInt64) throws(RaftHostError) {
+        let path = "\(directory)/groups/\(group)\(Self.externalSuffix)"
+        do {
+            try files.replaceAtomically(path, with: ByteSlice())
+        } catch {
+            throw .storage("\(error)")
+        }
+    }
+
+    func externalGroups() throws(RaftHostError) -> Set<UInt64> {
+        do {
+            let marks = try files.list(directory + "/groups").filter {
+                $0.hasSuffix(Self.externalSuffix)
+            }
+            return Set(marks.compactMap { UInt64($0.dropLast(Self.externalSuffix.count)) })
+        } catch {
+            throw .storage("\(error)")
+        }
+    }
+
     private func path(of group: UInt64) -> String { "\(directory)/groups/\(group).image" }
 }
 
@@ -96,6 +119,7 @@ final class OpenedLog: @unchecked Sendable {
     let lock: HeldLock
     let wal: GroupCommitWAL
     let recovered: RecoveredGroups
+    let externalGroups: Set<UInt64>
 
     init(
         _ configuration: RaftHostConfiguration,
@@ -114,6 +138,7 @@ final class OpenedLog: @unchecked Sendable {
                     + "remove the file \"node\""
             )
         }
+        externalGroups = try files.externalGroups()
         let recovered = RecoveredGroups(replica: configuration.node)
         do {
             wal = try GroupCommitWAL.open(

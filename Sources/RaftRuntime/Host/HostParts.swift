@@ -102,28 +102,13 @@ struct Started<Machine: StateMachine>: Sendable {
 
 /// One group on its way from the log to its loop.
 struct GroupStart: Sendable {
-    private let id: UInt64
-    private let origin: HostedGroups.Origin
-    private let storage: LoopConfined<WALRaftStorage>
-    private let image: GroupImage?
-    private let files: HostFiles
-    private let worker: Worker
-
-    init(
-        _ id: UInt64,
-        _ origin: HostedGroups.Origin,
-        _ storage: LoopConfined<WALRaftStorage>,
-        _ image: GroupImage?,
-        _ files: HostFiles,
-        _ worker: Worker
-    ) {
-        self.id = id
-        self.origin = origin
-        self.storage = storage
-        self.image = image
-        self.files = files
-        self.worker = worker
-    }
+    let id: UInt64
+    let storage: LoopConfined<any ReplicaStorage>
+    let image: GroupImage?
+    let files: HostFiles
+    let worker: Worker
+    /// For a group that is not in the WAL.
+    let budget: LogBudget?
 
     /// Runs on the loop of the group.
     func run<Machine: StateMachine>(
@@ -142,7 +127,8 @@ struct GroupStart: Sendable {
             group: id,
             files: files,
             worker: worker,
-            loop: manager.loop
+            loop: manager.loop,
+            budget: budget
         )
         let replica: PartitionReplica
         do {
@@ -160,7 +146,7 @@ struct GroupStart: Sendable {
 
     private func bringBack(
         _ machine: some StateMachine,
-        _ storage: WALRaftStorage
+        _ storage: any ReplicaStorage
     ) throws(RaftHostError) {
         let base = image?.metadata ?? storage.base
         do {

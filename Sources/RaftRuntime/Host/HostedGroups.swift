@@ -11,6 +11,8 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
     let reclaimer: WALReclaimer
     private let node: ReplicaID
     private let recovered: RecoveredGroups
+    /// The groups that ran on a storage of the program before this host was opened.
+    private let externalGroups: Set<UInt64>
     private let managers: [RaftReplicaManager]
     private var started: Set<UInt64> = []
     private(set) var watches: [(watch: LeaderWatch, loop: EventLoop)] = []
@@ -28,6 +30,7 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
     ) {
         self.node = node
         recovered = log.recovered
+        externalGroups = log.externalGroups
         self.managers = managers
         home = managers[0].loop
         reclaimer = WALReclaimer(wal: log.wal, managers: managers, logger: Logger("raft"))
@@ -38,7 +41,7 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
         managers[Int(group % UInt64(managers.count))]
     }
 
-    var dormant: [UInt64] { recovered.groups }
+    var dormant: [UInt64] { externalGroups.subtracting(started).union(recovered.groups).sorted() }
 
     // MARK: Starting a group
 
@@ -49,51 +52,70 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
         case known
     }
 
-    /// Takes a group's log, to start it from; must end with ``ended(_:_:)`` or ``putBack(_:)``.
+    /// Takes a group's log, to start it from; must end with ``ended(_:_:)`` or ``putBack(_:_:_:)``.
     func begin(
         _ group: UInt64,
-        _ origin: Origin
-    ) -> Result<LoopConfined<WALRaftStorage>, RaftHostError> {
-        guard !isClosed else { return .failure(.closed) }
-        let isKnown = recovered.has(group)
-        guard !started.contains(group) else { return .failure(.groupExists(group)) }
-        let storage: WALRaftStorage
+        _ origin: Origin,
+        external: ExternalLogStorage?
+    ) throws(RaftHostError) -> LoopConfined<any ReplicaStorage> {
+        try check(group, origin, isExternal: external != nil)
+        let storage: any ReplicaStorage
+        if let external { storage = external } else { storage = try walStorage(of: group, origin) }
+        started.insert(group)
+        startsUnderWay += 1
+        return LoopConfined(storage)
+    }
+
+    private func check(_ group: UInt64, _ origin: Origin, isExternal: Bool) throws(RaftHostError) {
+        guard !isClosed else { throw .closed }
+        guard !started.contains(group) else { throw .groupExists(group) }
+        let isInWAL = recovered.has(group)
+        let isKnown = isInWAL || externalGroups.contains(group)
         switch origin {
         case .new(let voters):
-            guard !isKnown else { return .failure(.groupExists(group)) }
+            guard !isKnown else { throw .groupExists(group) }
             guard voters.contains(node) else {
-                return .failure(
-                    .invalidConfiguration("node \(node) makes a group it does not belong to")
+                throw .invalidConfiguration("node \(node) makes a group it does not belong to")
+            }
+        case .joining:
+            guard !isKnown else { throw .groupExists(group) }
+        case .known:
+            guard isKnown else { throw .unknownGroup(group) }
+            guard isInWAL != isExternal else {
+                throw .invalidConfiguration(
+                    isInWAL
+                        ? "group \(group) is in the host's write-ahead log; open it without a storage"
+                        : "group \(group) has a storage of its own; open it with that storage"
                 )
             }
-            storage = .bootstrapped(group: group, membership: Membership(voters: voters))
-        case .joining:
-            guard !isKnown else { return .failure(.groupExists(group)) }
-            storage = .joining(group: group)
+        }
+    }
+
+    private func walStorage(
+        of group: UInt64,
+        _ origin: Origin
+    ) throws(RaftHostError) -> WALRaftStorage {
+        switch origin {
+        case .new(let voters):
+            return .bootstrapped(group: group, membership: Membership(voters: voters))
+        case .joining: return .joining(group: group)
         case .known:
-            guard isKnown else { return .failure(.unknownGroup(group)) }
             do {
-                storage = try recovered.storage(
-                    of: group,
-                    membership: Membership(),
-                    isNew: false
-                )
+                return try recovered.storage(of: group, membership: Membership(), isNew: false)
             } catch {
                 // The reclaimer may be waiting for this group, which can be rewritten now.
                 if let file = recovered.oldestFiles[group] { reclaimer.pin(group, from: file) }
-                return .failure(.groupLost(group, error.description))
+                throw .groupLost(group, error.description)
             }
         }
-        started.insert(group)
-        startsUnderWay += 1
-        return .success(LoopConfined(storage))
     }
 
-    /// Nothing was done with the group's log: it can be opened another time.
-    func putBack(_ storage: LoopConfined<WALRaftStorage>, _ origin: Origin) {
-        let storage = storage.value
-        if case .known = origin { recovered.putBack(storage) }
-        started.remove(storage.group)
+    /// No replica was started on the group's log: it can be opened another time.
+    func putBack(_ group: UInt64, _ storage: LoopConfined<any ReplicaStorage>, _ origin: Origin) {
+        if case .known = origin, let log = storage.value as? WALRaftStorage {
+            recovered.putBack(log)
+        }
+        started.remove(group)
         startEnded()
     }
 

@@ -22,8 +22,18 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
     /// Why what is installed is not there yet.
     private var obstacle: FileError?
     private var waiting: [Completion] = []
+    /// `nil` for a group in the WAL.
+    private var budget: LogBudget?
 
-    init(_ machine: Machine, group: UInt64, files: HostFiles, worker: Worker, loop: EventLoop) {
+    init(
+        _ machine: Machine,
+        group: UInt64,
+        files: HostFiles,
+        worker: Worker,
+        loop: EventLoop,
+        budget: LogBudget?
+    ) {
+        self.budget = budget
         self.machine = machine
         self.group = group
         self.files = files
@@ -35,7 +45,10 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
 
     var lastApplied: LogIndex { machine.lastApplied }
 
-    func apply(_ entry: RaftEntry) -> ByteSlice { machine.apply(entry) }
+    func apply(_ entry: RaftEntry) -> ByteSlice {
+        budget?.applied(entry.byteCount)
+        return machine.apply(entry)
+    }
 
     func canApply(_ entry: RaftEntry) -> Bool { machine.canApply(entry) }
 
@@ -48,6 +61,17 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
     }
 
     // MARK: Compaction
+
+    func compactIfDue() {
+        if !isWriting, budget?.takeDueCompaction() == true { compact() }
+    }
+
+    /// Whether the log has space for a proposal; if not, it is compacted.
+    func admitsProposal() -> Bool {
+        guard budget?.isExhausted == true else { return true }
+        compact()
+        return false
+    }
 
     /// Makes what is applied durable, then drops the log up to there; `completion` gets where the
     /// log starts after.
@@ -84,13 +108,16 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
             return failed(error, replica)
         }
         isWriting = true
+        let bytes = budget?.bytes ?? 0
         write(image) { [self] result in
             isWriting = false
             switch result {
             case .success:
                 replica.flushPressure = .normal
                 replica.truncatePrefix(through: index)
+                budget?.compacted(bytes)
                 finish(.success(index))
+                compactIfDue()
             case .failure(let error): failed(error, replica)
             }
         }
@@ -154,6 +181,7 @@ final class HostedMachine<Machine: StateMachine>: StateMachine, @unchecked Senda
                 return completion(.failure(error))
             }
             isInstalling = false
+            budget?.compacted(.max)
             completion(Result { try image.bringBack(machine) })
             finish(.success(image.metadata.index))
         }

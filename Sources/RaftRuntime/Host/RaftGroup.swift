@@ -51,9 +51,13 @@ public final class RaftGroup<Machine: StateMachine>: Sendable {
         guard command.count <= Self.maxCommandBytes else {
             throw .tooLarge(limit: Self.maxCommandBytes)
         }
-        guard !host.isLogFull else { throw .overloaded }
+        guard replica.walStorage == nil || !host.isLogFull else { throw .overloaded }
         let result: Result<ByteSlice, RaftError> = await withUnsafeContinuation { continuation in
-            loop.execute { [replica] in
+            loop.execute { [replica, hosted] in
+                // A replica that has ended says why.
+                guard replica.isStopped || replica.hasFailed || hosted.admitsProposal() else {
+                    return continuation.resume(returning: .failure(.overloaded))
+                }
                 replica.propose(RaftPayload(command)) { continuation.resume(returning: $0) }
             }
         }

@@ -14,6 +14,7 @@ import WriteAheadLog
 /// | make a group, once, on each of its first voters | ``createGroup(_:voters:stateMachine:)`` |
 /// | after a restart | ``openGroup(_:stateMachine:)`` |
 /// | on a node that is to become a member | ``joinGroup(_:stateMachine:)`` |
+/// | with a ``RaftLogStorage`` of your own | the same three, with `storage:` |
 /// | end | ``close()``, exactly once |
 public final class RaftHost: Sendable {
     /// This node.
@@ -22,6 +23,7 @@ public final class RaftHost: Sendable {
     public let address: String?
     private let files: HostFiles
     private let log: OpenedLog
+    private let logBytes: Int
     private let workers: HostWorkers
     private let groups: HostedGroups
     private let loops: [EventLoop]
@@ -34,6 +36,7 @@ public final class RaftHost: Sendable {
         self.address = address
         files = parts.files
         log = parts.log
+        logBytes = parts.configuration.logBytes
         workers = parts.workers
         groups = parts.groups
         loops = parts.loops
@@ -94,7 +97,7 @@ public final class RaftHost: Sendable {
 
     // MARK: Groups
 
-    /// Groups the log of this host knows that were not opened yet, by rising number.
+    /// Groups this host knows, on any storage, that were not opened yet, by rising number.
     ///
     /// Their part of the log is kept until they are.
     public var dormantGroups: [UInt64] {
@@ -153,13 +156,78 @@ public final class RaftHost: Sendable {
         try await start(id, .joining, stateMachine)
     }
 
+    // MARK: Groups on a storage of their own
+
+    /// Like ``createGroup(_:voters:stateMachine:)``, with the group's log in `storage`.
+    ///
+    /// The host keeps the group's snapshots, and remembers that the group exists.
+    ///
+    /// - Parameters:
+    ///   - id: A number that no other group of the cluster ever had.
+    ///   - voters: The replicas the group starts with, this node's among them.
+    ///   - storage: Empty, and for this group alone; the host sets its membership.
+    ///   - stateMachine: Makes it, empty; called on the group's event loop.
+    /// - Returns: The group, once its replica takes part.
+    /// - Throws: ``RaftHostError/groupExists(_:)`` if the host knows the group;
+    ///   ``RaftHostError/invalidConfiguration(_:)`` if the storage is not empty.
+    public func createGroup<Machine: StateMachine>(
+        _ id: UInt64,
+        voters: [ReplicaID],
+        storage: sending any RaftLogStorage,
+        stateMachine: @escaping @Sendable () -> Machine
+    ) async throws(RaftHostError) -> RaftGroup<Machine> {
+        try await start(id, .new(voters: voters), external: adapt(storage, for: id), stateMachine)
+    }
+
+    /// Like ``openGroup(_:stateMachine:)``, for a group whose log is in `storage`.
+    ///
+    /// - Parameters:
+    ///   - id: The group's number.
+    ///   - storage: The one it was created or joined with, reopened.
+    ///   - stateMachine: Makes it, empty; called on the group's event loop.
+    /// - Returns: The group, once its replica takes part.
+    /// - Throws: ``RaftHostError/unknownGroup(_:)`` if the host does not know the group;
+    ///   ``RaftHostError/groupLost(_:_:)`` if the storage is empty.
+    public func openGroup<Machine: StateMachine>(
+        _ id: UInt64,
+        storage: sending any RaftLogStorage,
+        stateMachine: @escaping @Sendable () -> Machine
+    ) async throws(RaftHostError) -> RaftGroup<Machine> {
+        try await start(id, .known, external: adapt(storage, for: id), stateMachine)
+    }
+
+    /// Like ``joinGroup(_:stateMachine:)``, with the group's log in `storage`.
+    ///
+    /// - Parameters:
+    ///   - id: The group's number.
+    ///   - storage: Empty, and for this group alone.
+    ///   - stateMachine: Makes it, empty; called on the group's event loop.
+    /// - Returns: The group, which nobody leads yet as far as this replica knows.
+    /// - Throws: Like ``createGroup(_:voters:storage:stateMachine:)``.
+    public func joinGroup<Machine: StateMachine>(
+        _ id: UInt64,
+        storage: sending any RaftLogStorage,
+        stateMachine: @escaping @Sendable () -> Machine
+    ) async throws(RaftHostError) -> RaftGroup<Machine> {
+        try await start(id, .joining, external: adapt(storage, for: id), stateMachine)
+    }
+
+    private func adapt(_ storage: any RaftLogStorage, for id: UInt64) -> ExternalLogStorage {
+        ExternalLogStorage(storage, on: groups.manager(of: id).loop)
+    }
+
+    // MARK: Starting a group
+
     private func start<Machine: StateMachine>(
         _ id: UInt64,
         _ origin: HostedGroups.Origin,
+        external: ExternalLogStorage? = nil,
         _ make: @escaping @Sendable () -> Machine
     ) async throws(RaftHostError) -> RaftGroup<Machine> {
         let groups = groups
-        let begun = await groups.home.run { groups.begin(id, origin) }
+        let begun = await groups.home.run {
+            Result { () throws(RaftHostError) in try groups.begin(id, origin, external: external) }
+        }
         let storage = try begun.get()
         var image: GroupImage?
         do throws(RaftHostError) {
@@ -172,12 +240,27 @@ public final class RaftHost: Sendable {
                 }
             case .joining: break
             }
+            if let external {
+                try await ExternalGroupStart(
+                    id: id,
+                    storage: external,
+                    files: files,
+                    worker: workers.images
+                ).prepare(origin)
+            }
         } catch {
-            await groups.home.run { groups.putBack(storage, origin) }
+            await groups.home.run { groups.putBack(id, storage, origin) }
             throw error
         }
         let manager = groups.manager(of: id)
-        let start = GroupStart(id, origin, storage, image, files, workers.images)
+        let start = GroupStart(
+            id: id,
+            storage: storage,
+            image: image,
+            files: files,
+            worker: workers.images,
+            budget: external == nil ? nil : LogBudget(limit: logBytes)
+        )
         let result = await manager.loop.run { [self] in
             Result { () throws(RaftHostError) in try start.run(manager, make, self) }
         }
@@ -219,7 +302,13 @@ public final class RaftHost: Sendable {
         dispatcher?.fallSilent()
         await transport?.stop()
         for manager in managers {
-            await manager.loop.run { for replica in manager.all { replica.stop() } }
+            let external = await manager.loop.run {
+                let replicas = manager.all
+                for replica in replicas { replica.stop() }
+                return replicas.compactMap { $0.storage as? ExternalLogStorage }
+            }
+            // The program may reopen them as soon as this returns.
+            for storage in external { await storage.waitForSync() }
         }
         for entry in watches { await entry.loop.run { entry.watch.ended(.stopped) } }
         let failure: RaftHostError?

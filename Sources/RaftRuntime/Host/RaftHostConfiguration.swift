@@ -15,6 +15,7 @@ public struct RaftHostConfiguration: Sendable {
     /// Bytes the write-ahead log may take; at least twice `logFileBytes`.
     ///
     /// At half of it groups are compacted, and beyond it proposals are refused until that is done.
+    /// Each group with a ``RaftLogStorage`` of its own has the same limit for itself.
     public var logBytes = 1 << 30
     /// Size of a file of the write-ahead log in bytes; from 64 KiB to 1 GiB.
     public var logFileBytes = 64 << 20

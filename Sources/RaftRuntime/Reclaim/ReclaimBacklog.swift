@@ -37,7 +37,7 @@ final class ReclaimBacklog: @unchecked Sendable {
     func reclaim(below file: UInt64, report: @escaping (UInt64) -> Void) {
         target = max(target, file)
         self.report = report
-        let all = manager.replicas.values.map(\.storage) + manager.removed.values
+        let all = manager.replicas.values.compactMap(\.walStorage) + manager.removed.values
         let behind = Self.oldestEntriesFirst(all.filter { $0.oldestFile < target })
         groups = [:]
         for storage in behind.reversed() { groups[storage.oldestFile, default: []].append(storage) }
@@ -85,7 +85,7 @@ final class ReclaimBacklog: @unchecked Sendable {
     }
 
     private func replica(of storage: WALRaftStorage) -> PartitionReplica? {
-        manager.replicas[storage.group].flatMap { $0.storage === storage ? $0 : nil }
+        manager.replicas[storage.group].flatMap { $0.walStorage === storage ? $0 : nil }
     }
 
     private func rewriteStates(of storages: [WALRaftStorage]) {

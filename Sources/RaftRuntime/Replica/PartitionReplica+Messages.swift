@@ -57,7 +57,13 @@ extension PartitionReplica {
     /// The leader counts on entries that are gone, in a way recovery takes for a crash's.
     private func lostEnd(commit: LogIndex, last: LogIndex, toldBy leader: ReplicaID) {
         CoverageMark.logEndLost.hit(group)
-        let abstention = storage.lostEnd(in: node.term, of: id, toldBy: leader)
+        guard let walStorage else {
+            return fail(
+                .storageFailed,
+                because: AcknowledgedEntriesLost(commit: commit, last: last)
+            )
+        }
+        let abstention = walStorage.lostEnd(in: node.term, of: id, toldBy: leader)
         node.goOnWithoutLostEntries(in: abstention.until, votingFor: abstention.votesFor)
         delegate?.replica(self, lostEntriesAfter: last, commit: commit)
     }
@@ -84,14 +90,15 @@ extension PartitionReplica {
     /// could not serve, and nobody could be read from.
     private var isFull: Bool {
         mustWait && (try? storage.term(at: node.commit)) == node.term
-            || waitsForRoom && storage.pendingBytes >= Self.waitingBytes
+            || waitsForRoom && (walStorage?.pendingBytes ?? 0) >= Self.waitingBytes
     }
 
     private static let waitingBytes = 1 << 20
 
     /// It is held back for its own sake, or its node is overloaded.
     private var mustWait: Bool {
-        max(flushPressure.admission(of: writeKind), manager.admission(of: writeKind)) == .wait
+        let shared = walStorage == nil ? .accept : manager.admission(of: writeKind)
+        return max(flushPressure.admission(of: writeKind), shared) == .wait
     }
 
     /// Whether a heartbeat is not answered: with each answer a leader may send again what is not

@@ -25,7 +25,9 @@ public final class PartitionReplica: @unchecked Sendable {
     }
 
     package let group: UInt64
-    package let storage: WALRaftStorage
+    package let storage: any ReplicaStorage
+    /// The same storage if it is in the node's WAL, whose space and damage concern only such replicas.
+    package let walStorage: WALRaftStorage?
     package let stateMachine: any StateMachine
     var node: RaftNode
     package unowned let manager: RaftReplicaManager
@@ -123,7 +125,7 @@ public final class PartitionReplica: @unchecked Sendable {
     init(
         group: UInt64,
         node: consuming RaftNode,
-        storage: WALRaftStorage,
+        storage: any ReplicaStorage,
         stateMachine: any StateMachine,
         manager: RaftReplicaManager
     ) {
@@ -131,12 +133,11 @@ public final class PartitionReplica: @unchecked Sendable {
         memberships = [(node.applied, node.membership)]
         self.node = node
         self.storage = storage
+        walStorage = storage as? WALRaftStorage
         self.stateMachine = stateMachine
         self.manager = manager
         followMembership()
-        storage.fetch = { [unowned self] range, positions in
-            self.manager.fetch(range, positions, for: self)
-        }
+        storage.attach(to: self)
     }
 
     package var info: Info {
@@ -263,9 +264,11 @@ public final class PartitionReplica: @unchecked Sendable {
     ///
     /// Whatever else tells of it on the disk must wait for that: found alone, it means a lost log.
     package func whenRemembered(_ body: @escaping () -> Void) {
-        guard !storage.isRemembered && !isStopped && !hasFailed else { return body() }
+        guard let walStorage, !walStorage.isRemembered, !isStopped, !hasFailed else {
+            return body()
+        }
         awaitingFirstRecord.append(body)
-        storage.stageState()
+        walStorage.stageState()
         manager.markDirty(self)
     }
 
@@ -294,7 +297,9 @@ public final class PartitionReplica: @unchecked Sendable {
     func moveEntries(outOfFilesBelow file: UInt64, within room: inout Int) {
         let cannotFlush = flushPressure == .flushFailing || flushPressure == .flushBlocked
         guard cannotFlush || hasFailed || storage.firstIndex > node.commit else { return }
-        if storage.moveEntries(outOfFilesBelow: file, within: &room) { manager.markDirty(self) }
+        if walStorage?.moveEntries(outOfFilesBelow: file, within: &room) == true {
+            manager.markDirty(self)
+        }
     }
 
     /// Takes no further part; whoever waits learns that the outcome is unknown.
@@ -321,9 +326,10 @@ public final class PartitionReplica: @unchecked Sendable {
     /// What the state machine holds is its owner's to delete, once `written` tells that this is
     /// durable.
     package func remove(written: @escaping @Sendable (_ isDurable: Bool) -> Void = { _ in }) {
+        guard let walStorage else { preconditionFailure("group \(group) is not in the WAL") }
         stop()
-        storage.remove()
-        manager.keepRemoved(storage, written: written)
+        walStorage.remove()
+        manager.keepRemoved(walStorage, written: written)
     }
 
     // MARK: The turn
@@ -356,9 +362,9 @@ public final class PartitionReplica: @unchecked Sendable {
         delegate?.turnEnded(for: self)
         if !isAwake && needsTicks { manager.keepAwake(self) }
         // What a snapshot brings counts once it is installed: until then a crash would lose it.
-        if installing == nil {
-            if !node.isAbstaining { storage.endAbstention() }
-            if !node.isCatchingUp { storage.forgetEarlierEnd() }
+        if installing == nil, let walStorage {
+            if !node.isAbstaining { walStorage.endAbstention() }
+            if !node.isCatchingUp { walStorage.forgetEarlierEnd() }
         }
         if mustWaitForRoom {
             manager.waitForRoom(self)
@@ -368,7 +374,7 @@ public final class PartitionReplica: @unchecked Sendable {
     }
 
     private func takeStaged(into records: inout [WALRecord]) -> (count: Int, number: UInt64)? {
-        let staged = storage.takePending(into: &records)
+        let staged = storage.beginWrite(through: stagedNumber, into: &records)
         return staged > 0 ? (staged, stagedNumber) : nil
     }
 
@@ -376,7 +382,8 @@ public final class PartitionReplica: @unchecked Sendable {
     ///
     /// To a leader it is a slow follower then, which is sent only so much before it answers.
     private var mustWaitForRoom: Bool {
-        manager.wal.pressure.admission(of: writeKind) == .buffer && storage.hasPendingPayload
+        manager.wal.pressure.admission(of: writeKind) == .buffer
+            && walStorage?.hasPendingPayload == true
     }
 
     /// Puts what must be written into the turn's batch.
@@ -487,7 +494,7 @@ public final class PartitionReplica: @unchecked Sendable {
             if !first.messages.isEmpty { send(first.messages) }
             if let last = first.last, !isAlone { delegate?.replica(self, persistedThrough: last) }
         }
-        if storage.isRemembered { endWaitForFirstRecord() }
+        if !awaitingFirstRecord.isEmpty && storage.isRemembered { endWaitForFirstRecord() }
         manager.markDirty(self)
     }
 

@@ -114,7 +114,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// - Throws: when log, state machine and settings do not belong together.
     package func start(
         group: UInt64,
-        storage: WALRaftStorage,
+        storage: any ReplicaStorage,
         stateMachine: any StateMachine,
         priority: Int = 1
     ) throws(RaftConfigurationError) -> PartitionReplica {
@@ -138,7 +138,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         )
         replicas[group] = replica
         removed[group] = nil
-        reclaimBacklog.add(storage)
+        if let walStorage = replica.walStorage { reclaimBacklog.add(walStorage) }
         resignations.end(group)
         if replica.needsTicks { keepAwake(replica) }
         if storage.hasPending { markDirty(replica) }
@@ -287,7 +287,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
                 case .success(let positions):
                     for work in staged {
                         for record in work.records {
-                            work.replica.storage.recordIsDurable(
+                            work.replica.walStorage?.recordIsDurable(
                                 records[record],
                                 at: positions[record]
                             )
@@ -452,11 +452,12 @@ package final class RaftReplicaManager: @unchecked Sendable {
     func fetch(
         _ range: ClosedRange<LogIndex>,
         _ positions: [WALPosition],
+        into storage: WALRaftStorage,
         for replica: PartitionReplica
     ) {
         guard admission(of: .replay) == .accept else {
             _ = loop.schedule(after: Self.throttleNanoseconds) { [self] in
-                fetch(range, positions, for: replica)
+                fetch(range, positions, into: storage, for: replica)
             }
             return
         }
@@ -471,15 +472,15 @@ package final class RaftReplicaManager: @unchecked Sendable {
             loop.execute {
                 let failed = range.lowerBound + read.count
                 if let failure, case .file? = failure as? WALError,
-                    replica.storage.awaits(failed, from: positions[read.count])
+                    storage.awaits(failed, from: positions[read.count])
                 {
-                    return self.tryAgain(range, read, for: replica, after: failure)
+                    return self.tryAgain(range, read, into: storage, for: replica, after: failure)
                 }
                 if failure == nil { replica.readFailures = 0 }
-                replica.storage.fetched(range, read)
-                if let failure, replica.storage.awaits(failed, from: positions[read.count]) {
+                storage.fetched(range, read)
+                if let failure, storage.awaits(failed, from: positions[read.count]) {
                     // They stay where they are: another try would find no more.
-                    replica.storage.fetch = nil
+                    storage.fetch = nil
                     replica.storageFailed(failure)
                 } else {
                     replica.logIsReadable()
@@ -496,6 +497,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private func tryAgain(
         _ range: ClosedRange<LogIndex>,
         _ read: [ByteSlice],
+        into storage: WALRaftStorage,
         for replica: PartitionReplica,
         after failure: any Error
     ) {
@@ -503,7 +505,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         if replica.readFailures == Self.mostRetries { replica.storageFailed(failure) }
         _ = loop.schedule(after: Self.retryNanoseconds) { [self] in
             // Until now nobody else could ask.
-            replica.storage.fetched(range, read)
+            storage.fetched(range, read)
             replica.logIsReadable()
             reclaimBacklog.scheduleAdvance()
         }

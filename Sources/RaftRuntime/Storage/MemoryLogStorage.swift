@@ -53,7 +53,7 @@ public final class MemoryLogStorage: RaftLogStorage {
         guard index > window.base else { return }
         var next = window.firstIndex
         while next <= index {
-            base.pass(window[next])
+            base.advance(over: window[next])
             next = next + 1
         }
         window.truncatePrefix(through: index)

@@ -2,7 +2,14 @@ public import Raft
 
 /// The log of one group and what a replica must remember beside it.
 ///
-/// Changes are visible to readers at once; when they are durable is the implementation's to say.
+/// A host calls it on the group's event loop only, so it needs no lock and must not block for long.
+/// Changes are visible to readers at once. A host acknowledges a change as soon as the call returns,
+/// unless the storage is a ``DurableRaftLogStorage``.
+///
+/// `entries(in:maxBytes:)` and ``get(_:)`` may throw `temporarilyUnavailable` while they load
+/// entries; a host asks again. `term(at:)` and `kind(at:)` must answer at once.
+///
+/// `RaftLogStorageSuite` in `RaftTesting` checks an implementation against these rules.
 public protocol RaftLogStorage: RaftLogReader {
     var hardState: HardState { get }
     /// What the log starts after: index and term of the last entry that was dropped, and who
@@ -15,18 +22,40 @@ public protocol RaftLogStorage: RaftLogReader {
     /// The entry at an index; `nil` when the log does not hold it.
     func get(_ index: LogIndex) throws(RaftLogReadError) -> RaftEntry?
     /// Drops the entries from `index` on.
+    ///
+    /// It has to be durable only together with the next ``append(_:)`` or ``setHardState(_:)``.
     func truncateSuffix(from index: LogIndex)
     /// Drops the entries up to and including `index`, which the state machine holds durably.
+    ///
+    /// ``base`` moves over each of them with `SnapshotMetadata.advance(over:)`. They may be back
+    /// after a restart.
     func truncatePrefix(through index: LogIndex)
     /// Starts over after a snapshot: no entry is kept, whatever the log held.
     func reset(to snapshot: SnapshotMetadata)
 }
 
-extension SnapshotMetadata {
-    /// Moves on over an entry: a change of membership is carried out.
+/// A storage that buffers its changes and makes them durable on request.
+///
+/// After a crash it must hold the log as it was at the last completed sync, or at any later call;
+/// an append may survive in part. Its hard state may be older than its log, but never newer, and
+/// never older than that sync.
+public protocol DurableRaftLogStorage: RaftLogStorage {
+    /// Makes all earlier changes durable, without blocking the caller.
     ///
-    /// One that cannot be read or does not fit changes nothing, as in the core.
-    mutating func pass(_ entry: RaftEntry) {
+    /// A host starts one sync at a time, and goes on changing the storage meanwhile. It sends no vote
+    /// or acknowledgement before the sync that covers it has completed.
+    ///
+    /// - Parameter completion: To be called once, on any thread. A failure ends the replica with
+    ///   ``RaftError/storageFailed``. A storage that can no longer read its entries throws
+    ///   `temporarilyUnavailable` and fails the sync that follows.
+    func sync(_ completion: @escaping @Sendable (Result<Void, any Error>) -> Void)
+}
+
+extension SnapshotMetadata {
+    /// Moves to the entry that follows, and applies its membership change if it has one.
+    ///
+    /// A change that cannot be read or does not fit changes nothing, as in the core.
+    public mutating func advance(over entry: RaftEntry) {
         if entry.kind == .configuration,
             let change = try? ConfigurationChange(decoding: entry.payload),
             let next = try? membership.applying(change)

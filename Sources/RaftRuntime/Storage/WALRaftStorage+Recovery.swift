@@ -193,7 +193,7 @@ extension WALRaftStorage {
         var known = base
         var all = [known.membership]
         for change in changes {
-            known.pass(entry(at: change))
+            known.advance(over: entry(at: change))
             if change <= commit { all = [] }
             all.append(known.membership)
         }

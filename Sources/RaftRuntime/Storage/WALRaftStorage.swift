@@ -194,7 +194,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     }
 
     /// Writes down that the entry is committed, without waiting for what else is to be written.
-    func committed(_ index: LogIndex) {
+    package func committed(_ index: LogIndex) {
         guard index > hardState.commit else { return }
         hardState.commit = index
         stageState()
@@ -250,7 +250,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     func dropPrefix(through index: LogIndex) -> Bool {
         guard index > window.base else { return false }
         let count = changes.firstIndex { $0 > index } ?? changes.count
-        for change in changes[..<count] { base.pass(entry(at: change)) }
+        for change in changes[..<count] { base.advance(over: entry(at: change)) }
         changes.removeFirst(count)
         replacedFile = nil
         isMoving = false

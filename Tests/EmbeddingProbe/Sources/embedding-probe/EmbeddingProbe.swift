@@ -1,8 +1,10 @@
+import FileLog
+import Foundation
 import Raft
 import RaftRuntime
 import RaftTransport
 
-/// A program that embeds Raft from outside: a group of one, then one of three.
+/// A program that embeds Raft from outside: a group of one, one of three, then one on its own storage.
 ///
 /// Takes an empty folder; exits with 1 if a sum is wrong.
 @main
@@ -15,6 +17,7 @@ struct EmbeddingProbe {
         }
         try await alone(in: folder + "/alone")
         try await together(in: folder + "/together")
+        try await onOwnStorage(in: folder + "/own")
     }
 
     private static func alone(in folder: String) async throws {
@@ -37,10 +40,12 @@ struct EmbeddingProbe {
         print("a group of one: 100")
     }
 
-    private static func together(in folder: String) async throws {
-        let voters = [ReplicaID(1), ReplicaID(2), ReplicaID(3)]
+    private static func connectedHosts(
+        _ nodes: [ReplicaID],
+        in folder: String
+    ) async throws -> [RaftHost] {
         var hosts: [RaftHost] = []
-        for node in voters {
+        for node in nodes {
             let configuration = RaftHostConfiguration(
                 cluster: "together",
                 node: node,
@@ -51,15 +56,53 @@ struct EmbeddingProbe {
         }
         var addresses: [ReplicaID: String] = [:]
         for host in hosts { addresses[host.node] = host.address }
+        for host in hosts { try host.setPeers(addresses) }
+        return hosts
+    }
+
+    private static func together(in folder: String) async throws {
+        let voters = [ReplicaID(1), ReplicaID(2), ReplicaID(3)]
+        let hosts = try await connectedHosts(voters, in: folder)
         var groups: [ReplicaID: RaftGroup<Counter>] = [:]
         for host in hosts {
-            try host.setPeers(addresses)
             groups[host.node] = try await host.createGroup(1, voters: voters) { Counter() }
         }
         for number in 1...10 { try await add(number, groups) }
         for group in groups.values { try await expect(55, in: group) }
         for host in hosts { try await host.close() }
         print("a group of three: 55 on each")
+    }
+
+    /// Two lives of three nodes, whose logs are files of this package's own.
+    private static func onOwnStorage(in folder: String) async throws {
+        let voters = [ReplicaID(1), ReplicaID(2), ReplicaID(3)]
+        for life in 1...2 {
+            let hosts = try await connectedHosts(voters, in: folder)
+            var groups: [ReplicaID: RaftGroup<Counter>] = [:]
+            for host in hosts {
+                let logFolder = URL(filePath: "\(folder)/log-\(host.node)")
+                groups[host.node] = try await start(on: host, voters, logFolder)
+            }
+            for number in 1...10 {
+                try await add(number, groups)
+                if number == 5 { try await groups[ReplicaID(2)]?.compact() }
+            }
+            for group in groups.values { try await expect(55 * life, in: group) }
+            for host in hosts { try await host.close() }
+        }
+        print("a group of three on its own storage: 110 on each after a restart")
+    }
+
+    private static func start(
+        on host: RaftHost,
+        _ voters: [ReplicaID],
+        _ logFolder: URL
+    ) async throws -> RaftGroup<Counter> {
+        let storage = try FileLogStorage(folder: logFolder)
+        if await host.dormantGroups.contains(1) {
+            return try await host.openGroup(1, storage: storage) { Counter() }
+        }
+        return try await host.createGroup(1, voters: voters, storage: storage) { Counter() }
     }
 
     /// Proposes on whoever leads; a replica that does not lead has done nothing.

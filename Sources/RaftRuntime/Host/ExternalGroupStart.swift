@@ -1,0 +1,46 @@
+import Platform
+import Raft
+
+/// Checks a program's storage before a replica starts on it, and initializes a new one.
+///
+/// The storage is durable before the host's directory marks the group as known, and the replica
+/// starts after both. So a known group with an empty storage has lost votes or entries, and a crash
+/// between the two steps leaves a group that can be created again.
+struct ExternalGroupStart: Sendable {
+    let id: UInt64
+    let storage: ExternalLogStorage
+    let files: HostFiles
+    let worker: Worker
+
+    func prepare(_ origin: HostedGroups.Origin) async throws(RaftHostError) {
+        switch origin {
+        case .new(let voters): try await initialize(voters: voters)
+        case .joining: try await initialize(voters: nil)
+        case .known:
+            guard await storage.loop.run({ storage.isEmpty }) else { return }
+            throw .groupLost(
+                id,
+                "its storage is empty, so its votes and entries are gone; open it with the storage it"
+                    + " had, or remove the replica from the group and join under a new node id"
+            )
+        }
+    }
+
+    private func initialize(voters: [ReplicaID]?) async throws(RaftHostError) {
+        guard await storage.loop.run({ storage.isUnused }) else {
+            throw .invalidConfiguration("the storage of the new group \(id) is not empty")
+        }
+        let synced: Result<Void, any Error> = await withUnsafeContinuation { continuation in
+            storage.loop.execute {
+                storage.initialize(voters: voters) { continuation.resume(returning: $0) }
+            }
+        }
+        if case .failure(let error) = synced {
+            throw .storage("the storage of group \(id) could not be written: \(error)")
+        }
+        let marked = await worker.run {
+            Result { () throws(RaftHostError) in try files.markExternal(id) }
+        }
+        try marked.get()
+    }
+}

@@ -1,0 +1,268 @@
+import Bytes
+import Platform
+import Raft
+import RaftRuntime
+import Synchronization
+import Testing
+
+/// Hosts whose groups run on a storage of the program's own.
+@Suite(.timeLimit(.minutes(5))) struct OwnStorageTests {
+    private typealias Group = RaftGroup<MemoryStateMachine>
+
+    private static let voters = [ReplicaID(1)]
+
+    private let folder = Folder()
+    private let journal = Journal()
+
+    private func openHost() async throws -> RaftHost {
+        var configuration = folder.configuration(1)
+        configuration.logFileBytes = 64 << 10
+        configuration.logBytes = 128 << 10
+        return try await RaftHost.open(configuration, on: Folder.threads)
+    }
+
+    private func create(_ id: UInt64 = 1, on host: RaftHost) async throws -> Group {
+        try await host.createGroup(id, voters: Self.voters, storage: JournalStorage(journal)) {
+            MemoryStateMachine()
+        }
+    }
+
+    private func open(_ id: UInt64 = 1, on host: RaftHost) async throws -> Group {
+        try await host.openGroup(id, storage: JournalStorage(journal)) { MemoryStateMachine() }
+    }
+
+    /// A first life that leaves `a = 1` in the journal.
+    private func writeAndClose(compacts: Bool = false) async throws {
+        let host = try await openHost()
+        let group = try await create(on: host)
+        _ = try await group.propose(.set("a", "1"))
+        if compacts { try await group.compact() }
+        try await host.close()
+    }
+
+    private func wait(until isDone: () async -> Bool) async throws {
+        while !(await isDone()) {
+            try Task.checkCancellation()
+            await Task.yield()
+        }
+    }
+
+    @Test func `a group runs on the storage in memory, beside one in the WAL`() async throws {
+        let host = try await openHost()
+        let storage = MemoryLogStorage(membership: Membership())
+        let group = try await host.createGroup(1, voters: Self.voters, storage: storage) {
+            MemoryStateMachine()
+        }
+        let other = try await host.createGroup(2, voters: Self.voters) { MemoryStateMachine() }
+        _ = try await group.propose(.set("a", "1"))
+        // The WAL is reclaimed several times over.
+        let value = String(repeating: "v", count: 8 << 10)
+        for _ in 0..<50 { try await wait { (try? await other.propose(.set("b", value))) != nil } }
+        #expect(try await group.propose(.set("a", "2")) == ByteSlice("1"))
+        #expect(await group.info.firstIndex == LogIndex(2))
+        #expect(await other.info.firstIndex > LogIndex(2))
+        try await host.close()
+    }
+
+    @Test(arguments: [false, true])
+    func `a group comes back from its storage`(compacts: Bool) async throws {
+        try await writeAndClose(compacts: compacts)
+        let host = try await openHost()
+        #expect(await host.dormantGroups == [1])
+        let group = try await open(on: host)
+        #expect(await host.dormantGroups.isEmpty)
+        #expect(try await group.read { $0.values } == ["a": "1"])
+        #expect(await group.info.firstIndex == LogIndex(compacts ? 4 : 2))
+        try await host.close()
+    }
+
+    @Test func `an image that is ahead of the log replaces it`() async throws {
+        try await writeAndClose(compacts: true)
+        journal.state.withLock { $0.changes = Array($0.changes.prefix(2)) }
+        let host = try await openHost()
+        let group = try await open(on: host)
+        #expect(try await group.propose(.set("a", "2")) == ByteSlice("1"))
+        try await host.close()
+    }
+
+    @Test func `nothing is committed before its sync, and later changes share the next`()
+        async throws
+    {
+        let host = try await openHost()
+        let group = try await create(on: host)
+        _ = try await group.propose(.set("a", "0"))
+        let before = (commit: await group.info.commit, syncs: journal.state.withLock { $0.syncs })
+        journal.holdSyncs()
+        var proposals = [Task { try await group.propose(.set("a", "1")) }]
+        try await wait { journal.heldSyncs == 1 }
+        for number in 2...10 {
+            proposals.append(Task { try await group.propose(.set("a", "\(number)")) })
+            try await wait { await group.info.lastIndex == before.commit + number }
+        }
+        #expect(await group.info.commit == before.commit)
+        #expect(journal.heldSyncs == 1)
+        journal.releaseSyncs()
+        for proposal in proposals { _ = try await proposal.value }
+        #expect(journal.state.withLock { $0.syncs } == before.syncs + 2)
+        try await host.close()
+    }
+
+    @Test func `a failed sync ends the replica`() async throws {
+        let host = try await openHost()
+        let group = try await create(on: host)
+        journal.state.withLock { $0.failsSyncs = true }
+        await #expect(throws: RaftError.outcomeUnknown) { try await group.propose(.set("a", "1")) }
+        journal.state.withLock { $0.failsSyncs = false }
+        await #expect(throws: RaftError.storageFailed) { try await group.propose(.set("a", "2")) }
+        #expect(await group.readLocally { $0.values }.isEmpty)
+        try await host.close()
+    }
+
+    @Test func `a group whose first sync failed can be created again`() async throws {
+        let host = try await openHost()
+        journal.state.withLock { $0.failsSyncs = true }
+        let error = await #expect(throws: RaftHostError.self) { try await create(on: host) }
+        #expect(error?.description.contains("could not be written") == true)
+        journal.state.withLock { $0.failsSyncs = false }
+        #expect(try await create(on: host).leader() == ReplicaID(1))
+        try await host.close()
+    }
+
+    @Test func `closing waits for the sync under way`() async throws {
+        let host = try await openHost()
+        let group = try await create(on: host)
+        journal.holdSyncs()
+        let proposal = Task { try await group.propose(.set("a", "1")) }
+        try await wait { journal.heldSyncs == 1 }
+        let closing = Task { [journal] in
+            try await host.close()
+            return journal.heldSyncs
+        }
+        await #expect(throws: RaftError.outcomeUnknown) { try await proposal.value }
+        // The directory is still the first host's.
+        await #expect(throws: RaftHostError.directoryInUse(folder.path + "/1")) {
+            try await openHost()
+        }
+        journal.releaseSyncs()
+        #expect(try await closing.value == 0)
+    }
+
+    @Test func `entries that are being loaded are asked for again`() async throws {
+        try await writeAndClose()
+        let host = try await openHost()
+        journal.state.withLock { $0.unavailableReads = 5 }
+        #expect(try await open(on: host).read { $0.values } == ["a": "1"])
+        #expect(journal.state.withLock { $0.unavailableReads } == 0)
+        try await host.close()
+    }
+
+    @Test func `a storage that cannot read ends its replica`() async throws {
+        try await writeAndClose()
+        let host = try await openHost()
+        journal.state.withLock { $0.unavailableReads = .max }
+        let group = try await open(on: host)
+        // After its election the replica has nothing more to write.
+        try await wait { await group.info.commit == LogIndex(4) }
+        journal.state.withLock { $0.failsSyncs = true }
+        try await wait { (try? await group.leader()) == nil }
+        await #expect(throws: RaftError.storageFailed) { try await group.leader() }
+        try await host.close()
+    }
+
+    @Test func `the log is compacted at half of its limit, counting earlier lives`() async throws {
+        let value = String(repeating: "v", count: 10 << 10)
+        for life in 1...2 {
+            let host = try await openHost()
+            let group = try await life == 1 ? create(on: host) : open(on: host)
+            for _ in 0..<4 { _ = try await group.propose(.set("a", value)) }
+            if life == 1 {
+                #expect(await group.info.firstIndex == LogIndex(2))
+            } else {
+                try await wait { await group.info.firstIndex > LogIndex(2) }
+            }
+            try await host.close()
+        }
+    }
+
+    @Test func `a log that cannot be compacted stops at its limit`() async throws {
+        let host = try await openHost()
+        let group = try await create(on: host)
+        let images = folder.path + "/1/groups"
+        try Folder.threads.platform.files.rename(images, to: images + "-away")
+        let command = ByteSlice.set("a", String(repeating: "v", count: 32 << 10))
+        for _ in 0..<4 { _ = try await group.propose(command) }
+        await #expect(throws: RaftError.overloaded) { try await group.propose(command) }
+        try Folder.threads.platform.files.rename(images + "-away", to: images)
+        try await wait { (try? await group.propose(command)) != nil }
+        try await host.close()
+    }
+
+    @Test func `a replica never starts over under its old id`() async throws {
+        try await writeAndClose()
+        let host = try await openHost()
+        let lost = await #expect(throws: RaftHostError.self) {
+            try await host.openGroup(1, storage: JournalStorage()) { MemoryStateMachine() }
+        }
+        #expect(lost?.description.contains("its storage is empty") == true)
+        await #expect(throws: RaftHostError.groupExists(1)) {
+            try await host.createGroup(1, voters: Self.voters, storage: JournalStorage()) {
+                MemoryStateMachine()
+            }
+        }
+        await #expect(throws: RaftHostError.groupExists(1)) {
+            try await host.createGroup(1, voters: Self.voters) { MemoryStateMachine() }
+        }
+        await #expect(throws: RaftHostError.groupExists(1)) {
+            try await host.joinGroup(1) { MemoryStateMachine() }
+        }
+        #expect(try await open(on: host).read { $0.values } == ["a": "1"])
+        try await host.close()
+    }
+
+    @Test func `a group and a storage that do not belong together are refused`() async throws {
+        try await writeAndClose()
+        var host = try await openHost()
+        _ = try await host.createGroup(2, voters: Self.voters) { MemoryStateMachine() }
+        try await host.close()
+        host = try await openHost()
+        let errors = [
+            await #expect(throws: RaftHostError.self) {
+                try await host.openGroup(1) { MemoryStateMachine() }
+            },
+            await #expect(throws: RaftHostError.self) { try await open(2, on: host) },
+            await #expect(throws: RaftHostError.self) { try await create(3, on: host) },
+            await #expect(throws: RaftHostError.self) { try await open(3, on: host) },
+        ]
+        #expect(
+            errors.map { $0?.description } == [
+                "group 1 has a storage of its own; open it with that storage",
+                "group 2 is in the host's write-ahead log; open it without a storage",
+                "the storage of the new group 3 is not empty", "nothing is known of group 3",
+            ]
+        )
+        #expect(await host.dormantGroups == [1, 2])
+        try await host.close()
+    }
+
+    // MARK: Over the network
+
+    @Test func `replicas on different storages form one group`() async throws {
+        let nodes = try await Nodes(3, withOwnStorage: [2, 3, 4])
+        try await nodes.set("a", "1")
+        for id in nodes.ids { try await nodes.restart(id) }
+        try await nodes.set("b", "2")
+        let joined = try await nodes.join()
+        let change = ConfigurationChange([.init(.addLearner, joined)])
+        try await wait {
+            guard let leader = try? await nodes.group(nodes.agreedLeader(of: Self.voters))
+            else { return false }
+            try? await leader.changeMembership(change)
+            return await leader.info.membership.contains(joined)
+        }
+        #expect(try await nodes.read(joined) { $0.values } == ["a": "1", "b": "2"])
+        try await nodes.restart(joined)
+        try await nodes.set("c", "3")
+        for id in nodes.ids { #expect(try await nodes.read(id) { $0.values.count } == 3) }
+        try await nodes.close()
+    }
+}
