@@ -183,6 +183,12 @@ struct ConfigurationLayers {
                     + "\(it.groupMaxSessionTimeoutMilliseconds)"
             )
         }
+        if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
+            problems.append(
+                "log.cleaner.min.compaction.lag.ms is \(it.cleanerMinLagMilliseconds); expected at "
+                    + "most log.cleaner.max.compaction.lag.ms, which is \(maxLag)"
+            )
+        }
         if it.messageMaxBytes > it.requestMaxBytes {
             problems.append(
                 "message.max.bytes is \(ByteSize.text(it.messageMaxBytes)); expected at most "

@@ -93,6 +93,24 @@ import Testing
         try log.expectEverywhere(["deleted"])
     }
 
+    @Test(arguments: [true, false])
+    func `a replica that is cut off stops serving before it knows`(leads: Bool) throws {
+        let log = try Changelog(
+            seed: 10,
+            Changelog.compacted.merging(["delete.retention.ms": "200"]) { $1 }
+        )
+        try log.put("key", "value")
+        try log.expectEverywhere(["key=value"])
+        let leader = try log.leader()
+        let cut = try #require(log.cluster.up.first { ($0 === leader) == leads })
+        for other in log.cluster.up where other !== cut {
+            log.cluster.simulation.network.cutOff(from: "node\(other.id)", to: "node\(cut.id)")
+        }
+        log.run(20)
+        #expect(try log.inspect(cut) { $0.replica.info.leader?.node } == leader.id)
+        #expect(try log.read(from: cut) == nil)
+    }
+
     @Test func `a live replica that cannot clean holds the tombstones back`() throws {
         let log = try Changelog(seed: 4)
         let slow = log.cluster.machine(2)
@@ -167,6 +185,26 @@ import Testing
         #expect(skipping.errorCode == ErrorCode.outOfOrderSequenceNumber.rawValue)
         #expect(try log.produce([("key", "3")], sequence: 3).baseOffset == 4)
         try log.expectEverywhere(["key=3"])
+    }
+
+    @Test func `a deleted topic leaves nothing, wherever its pass was`() throws {
+        for delay: Int64 in [0, 2, 5] {
+            let log = try Changelog(seed: 11 + UInt64(delay), [:])
+            for _ in 0..<4 { try log.produce((0..<200).map { (key: "key \($0)", value: "value") }) }
+            try log.alter(Changelog.compacted)
+            let leader = try log.leader()
+            try log.wait("passes run") { try log.state(of: leader).cleanedThrough > .zero }
+            log.run(delay)
+            try #require(log.state(of: leader).needsCleaning)
+            try log.cluster.deleteTopic(Changelog.topic)
+            log.run(2_000)
+            for machine in log.cluster.up {
+                #expect(!machine.hasFiles(of: Changelog.topic))
+                let metrics = try #require(machine.node).metrics.prometheusText()
+                #expect(metrics.contains("chronik_cleaner_pending_partitions 0\n"))
+                #expect(metrics.contains("chronik_cleaner_failures_total 0\n"))
+            }
+        }
     }
 
     @Test func `nothing is compacted before feature level 2`() throws {

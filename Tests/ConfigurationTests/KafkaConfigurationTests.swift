@@ -120,6 +120,7 @@ import Testing
         ("log.dirs=/a,/b", "one directory"), ("node.id=1\nbroker.id=2", "already set"),
         ("log.cleanup.policy=", "or both"), ("log.cleanup.policy=compact,shred", "or both"),
         ("log.cleaner.min.cleanable.ratio=nan", "from 0 to 1"),
+        ("log.cleaner.min.compaction.lag.ms=9\nlog.cleaner.max.compaction.lag.ms=8", "at most"),
         ("min.insync.replicas=2\nnum.io.threads=1", "for nodes of a cluster"),
     ])
     func `what cannot be done as asked is refused`(_ text: String, _ reason: String) {

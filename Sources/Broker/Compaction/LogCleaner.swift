@@ -15,6 +15,7 @@ final class LogCleaner: @unchecked Sendable {
 
     /// The longest time to the next check while there is work to follow up.
     private static let followUpNanoseconds = Int64.seconds(1)
+    private static let maxLeaseMilliseconds: Int64 = 60_000
 
     private weak var shard: PartitionShard?
     private let loop: EventLoop
@@ -196,16 +197,20 @@ final class LogCleaner: @unchecked Sendable {
     ///
     /// A reader that gets an old value must find its tombstone on every replica for
     /// `delete.retention.ms`. That time runs from when the live replicas were clean, so a replica
-    /// that was absent cleans first. A follower cannot know what it has missed, and asks its leader.
+    /// that was absent cleans first. It may not know that it was, so it serves only under a lease
+    /// from a read index.
     func mayServe(_ partition: Partition, from offset: Offset) async -> Bool {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .staleReplicaServes { return true }
         #endif
         let now = loop.clock.monotonicNanoseconds
-        if partition.leaderEpoch == nil, now >= partition.cleanerProgress.servesUntil {
-            guard (try? await partition.replica.readIndex()) != nil else { return false }
-            let retention = partition.configuration.compaction?.deleteRetentionMilliseconds ?? .max
-            partition.cleanerProgress.servesUntil = now + .milliseconds(min(retention / 10, 1_000))
+        if now >= partition.cleanerProgress.servesUntil {
+            guard await renewLease(of: partition) else { return false }
+        } else if now >= partition.cleanerProgress.renewsAt {
+            // In the background, so that a steady consumer never waits for it.
+            partition.cleanerProgress.renewsAt = .max
+            Task.immediate(executorPreference: loop) { [self] in _ = await renewLease(of: partition)
+            }
         }
         let state = partition.compactionState
         guard state.isStale, offset < state.cleanEverywhere else { return true }
@@ -213,6 +218,17 @@ final class LogCleaner: @unchecked Sendable {
         metrics.refusedFetches.increment()
         followUp()
         return false
+    }
+
+    /// Waits until the replica has applied every decision so far; that then holds for a while.
+    private func renewLease(of partition: Partition) async -> Bool {
+        let asked = loop.clock.monotonicNanoseconds
+        guard await partition.confirmsLead() else { return false }
+        let retention = partition.configuration.compaction?.deleteRetentionMilliseconds ?? .max
+        let lease = Int64.milliseconds(min(retention / 10, Self.maxLeaseMilliseconds))
+        partition.cleanerProgress.servesUntil = asked + lease
+        partition.cleanerProgress.renewsAt = asked + lease / 2
+        return true
     }
 }
 

@@ -8,8 +8,10 @@ struct CleanerProgress {
     var closedThrough = Offset.zero
     /// What `cleanedThrough` was when the running pass began.
     var cleanBeforePass: Offset?
-    /// Until this monotonic time the follower knows its leader's decisions well enough to serve.
+    /// Until this monotonic time the replica knows the decisions well enough to serve.
     var servesUntil = Int64.min
+    /// From this monotonic time on, a fetch renews that lease.
+    var renewsAt = Int64.max
 }
 
 extension Partition {
