@@ -59,11 +59,20 @@ import Testing
         // as much.
         let expected = (delay == 0 ? 8 : 4) * count
         #expect((expected - 80...expected + 80).contains(cluster.wire.groupMessages))
-        #expect(cluster.run(20) { cluster.isWhole() })
         #expect(done == count)
+        // A simulated thread may stall for 20 ms, so the median of many commits is what counts.
+        var lags: [Int64] = []
+        for number in count..<count + 21 {
+            leader.propose(1, "\(number)", "") { if case .success = $0 { done += 1 } }
+            cluster.run(100) { done > number }
+            let committed = cluster.simulation.clock.now
+            #expect(cluster.run(1_000) { cluster.isWhole() })
+            lags.append(cluster.simulation.clock.now - committed)
+        }
+        #expect(lags.sorted()[10] < .milliseconds(Int64(delay) + 2))
         let followers = cluster.followers()
         #expect(followers.count == 2)
-        for node in followers { #expect(node.values().count == count) }
+        for node in followers { #expect(node.values().count == count + lags.count) }
     }
 
     @Test func `a leader whose power fails is replaced within a second`() throws {
