@@ -18,6 +18,8 @@ package final class RecoveredGroups: @unchecked Sendable {
     private var latest: WALRaftStorage?
     /// In log order.
     package private(set) var damage: [WALDamage] = []
+    /// By group, the log's end that its last record names, where those entries were not found.
+    private var unseenEnds: [UInt64: LogIndex] = [:]
     private var isLogNew = false
     private var memoryLeft: Int
 
@@ -45,7 +47,7 @@ package final class RecoveredGroups: @unchecked Sendable {
         let cost = payload.count + Self.copyOverhead
         let keeps = record.kind == .entry && payload.count <= Self.smallBytes && cost <= memoryLeft
         if keeps { memoryLeft -= cost }
-        try storage(record.group).recover(
+        let unseenEnd = try storage(record.group).recover(
             kind: record.kind,
             term: record.term,
             index: record.index,
@@ -53,6 +55,7 @@ package final class RecoveredGroups: @unchecked Sendable {
             at: position,
             keepsPayload: keeps
         )
+        unseenEnds[record.group] = unseenEnd
     }
 
     private func storage(_ group: UInt64) -> WALRaftStorage {
@@ -73,6 +76,8 @@ package final class RecoveredGroups: @unchecked Sendable {
     /// Any group may have lost records here.
     package func take(_ damage: WALDamage) {
         self.damage.append(damage)
+        // The entries may have been moved to here, uncommitted.
+        unseenEnds = [:]
         for storage in storages.values {
             storage.recoverDamage(highestTerm: Term(damage.highestTerm))
         }
@@ -82,6 +87,8 @@ package final class RecoveredGroups: @unchecked Sendable {
     package func opened(isNew: Bool) {
         isLogNew = isNew
         latest = nil
+        for (group, end) in unseenEnds { storages[group]?.recoverReleased(through: end) }
+        unseenEnds = [:]
     }
 
     // MARK: Handing over
@@ -196,13 +203,13 @@ package enum RecoveryProblem: Error, Equatable, CustomStringConvertible {
         case .damaged(let group, let damage):
             """
             group \(group) may have lost records to damage of the write-ahead log, and no other \
-            replica has them\(damage.map { ", \($0)" }.joined()). Restore the log from a copy, or \
-            delete what the group belongs to
+            replica has them\(damage.map { ", \($0)" }.joined()). Delete what the group \
+            belongs to; an older copy of the log would make the other groups forget their votes
             """
         case .missing(let group):
             """
             group \(group) has no records: the write-ahead log is gone, and no other replica has \
-            them. Restore it from a copy, or delete what the group belongs to
+            them. Put it back if it was moved, or delete what the group belongs to
             """
         }
     }

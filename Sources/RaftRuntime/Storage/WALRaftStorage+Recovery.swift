@@ -2,6 +2,10 @@ package import Bytes
 package import Raft
 package import WriteAheadLog
 
+#if CHRONIK_PLANT
+internal import Platform
+#endif
+
 /// What of a group may have been lost with a damaged part of the WAL.
 ///
 /// | doubt | ends with | because |
@@ -24,6 +28,9 @@ struct Doubt {
 
 extension WALRaftStorage {
     /// Takes in a record the WAL found on start; called in log order.
+    ///
+    /// - Returns: The log's end according to a state record, if the entries up to it were not found.
+    @discardableResult
     package func recover(
         kind: WALRecord.Kind,
         term: UInt64,
@@ -31,7 +38,7 @@ extension WALRaftStorage {
         payload: ByteSlice,
         at position: WALPosition,
         keepsPayload: Bool = false
-    ) throws(MalformedBytes) {
+    ) throws(MalformedBytes) -> LogIndex? {
         if let fence = doubt?.fence { doubt?.fence = max(fence, Term(term).fence) }
         switch kind {
         case .entry:
@@ -45,6 +52,7 @@ extension WALRaftStorage {
             isRemoved = false
             recover(base: record.base)
             if doubt == nil { recoverEnd(of: record) } else { resolveDoubt(record) }
+            if doubt == nil, record.last > lastIndex { return record.last }
         case .snapshotMetadata, .groupRemoved:
             let record = try GroupStateRecord(decoding: payload, term: term)
             take(record, at: position)
@@ -52,8 +60,16 @@ extension WALRaftStorage {
             recordedBase = record.base
             startOver(at: record.base)
             doubt = nil
-        case .truncateSuffix: return
+        case .truncateSuffix: break
         }
+        return nil
+    }
+
+    /// The entries through `index` went with released files, so the state machine must have them.
+    ///
+    /// The recorded commit index may be lower: it is not written each time that it advances.
+    func recoverReleased(through index: LogIndex) {
+        hardState.commit = max(hardState.commit, index)
     }
 
     private func take(_ record: GroupStateRecord, at position: WALPosition) {
@@ -284,7 +300,12 @@ extension WALRaftStorage {
     /// The entries it acknowledged were committed, or may have been; as after damage it goes to the
     /// fence and abstains, so that the next leader is elected by those that have them. That there are
     /// others is for the caller to make sure of.
-    package func startOverWithoutState() { startOver(after: .zero, .zero, .lostState) }
+    package func startOverWithoutState() {
+        startOver(after: .zero, .zero, .lostState)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .refilledReplicaVotes { abstention = nil }
+        #endif
+    }
 
     /// A leader of `term` counts on entries that are gone, and no damage was found: it was at the end
     /// of the WAL, where it looks as if a crash had torn what was being written.
