@@ -71,6 +71,12 @@ struct NodeBoot {
         }
         groups.opened(isNew: wal.isNew && !directory.isNew)
         recovered = groups
+        Self.report(groups.damage, discarded: wal.discardedFiles, to: log)
+        let quarantine = Quarantine(
+            dataDirectory: settings.broker.dataDirectory,
+            files: platform.files
+        )
+        quarantine.measure()
         link = settings.cluster.map { [metrics, directory, incarnation] cluster in
             ClusterLink(
                 cluster,
@@ -88,6 +94,7 @@ struct NodeBoot {
             loops: loops,
             files: platform.files,
             dataDirectory: settings.broker.dataDirectory,
+            quarantine: quarantine,
             wal: wal,
             segmentWriter: platform.makeWorker(name: "segments"),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
@@ -120,6 +127,18 @@ struct NodeBoot {
             cleaner: settings.broker.cleaner,
             cleanerMetrics: CleanerMetrics(in: metrics)
         )
+    }
+
+    private static func report(_ damage: [WALDamage], discarded: [String], to log: Logger) {
+        for place in damage {
+            log.error(
+                "the write-ahead log is damaged; affected replicas abstain until they are refilled",
+                ["file": place.file, "position": "\(place.offset)"]
+            )
+        }
+        for name in discarded {
+            log.warning("a damaged WAL file that held no record was deleted", ["file": name])
+        }
     }
 
     /// The broker's, with what clients are told of the cluster's.
@@ -250,6 +269,7 @@ struct NodeBoot {
             leaders: environment.leaders,
             supportedLevel: settings.broker.maxFeatureLevel
         )
+        NodeMetrics.register(in: metrics, environment.quarantine, on: environment.coldReader)
         link?.serve(admin)
         link?.serve(ForwardedProduces(broker, gate: gate, budget: environment.budget, on: loop))
         // A client that finds nobody asks another node; one that is let in waits for its answer.

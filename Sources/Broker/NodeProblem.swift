@@ -38,8 +38,8 @@ package enum NodeProblem: Error, CustomStringConvertible {
         case .logGone(let path):
             """
             \(path) belongs to a node that has served already, but its write-ahead log has nothing of \
-            the metadata: the log is gone, and with it all that was not in segments. Restore it from \
-            a copy, or start with an empty data directory
+            the metadata: the log is gone, and with it all that was not in segments. Put it back if it \
+            was moved, or run `chronik-server repair`, which keeps what the segments hold
             """
         }
     }

@@ -85,12 +85,13 @@ package struct Checkpoint: Sendable, Equatable {
                 path: path,
                 problem:
                     "the checkpoint has version \(version): a later version of this program wrote it;"
-                    + " start that one, nothing is damaged"
+                    + " start that one, nothing is damaged",
+                isLaterVersion: true
             )
         } catch {
             throw LogDamage(
                 path: path,
-                problem: "the checkpoint is damaged (\(error)); restore the partition from a backup"
+                problem: "the checkpoint is damaged (\(error))"
             )
         }
     }

@@ -313,7 +313,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         try files.syncDirectory(directory.path)
         try checkpoint.write(to: directory.place, format: format)
         // This is the log now, whatever happens. What cannot be removed goes when it is opened.
-        try? LogRecovery.removeStrays(beside: checkpoint, in: directory.place)
+        try? Leftovers(beside: checkpoint, in: directory.place).removeExplained(files)
         // The last kept segment may have been the old log's newest, and padded.
         for segment in checkpoint.segments.dropLast() { SegmentWriter.trim(segment) }
         return LogReplacement(checkpoint: checkpoint)

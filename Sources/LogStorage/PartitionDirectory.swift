@@ -6,7 +6,16 @@ package import Platform
 /// A topic can be deleted and another of its name be made before the files of the first are gone,
 /// or before their removal is durable. The topic's id tells them apart.
 package struct PartitionDirectory: Sendable {
-    fileprivate static let identityName = "partition.metadata"
+    /// What `partition.metadata` says.
+    package enum Owner: Equatable, Sendable {
+        /// There is no such file.
+        case unnamed
+        case unreadable
+        case topic(String)
+    }
+
+    private static let identityLimit = 4 << 10
+    fileprivate static let idKey = "topic_id: "
     static let snapshotPrefix = "snapshot-"
 
     package let path: String
@@ -30,12 +39,45 @@ package struct PartitionDirectory: Sendable {
         )
     }
 
+    package var identityPath: String { path + "/partition.metadata" }
+
+    var hasCheckpoint: Bool { files.exists(path + "/" + Checkpoint.fileName) }
+
+    /// Reads the topic id; later versions may say more than that.
+    package func owner() throws(FileError) -> Owner {
+        guard files.exists(identityPath) else { return .unnamed }
+        let bytes: ByteSlice
+        do {
+            bytes = try files.readAll(identityPath, limit: Self.identityLimit)
+        } catch {
+            guard error.reason == .tooLarge else { throw error }
+            return .unreadable
+        }
+        let text = bytes.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
+        let ids = text.split(separator: "\n").filter { $0.hasPrefix(Self.idKey) }
+        return ids.count == 1 ? .topic(String(ids[0].dropFirst(Self.idKey.count))) : .unreadable
+    }
+
     /// Whether it looks like what a partition left, whole or partly removed.
     ///
-    /// A log without the name of its topic is somebody else's doing.
+    /// Without the name of its topic, a checkpoint or any file that no log writes is somebody else's.
     package var isClaimed: Bool {
-        files.exists(path + "/" + Self.identityName)
-            || !files.exists(path + "/" + Checkpoint.fileName)
+        files.exists(identityPath)
+            || (try? files.list(path))?.allSatisfy(Leftovers.isLogFile) == true
+    }
+
+    /// Moves the directory to a new entry of the quarantine; returns `nil` if it has no file.
+    package func move(to quarantine: Quarantine) throws(FileError) -> String? {
+        guard files.exists(path) else { return nil }
+        let entry = try files.list(path).isEmpty ? nil : quarantine.preserve([path])
+        try removeDurably()
+        return entry
+    }
+
+    /// Like ``remove()``, but no file returns after a power cut.
+    package func removeDurably() throws(FileError) {
+        try remove()
+        try files.syncDirectory(FileSystem.parent(of: path))
     }
 
     /// Removes the directory and all in it; one that does not exist is fine.
@@ -53,15 +95,23 @@ package struct PartitionDirectory: Sendable {
     }
 }
 
+/// A directory with a checkpoint does not name the topic that is to be opened.
+package struct ForeignDirectory: Error, CustomStringConvertible {
+    /// Of `partition.metadata`.
+    package let path: String
+    package let owner: PartitionDirectory.Owner
+
+    package var description: String {
+        "\(path) " + (owner == .unreadable ? "is damaged" : "is damaged or names another topic")
+    }
+}
+
 /// The directory of a partition as one topic's own.
 ///
 /// It is made with the first file that goes into it. Until then everything the partition has is in
 /// the write-ahead log, and a new topic makes nobody wait for names to become durable.
 package final class ClaimedDirectory: @unchecked Sendable {
     // Unchecked: used on the one worker that changes the partition's files.
-    private static let identityLimit = 4 << 10
-    private static let idKey = "topic_id: "
-
     private enum State {
         case unknown
         /// The identity is written under its temporary name, and awaits the volume's sync.
@@ -71,7 +121,7 @@ package final class ClaimedDirectory: @unchecked Sendable {
     }
 
     package let place: PartitionDirectory
-    private let topicID: String
+    let topicID: String
     private var state = State.unknown
 
     /// The directory as that of the topic with an id, as Kafka writes it.
@@ -82,13 +132,12 @@ package final class ClaimedDirectory: @unchecked Sendable {
 
     package var path: String { place.path }
     package var files: FileSystem { place.files }
-    private var identityPath: String { path + "/" + PartitionDirectory.identityName }
+    private var identityPath: String { place.identityPath }
 
-    /// Takes what the topic has there, and makes nothing; what another left goes.
+    /// Takes over a directory that names this topic or none; creates no directory.
     func open() throws(FileError) {
         guard files.exists(path) else { return }
         guard files.exists(identityPath) else { return try make() }
-        guard try isOwn() else { return try place.remove() }
         // A process that was killed may have left a checkpoint under a name that is not durable.
         try files.syncDirectory(path)
         state = .made
@@ -104,7 +153,7 @@ package final class ClaimedDirectory: @unchecked Sendable {
         } else {
             try files.createDirectory(path)
         }
-        if files.exists(identityPath), try isOwn() {
+        if try place.owner() == .topic(topicID) {
             try files.syncDirectory(path)
         } else {
             try files.replaceAtomically(identityPath, with: identity)
@@ -129,24 +178,13 @@ package final class ClaimedDirectory: @unchecked Sendable {
 
     func published() { state = .made }
 
-    private var identity: ByteSlice { ByteSlice("version: 0\n\(Self.idKey)\(topicID)\n") }
-
-    /// Whether another topic of the name has it.
-    package func isAnothers() throws(FileError) -> Bool {
-        guard files.exists(identityPath) else { return false }
-        return try !isOwn()
+    private var identity: ByteSlice {
+        ByteSlice("version: 0\n\(PartitionDirectory.idKey)\(topicID)\n")
     }
 
-    /// Whether the id is this topic's; later versions may say more than that.
-    ///
-    /// Of a file without an id it is not known whose it is.
-    private func isOwn() throws(FileError) -> Bool {
-        let bytes = try files.readAll(identityPath, limit: Self.identityLimit)
-        let text = bytes.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-        let ids = text.split(separator: "\n").filter { $0.hasPrefix(Self.idKey) }
-        guard ids.count == 1 else {
-            throw FileError(.inputOutput, operation: "find the topic's id in", path: identityPath)
-        }
-        return ids[0].dropFirst(Self.idKey.count) == topicID
+    /// Whether another topic of the name has it, or may have.
+    package func isAnothers() throws(FileError) -> Bool {
+        let owner = try place.owner()
+        return owner != .unnamed && owner != .topic(topicID)
     }
 }

@@ -53,7 +53,8 @@ package final class PartitionLog: @unchecked Sendable {
     private var lastGeneration: UInt32
     private var retention = RetentionClock()
     private var needsCheckpoint = false
-    private var hasUnnamedFiles: Bool
+    /// As found when the log was opened; to be cleared before the first flush.
+    package let leftovers: Leftovers
     private var tail = BatchWindow()
     /// The last checkpoint that was written.
     private var checkpoint: Checkpoint
@@ -65,7 +66,7 @@ package final class PartitionLog: @unchecked Sendable {
     /// Its directory is made when something is flushed or a snapshot arrives. Segments that are
     /// missing or short are in ``damage``.
     ///
-    /// - Throws: `FileError`, or ``LogDamage`` when the checkpoint is damaged.
+    /// - Throws: `FileError`, ``ForeignDirectory``, or ``LogDamage`` when the checkpoint is damaged.
     package static func open(
         directory: ClaimedDirectory,
         configuration: LogConfiguration,
@@ -79,19 +80,6 @@ package final class PartitionLog: @unchecked Sendable {
         )
     }
 
-    /// Work that removes the files of a directory that has no checkpoint; `nil` if there are none.
-    ///
-    /// Either the first flush did not end, or the checkpoint was lost and they are the only copy of
-    /// their records. So it may run only once the Raft log or another replica is known to have those,
-    /// and before the first flush, on the same worker.
-    package func beginRemovingUnnamedFiles() -> (@Sendable () throws(FileError) -> Void)? {
-        guard hasUnnamedFiles else { return nil }
-        hasUnnamedFiles = false
-        return { [directory] () throws(FileError) in
-            try LogRecovery.removeStrays(beside: Checkpoint(), in: directory.place)
-        }
-    }
-
     private init(
         _ found: LogRecovery,
         directory: ClaimedDirectory,
@@ -103,7 +91,7 @@ package final class PartitionLog: @unchecked Sendable {
         self.directory = directory
         self.cache = cache
         self.checkpoint = checkpoint
-        hasUnnamedFiles = found.hasUnnamedFiles
+        leftovers = found.leftovers
         logStartOffset = checkpoint.logStartOffset
         logEndOffset = checkpoint.logEndOffset
         flushedOffset = checkpoint.logEndOffset

@@ -38,6 +38,8 @@ package struct SegmentDamage: Error, Equatable, Sendable, CustomStringConvertibl
 package struct LogDamage: Error, CustomStringConvertible {
     package let path: String
     package let problem: String
+    /// Nothing is damaged: a later release wrote the file.
+    package var isLaterVersion = false
 
     package var description: String { "\(path): \(problem)" }
 }

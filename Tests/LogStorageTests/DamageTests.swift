@@ -26,7 +26,7 @@ import Testing
             }
             let damage = #expect(throws: LogDamage.self) { try fixture.reopen() }
             #expect(damage?.description.contains("checkpoint") == true)
-            #expect(damage?.description.contains("restore") == true)
+            #expect(damage?.isLaterVersion == false)
         }
     }
 

@@ -59,7 +59,7 @@ import Testing
         #expect(try Self.open(files).logEndOffset == log.logEndOffset)
         // Of a damaged one it is not known whose the log is.
         try files.replaceAtomically(Self.identity, with: ByteSlice("version: 1\ntopic?id: one\n"))
-        #expect(throws: FileError.self) { try Self.open(files) }
+        #expect(throws: ForeignDirectory.self) { try Self.open(files) }
         try files.replaceAtomically(Self.identity, with: identity)
         #expect(try Self.open(files).logEndOffset == log.logEndOffset)
     }
@@ -150,17 +150,45 @@ import Testing
         #expect(failures > 60 && failures < 180, "each operation has failed once")
     }
 
-    @Test func `what another topic of the name left goes, with its files`() throws {
+    @Test func `the log of another topic of the name is neither opened nor deleted`() throws {
         let files = try Self.disk(seed: 1)
         let old = try Self.open(files, topic: "old")
         Self.append(to: old)
         try Self.flush(old)
+        #expect(throws: ForeignDirectory.self) { try Self.open(files, topic: "new") }
+        #expect(try Self.open(files, topic: "old").logEndOffset == Offset(20))
+    }
+
+    @Test func `what the interrupted removal of another topic left is obsolete`() throws {
+        let files = try Self.disk(seed: 1)
+        let old = try Self.open(files, topic: "old")
+        Self.append(to: old)
+        try Self.flush(old)
+        try files.remove(Self.path + "/checkpoint")
         let log = try Self.open(files, topic: "new")
-        #expect(log.logEndOffset == .zero && !files.exists(Self.path))
+        #expect(log.logEndOffset == .zero && log.leftovers.obsolete.sorted() == files.paths)
+        try log.leftovers.removeExplained(files)
         Self.append(to: log, until: 3)
         try Self.flush(log)
         #expect(try Self.open(files, topic: "new").logEndOffset == Offset(3))
-        #expect(try Self.open(files, topic: "old").logEndOffset == .zero)
+    }
+
+    @Test func `files that the checkpoint does not name are classified, and not deleted`() throws {
+        let files = try Self.disk(seed: 1)
+        let log = try Self.open(files)
+        Self.append(to: log)
+        try Self.flush(log)
+        let obsolete = ["00000000000000000000.4.log", "checkpoint.tmp", "snapshot-9"]
+        let unflushed = ["00000000000000000020.index", "00000000000000000020.log"]
+        let unknown = ["00000000000000000001.log", "copy.log"]
+        for name in obsolete + unflushed + unknown + ["notes.txt"] {
+            _ = try files.open(Self.path + "/" + name, .create)
+        }
+        let before = files.paths
+        let found = try Self.open(files).leftovers
+        func paths(_ names: [String]) -> [String] { names.map { Self.path + "/" + $0 } }
+        #expect(found.obsolete == paths(obsolete) && found.unflushed == paths(unflushed))
+        #expect(found.unknown == paths(unknown) && files.paths == before)
     }
 
     @Test func `a log that is deleted writes nothing any more`() throws {

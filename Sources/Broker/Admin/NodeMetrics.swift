@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import LogStorage
 import Platform
 
 /// Traffic of all connections.
@@ -21,6 +22,20 @@ struct TrafficMetrics: Sendable {
 
 /// What a node knows without counting; read when it is printed.
 enum NodeMetrics {
+    /// A scrape never waits for the disk, so it shows a deletion only at the next scrape.
+    static func register(in registry: MetricsRegistry, _ quarantine: Quarantine, on worker: Worker)
+    {
+        registry.sampled(
+            "chronik_quarantine_bytes",
+            "Size of the files in the quarantine, which only an operator deletes.",
+            kind: .gauge
+        ) {
+            let bytes = quarantine.bytes
+            if bytes > 0 { worker.execute { quarantine.measure() } }
+            return Double(bytes)
+        }
+    }
+
     static func register(
         in registry: MetricsRegistry,
         budget: MemoryBudget,

@@ -192,7 +192,8 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         for storage in recovered.takeRemoved() {
             let shard = shard(of: storage.group)
             await shard.keepTombstone(storage)
-            if image.partition(ofGroup: storage.group) == nil {
+            // An image that is old, or is being refilled, does not know the later groups yet.
+            if image.partition(ofGroup: storage.group) == nil, storage.group < image.nextGroupID {
                 await shard.dropTombstone(of: storage.group)
             }
         }
@@ -214,7 +215,7 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             // By then it may have come here again; its start is in the queue.
             let partition = published.current.topic(id.topic)?.partitions[checked: id.partition]
             guard partition?.assignment.isHosted(on: nodeID) != true else { continue }
-            await shards[0].removeLeft(id)
+            await shards[0].removeLeft(id, in: published.current)
         }
     }
 

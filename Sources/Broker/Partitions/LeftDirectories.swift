@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import LogStorage
@@ -21,9 +22,32 @@ extension PartitionShard {
         }
     }
 
-    /// Removes the directory of a partition that does not run here.
-    func removeLeft(_ id: TopicPartition) async {
-        guard partitions[id] == nil else { return }
+    /// Removes the directory of a partition that does not run here; `image` is current.
+    ///
+    /// That its topic is deleted or has moved away explains it. An id that is unreadable, or that of
+    /// a topic of another name, does not.
+    func removeLeft(_ id: TopicPartition, in image: MetadataImage) async {
+        let (place, quarantine) = (environment.directory(of: id), environment.quarantine)
+        let owner = await environment.segmentWriter.run { try? place.owner() }
+        guard partitions[id] == nil, let owner else { return }
+        var isExplained = owner == .unnamed
+        if case .topic(let text) = owner, let topicID = KafkaUUID(text) {
+            let isMetadata = topicID == .zero
+            isExplained = !isMetadata && image.topic(topicID)?.name ?? id.topic == id.topic
+        }
+        guard isExplained else {
+            return await environment.segmentWriter.run { [log = environment.log] in
+                do {
+                    let entry = try place.move(to: quarantine)
+                    log.warning(
+                        "a directory that belongs to no partition was moved to the quarantine",
+                        ["directory": place.path, "quarantine": entry ?? "nothing"]
+                    )
+                } catch {
+                    log.warning("a directory belongs to no partition", ["error": "\(error)"])
+                }
+            }
+        }
         environment.log.info(
             "files of a partition that is not on this node any more are removed",
             ["partition": "\(id)"]

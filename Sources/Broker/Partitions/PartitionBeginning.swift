@@ -5,12 +5,13 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
+import WriteAheadLog
 
 /// How a replica begins of which nothing is remembered.
 typealias PartitionBeginning = MetadataImage.Partition.Beginning
 
 extension PartitionShard {
-    /// The Raft log to start a partition with.
+    /// The partition's log, and the Raft log to start it with.
     ///
     /// | the WAL has | the directory has | it starts |
     /// |---|---|---|
@@ -19,24 +20,83 @@ extension PartitionShard {
     /// | nothing | data | alone in its group: with the data; else abstaining, until it is added anew |
     /// | the founders' base, and all it knows of | nothing | as the founder it was |
     /// | a tombstone | nothing, or what was to be removed | as a joiner that knows its vote, and where its log ended |
-    /// | entries from beyond the data on, or none | nothing, and others do | empty, and abstains |
+    /// | entries from beyond the data on, or none | less, and others have more | empty, and abstains; the directory is quarantined |
     /// | entries from beyond the data on, and damage | less, and others have more | with the data, and abstains |
-    /// | entries from beyond the data on, or none | less, or nobody has more | not at all |
+    /// | entries from beyond the data on, or none | less, and nobody has more | not at all |
     /// | anything else | | where it stopped |
-    func storage(for start: PartitionStart, _ log: PartitionLog) throws -> WALRaftStorage {
-        let storage: WALRaftStorage
+    func recover(
+        _ start: PartitionStart,
+        cache: TailCache
+    ) async throws -> (OpenedPartition, WALRaftStorage) {
+        let opener = PartitionOpener(
+            start: start,
+            environment: environment,
+            cache: cache,
+            hasPeers: hasPeers(start)
+        )
+        let opened = try await opener.open()
+        let log = opened.log
+        if start.recovered == nil {
+            // They are left from a removal, unless the WAL that knew the replica is gone.
+            let explained: PartitionOpener.Explained =
+                environment.wal.isNew ? .nothing : .obsoleteAndUnflushed
+            try await opener.clear(log, explained: explained)
+        }
+        let storage = takeStorage(for: start, log)
+        let wasInDoubt = storage.isInDoubt
+        if try continues(storage, from: log) {
+            let hasUnflushed = storage.lastIndex.rawValue > log.appliedRaftIndex
+            if start.recovered != nil {
+                try await opener.clear(
+                    log,
+                    explained: wasInDoubt
+                        ? .nothing : hasUnflushed ? .obsoleteAndUnflushed : .obsolete
+                )
+            }
+            return (opened, storage)
+        }
+        let finding =
+            "its directory or checkpoint is missing or old: the segments end with entry"
+            + " \(log.appliedRaftIndex), and the write-ahead log has \(storage.firstIndex) to"
+            + " \(storage.lastIndex) and knows \(storage.hardState.commit) as committed"
+        guard opener.hasPeers else { throw opener.refusal(because: finding) }
+        // The files go first: after a crash in between, the entries are found missing again.
+        let empty = try await opener.startOver(because: finding)
+        storage.startOverWithoutState()
+        try storage.finishRecovery(applied: .zero, term: .zero)
+        return (empty, storage)
+    }
+
+    /// A founder that the WAL does not know would start as if it had promised nothing.
+    private func hasPeers(_ start: PartitionStart) -> Bool {
+        if let recovered = start.recovered {
+            return recovered.hasOtherVoters(than: manager.replicaID)
+                || recovered.base.membership.members.isEmpty
+        }
+        if case .joiner = start.beginning { return true }
+        return false
+    }
+
+    private func takeStorage(for start: PartitionStart, _ log: PartitionLog) -> WALRaftStorage {
         if let tombstone = manager.takeRemoved(start.groupID) {
-            storage = tombstone
-            storage.comeBack(as: Membership())
-        } else if let recovered = start.recovered {
-            storage = recovered
-            if storage.isRemoved { storage.comeBack(as: Membership()) }
-        } else {
-            storage = newStorage(for: start, log)
+            tombstone.comeBack(as: Membership())
+            return tombstone
+        }
+        guard let recovered = start.recovered else { return newStorage(for: start, log) }
+        if recovered.isRemoved { recovered.comeBack(as: Membership()) }
+        return recovered
+    }
+
+    /// Ends the Raft log's recovery; false if entries are missing between it and the segments.
+    private func continues(_ storage: WALRaftStorage, from log: PartitionLog) throws -> Bool {
+        // Before an older checkpoint's membership could replace the one that the WAL knows.
+        if storage.leavesAllToStateMachine, storage.hardState.commit.rawValue > log.appliedRaftIndex
+        {
+            return false
         }
         let base = storage.base
         if log.appliedRaftIndex == 0, base.index == WALRaftStorage.foundersBase.index,
-            base.term == WALRaftStorage.foundersBase.term, !storage.leavesAllToStateMachine
+            base.term == WALRaftStorage.foundersBase.term
         {
             log.begin(
                 raftIndex: base.index.rawValue,
@@ -52,25 +112,10 @@ extension PartitionShard {
                 term: Term(UInt64(log.appliedTerm.rawValue)),
                 membership: membership
             )
+            return true
         } catch {
-            let hasOthers = storage.hasOtherVoters(than: manager.replicaID)
-            guard hasOthers, error == .compacted, log.appliedRaftIndex == 0 else {
-                throw StartProblem.missingEntries(
-                    start.id,
-                    found: "the segments end with entry \(log.appliedRaftIndex), the log has "
-                        + "\(storage.firstIndex) to \(storage.lastIndex) and knows "
-                        + "\(storage.hardState.commit) as committed",
-                    hasOthers: hasOthers
-                )
-            }
-            environment.log.warning(
-                "the data of a partition is gone; it is fetched from another replica",
-                ["partition": "\(start.id)"]
-            )
-            storage.startOverWithoutState()
-            try storage.finishRecovery(applied: .zero, term: .zero)
+            return false
         }
-        return storage
     }
 
     private func newStorage(for start: PartitionStart, _ log: PartitionLog) -> WALRaftStorage {

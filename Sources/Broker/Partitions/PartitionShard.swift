@@ -146,42 +146,22 @@ actor PartitionShard: LoopActor {
     /// Opens a partition's log and starts its replica; returns once the replica is started.
     func start(_ start: PartitionStart) async throws -> Partition {
         let environment = environment
-        let cache = cache
-        let directory = ClaimedDirectory(
-            environment.directory(of: start.id),
-            topicID: "\(start.topicID)"
-        )
-        let opened: Result<PartitionLog, any Error> = await environment.segmentWriter.run {
-            Result {
-                try PartitionLog.open(
-                    directory: directory,
-                    configuration: LogConfiguration(
-                        start.configuration,
-                        of: start.id,
-                        producerMilliseconds: environment.producerMilliseconds
-                    ),
-                    cache: cache
-                )
-            }
-        }
-        let log = try opened.get()
+        let (opened, storage) = try await recover(start, cache: cache)
+        let log = opened.log
         let stateMachine = PartitionStateMachine(
             log: log,
             place: SnapshotPlace(
                 loop: loop,
                 reader: environment.coldReader,
                 writer: environment.segmentWriter,
-                directory: directory,
+                directory: opened.directory,
                 log: environment.log,
                 partition: start.id,
                 shard: self
             )
         )
-        let storage = try self.storage(for: start, log)
-        removeUnnamedFiles(of: log)
         // From here to `prepare` nothing may be waited for: a replica that is started applies what
         // comes, and those that follow its log must not miss any of it.
-        let replayed = start.prepare == nil ? [] : try await replayed(log)
         stateMachine.begin()
         let replica = try manager.start(
             group: start.groupID,
@@ -207,7 +187,7 @@ actor PartitionShard: LoopActor {
         partitions[start.id] = partition
         flusher.follow(partition)
         for damage in log.damage { logDamage(damage, in: partition) }
-        start.prepare?(partition, replayed)
+        start.prepare?(partition, opened.batches)
         if replica.isAlone {
             replica.campaign()
         } else if isFirstFounder(start) {
@@ -216,35 +196,12 @@ actor PartitionShard: LoopActor {
         return partition
     }
 
-    private func removeUnnamedFiles(of log: PartitionLog) {
-        guard let remove = log.beginRemovingUnnamedFiles() else { return }
-        environment.segmentWriter.execute { [logger = environment.log] in
-            do { try remove() } catch {
-                logger.warning("files of an unfinished flush are left", ["error": "\(error)"])
-            }
-        }
-    }
-
     /// A new group's first leader is the one that is preferred.
     private func isFirstFounder(_ start: PartitionStart) -> Bool {
         guard start.recovered == nil, case .founder(let voters) = start.beginning else {
             return false
         }
         return voters.first.map { ReplicaID(node: $0) } == environment.replicaID
-    }
-
-    /// Everything that is in the log's segments; for those that follow a log from its start.
-    private func replayed(_ log: PartitionLog) async throws -> [RecordBatch] {
-        let replay = log.replay
-        guard !replay.isEmpty else { return [] }
-        let read: Result<[RecordBatch], any Error> = await environment.coldReader.run {
-            Result {
-                var batches: [RecordBatch] = []
-                try replay.forEachBatch { batches.append($0) }
-                return batches
-            }
-        }
-        return try read.get()
     }
 
     /// Stops a partition that is deleted and removes its files.

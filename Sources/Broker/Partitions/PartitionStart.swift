@@ -20,20 +20,22 @@ struct PartitionStart: Sendable {
     var prepare: (@Sendable (Partition, [RecordBatch]) -> Void)?
 }
 
-/// Why a partition could not be started.
-enum StartProblem: Error, CustomStringConvertible {
-    case missingEntries(TopicPartition, found: String, hasOthers: Bool)
+/// A partition's files are damaged or missing, and no other replica can refill it.
+struct StartProblem: Error, CustomStringConvertible {
+    let partition: TopicPartition
+    let finding: String
+    let isStandalone: Bool
 
     var description: String {
-        switch self {
-        case .missingEntries(let id, let found, let hasOthers):
-            "\(id) lacks entries between its segments and the write-ahead log: its directory is"
-                + " gone or incomplete (\(found)); "
-                + (hasOthers
-                    ? "stop the node and delete the partition's directory, and it is fetched from"
-                        + " another replica"
-                    : "no other replica has them: restore the directory from a backup, or delete"
-                        + " the topic")
-        }
+        let remedy =
+            if isStandalone {
+                "stop the node and run `chronik-server repair`, which shows what would be lost"
+            } else if partition == MetadataService.partitionID {
+                "start the node with an empty data directory"
+            } else {
+                "delete the topic and create it again"
+            }
+        return "\(partition) cannot be opened: \(finding). Its files are unchanged, and no other"
+            + " replica has them. Undo the change to the files, or \(remedy)"
     }
 }

@@ -12,6 +12,7 @@ struct ShardEnvironment: Sendable {
     var loops = 1
     let files: FileSystem
     let dataDirectory: String
+    let quarantine: Quarantine
     let wal: GroupCommitWAL
     /// Segments are written and partitions opened here, those of each loop on a worker of its own.
     var segmentWriter: Worker

@@ -282,6 +282,7 @@ final class PartitionNode: @unchecked Sendable {
         var environment = ShardEnvironment(
             files: platform.files,
             dataDirectory: "/data",
+            quarantine: Quarantine(dataDirectory: "/data", files: disk),
             wal: wal,
             segmentWriter: platform.makeWorker(name: "segments"),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),

@@ -36,11 +36,13 @@ final class CompactedLog: CleaningHost {
         _ disk: FileSystem,
         _ configuration: LogConfiguration
     ) throws -> PartitionLog {
-        try PartitionLog.open(
+        let log = try PartitionLog.open(
             directory: LogFixture.claimed("/data/topics/changelog-0", disk),
             configuration: configuration,
             cache: TailCache(budget: 64 << 20)
         )
+        try log.leftovers.removeExplained(disk)
+        return log
     }
 
     /// Opens what a power cut has left.

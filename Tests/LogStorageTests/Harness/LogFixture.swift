@@ -115,6 +115,7 @@ final class LogFixture {
             configuration: configuration,
             cache: cache
         )
+        try log.leftovers.removeExplained(self.files)
         raftIndex = log.appliedRaftIndex
         batches.removeAll { $0.baseOffset >= log.logEndOffset }
     }

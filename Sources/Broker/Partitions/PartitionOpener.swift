@@ -1,0 +1,140 @@
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+import WriteAheadLog
+
+/// A partition's log before its replica starts.
+struct OpenedPartition: Sendable {
+    let directory: ClaimedDirectory
+    let log: PartitionLog
+    /// What the segments hold, for a partition that is loaded from its start.
+    var batches: [RecordBatch] = []
+}
+
+/// Opens a partition's directory on the workers, and moves what cannot be used to the quarantine.
+///
+/// | the directory has | with other replicas | without |
+/// |---|---|---|
+/// | a damaged checkpoint | quarantined | refused, untouched |
+/// | a damaged segment, and is loaded from its start | quarantined | refused, untouched |
+/// | another or no readable topic id, and the WAL knows the replica | quarantined | refused, untouched |
+/// | no readable topic id, and the replica is new | quarantined | quarantined |
+/// | another topic's id, and the replica is new | deleted: so was that topic | deleted |
+///
+/// The log that follows a quarantine is empty. The WAL or a leader refills it.
+struct PartitionOpener: Sendable {
+    /// Which ``Leftovers`` the Raft log explains.
+    enum Explained {
+        case nothing
+        case obsolete
+        case obsoleteAndUnflushed
+    }
+
+    let start: PartitionStart
+    let environment: ShardEnvironment
+    let cache: TailCache
+    /// Whether another replica has all that this one has committed.
+    let hasPeers: Bool
+
+    private var place: PartitionDirectory { environment.directory(of: start.id) }
+
+    func open() async throws -> OpenedPartition {
+        do {
+            return try await read()
+        } catch let foreign as ForeignDirectory where start.recovered == nil {
+            // Without the earlier WAL, a replica that is not new looks as if it were.
+            guard foreign.owner != .unreadable, !environment.wal.isNew else {
+                return try await startOver(because: "\(foreign)")
+            }
+            try await onWriter { [place] in try place.removeDurably() }
+            return try await read()
+        } catch let damage as LogDamage where damage.isLaterVersion {
+            throw damage
+        } catch let error
+            where error is ForeignDirectory || error is LogDamage
+            || error is SegmentDamage
+        {
+            guard hasPeers else { throw refusal(because: "\(error)") }
+            return try await startOver(because: "\(error)")
+        }
+    }
+
+    func refusal(because finding: String) -> StartProblem {
+        StartProblem(
+            partition: start.id,
+            finding: finding,
+            isStandalone: environment.transport == nil
+        )
+    }
+
+    /// Moves the whole directory to the quarantine, and opens an empty log.
+    func startOver(because finding: String) async throws -> OpenedPartition {
+        let entry = try await onWriter { [place, quarantine = environment.quarantine] in
+            try place.move(to: quarantine)
+        }
+        CoverageMark.replicaQuarantined.hit()
+        environment.log.warning(
+            "a partition's directory cannot be used; its replica is refilled",
+            ["partition": "\(start.id)", "reason": finding, "quarantine": entry ?? "nothing"]
+        )
+        return try await read()
+    }
+
+    /// Deletes the leftovers that are explained and moves the others to the quarantine.
+    func clear(_ log: PartitionLog, explained: Explained) async throws {
+        let found = log.leftovers
+        guard !found.isEmpty else { return }
+        // A checkpoint that names missing segments may be older than the files beside it.
+        let (deleted, kept): ([String], [String]) =
+            switch log.damage.isEmpty ? explained : .nothing {
+            case .nothing: ([], found.obsolete + found.unflushed + found.unknown)
+            case .obsolete: (found.obsolete, found.unflushed + found.unknown)
+            case .obsoleteAndUnflushed: (found.obsolete + found.unflushed, found.unknown)
+            }
+        let entry: String? = try await onWriter { [place, quarantine = environment.quarantine] in
+            for path in deleted { try place.files.removeTree(path) }
+            // Another topic's id must not return beside this one's checkpoint.
+            try place.files.syncDirectory(place.path)
+            return kept.isEmpty ? nil : try quarantine.move(kept)
+        }
+        guard let entry else { return }
+        environment.log.warning(
+            "files that a partition's checkpoint does not name were moved to the quarantine",
+            ["partition": "\(start.id)", "files": "\(kept.count)", "quarantine": entry]
+        )
+    }
+
+    private func read() async throws -> OpenedPartition {
+        let directory = ClaimedDirectory(place, topicID: "\(start.topicID)")
+        let configuration = LogConfiguration(
+            start.configuration,
+            of: start.id,
+            producerMilliseconds: environment.producerMilliseconds
+        )
+        let log = try await onWriter { [cache] in
+            try PartitionLog.open(directory: directory, configuration: configuration, cache: cache)
+        }
+        var opened = OpenedPartition(directory: directory, log: log)
+        guard start.prepare != nil, !log.replay.isEmpty else { return opened }
+        let read: Result<[RecordBatch], any Error> = await environment.coldReader.run {
+            [replay = log.replay] in
+            Result {
+                var batches: [RecordBatch] = []
+                try replay.forEachBatch { batches.append($0) }
+                return batches
+            }
+        }
+        opened.batches = try read.get()
+        return opened
+    }
+
+    private func onWriter<T: Sendable>(
+        _ work: @escaping @Sendable () throws -> T
+    ) async throws -> T {
+        let result: Result<T, any Error> = await environment.segmentWriter.run {
+            Result { try work() }
+        }
+        return try result.get()
+    }
+}
