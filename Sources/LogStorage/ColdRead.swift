@@ -9,7 +9,7 @@ package struct ColdRead: Sendable {
     /// Fewer bytes are copied, rather than hold a buffer or a descriptor while they are sent.
     private static let copiedBytes = 64 << 10
 
-    let segment: Segment
+    package let segment: Segment
     let epochs: LeaderEpochs
     let offset: Offset
     let maxBytes: Int

@@ -25,6 +25,7 @@ package final class SegmentFiles: Sendable {
         var pins = 0
         var isRemovalDue = false
         var isIndexDamaged = false
+        var resumePoints: [SegmentIndex.Location] = []
         weak var lease: File?
     }
 
@@ -88,6 +89,12 @@ package final class SegmentFiles: Sendable {
     package var isIndexDamaged: Bool {
         get { state.withLock { $0.isIndexDamaged } }
         set { state.withLock { $0.isIndexDamaged = newValue } }
+    }
+
+    /// Where the batches after each known damaged range begin, in order.
+    var resumePoints: [SegmentIndex.Location] {
+        get { state.withLock { $0.resumePoints } }
+        set { state.withLock { $0.resumePoints = newValue } }
     }
 
     func hint(for offset: Offset) -> Int? {

@@ -27,7 +27,12 @@ struct SegmentIndex {
             return Location(position: position, baseOffset: offset)
         }
         let target = UInt32(clamping: offset.rawValue - segment.baseOffset.rawValue)
-        return try location { $0.loadBigEndian(at: 0, as: UInt32.self) <= target }
+        let indexed = try location { $0.loadBigEndian(at: 0, as: UInt32.self) <= target }
+        // From the indexed batch the reader might have to cross damage.
+        guard let resumed = segment.files.resumePoints.last(where: { $0.baseOffset <= offset }),
+            resumed.position > indexed?.position ?? 0
+        else { return indexed }
+        return resumed
     }
 
     /// A batch that begins at or below a byte of the file; `nil` for the segment's first.

@@ -14,7 +14,7 @@ package struct SegmentReader {
 
     private static let block = FileSystem.directAlignment
     /// A greater length is rare, and is confirmed before memory is taken for it.
-    private static let longestBatch = 16 << 20
+    static let longestBatch = 16 << 20
 
     private var cursor: BatchCursor
     private let access: Access
@@ -68,7 +68,8 @@ package struct SegmentReader {
         while !cursor.isAtEnd {
             let header = try cursor.header(try bytes(RecordBatch.headerBytes))
             if header.nextOffset > first { return header }
-            cursor.advance(over: header)
+            // Only its CRC confirms its length, which could else lead to a batch inside a value.
+            _ = try take(header)
         }
         return nil
     }
