@@ -37,6 +37,8 @@ package final class Node: Sendable {
     private let wal: GroupCommitWAL
     private let server: KafkaServer
     private let shards: [PartitionShard]
+    /// Runs for as long as it is held.
+    private let scrubber: Scrubber
     private let cluster: ClusterLink?
     /// Held for as long as the node lives.
     private let directoryLock: any AnyObject & Sendable
@@ -49,6 +51,7 @@ package final class Node: Sendable {
         wal: GroupCommitWAL,
         server: KafkaServer,
         shards: [PartitionShard],
+        scrubber: Scrubber,
         cluster: ClusterLink?,
         directoryLock: any AnyObject & Sendable
     ) {
@@ -59,6 +62,7 @@ package final class Node: Sendable {
         self.wal = wal
         self.server = server
         self.shards = shards
+        self.scrubber = scrubber
         self.cluster = cluster
         self.directoryLock = directoryLock
     }
@@ -80,6 +84,7 @@ package final class Node: Sendable {
                 wal: parts.wal,
                 server: parts.server,
                 shards: parts.shards,
+                scrubber: parts.scrubber,
                 cluster: parts.cluster,
                 directoryLock: parts.lock
             )

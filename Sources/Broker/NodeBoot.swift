@@ -19,6 +19,7 @@ struct NodeBoot {
         let wal: GroupCommitWAL
         let server: KafkaServer
         let shards: [PartitionShard]
+        let scrubber: Scrubber
         let cluster: ClusterLink?
         let lock: any AnyObject & Sendable
     }
@@ -125,7 +126,8 @@ struct NodeBoot {
             diskBudget: DiskBudget(bytesPerSecond: settings.broker.backgroundBytesPerSecond),
             calls: { [weak link] in link },
             cleaner: settings.broker.cleaner,
-            cleanerMetrics: CleanerMetrics(in: metrics)
+            cleanerMetrics: CleanerMetrics(in: metrics),
+            repairMetrics: RepairMetrics(in: metrics)
         )
     }
 
@@ -275,6 +277,11 @@ struct NodeBoot {
         // A client that finds nobody asks another node; one that is let in waits for its answer.
         try listener.listen()
         await server.start(listener)
+        let scrubber = Scrubber(
+            shards: shards,
+            intervalMilliseconds: settings.broker.scrubIntervalMilliseconds
+        )
+        await scrubber.start()
         return make(
             listener.address,
             Parts(
@@ -284,6 +291,7 @@ struct NodeBoot {
                 wal: wal,
                 server: server,
                 shards: shards,
+                scrubber: scrubber,
                 cluster: link,
                 lock: directory.lock
             )

@@ -50,6 +50,7 @@ package struct ServerConfiguration: Sendable {
     package var logRetentionBytes = -1
     package var logRetentionCheckMilliseconds = 300_000
     package var logBackgroundBytesPerSecond = 64 << 20
+    package var logScrubIntervalMilliseconds = 604_800_000
     package var logSegmentBytes = 1 << 30
     package var logRollMilliseconds: Int?
     package var rollHoursInMilliseconds = 168 * 3_600_000

@@ -276,6 +276,12 @@ package enum ServerSettings {
                 "Disk traffic of repairs, compaction and scrubbing together."
             ),
             Setting(
+                "log.scrub.interval.ms",
+                \.logScrubIntervalMilliseconds,
+                .duration(.milliseconds, 0...3_650 * 86_400_000),
+                "How often all segments and indexes are read and verified; 0 turns that off."
+            ),
+            Setting(
                 "log.segment.bytes",
                 \.logSegmentBytes,
                 .bytes(1024...Int(Int32.max)),

@@ -54,6 +54,9 @@ struct BatchCursor {
 
     /// Checks the next batch, whose header has passed.
     mutating func verify(_ batch: RecordBatch) throws(SegmentDamage) {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .readNotChecked { return }
+        #endif
         guard batch.isIntact else { throw damage("a batch with a wrong CRC") }
         if !span.offsets.contains(batch.lastOffset) { span = epochs.span(at: batch.lastOffset) }
         // The epochs of batches below the log's start may be forgotten.

@@ -178,7 +178,7 @@ package final class ClaimedDirectory: @unchecked Sendable {
 
     func published() { state = .made }
 
-    private var identity: ByteSlice {
+    var identity: ByteSlice {
         ByteSlice("version: 0\n\(PartitionDirectory.idKey)\(topicID)\n")
     }
 

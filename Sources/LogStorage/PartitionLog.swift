@@ -44,7 +44,7 @@ package final class PartitionLog: @unchecked Sendable {
         case failed
     }
 
-    private let directory: ClaimedDirectory
+    let directory: ClaimedDirectory
     private let cache: TailCache
     private var manifest: SegmentManifest
     private var lifecycle = Lifecycle.open

@@ -200,6 +200,9 @@ package final class SegmentSurvey: @unchecked Sendable {
             return unreadable
         }
         let batch = RecordBatch(committed: bytes)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .scrubberSkipsChecksum { return .intact(batch) }
+        #endif
         do { try checks.verify(batch) } catch { return .damaged(reason: error.reason) }
         return .intact(batch)
     }

@@ -32,6 +32,16 @@ package enum PlantedMistake: Sendable {
     case retiredBeforeCheckpoint
     /// A log that came as a snapshot begins where the sender's does.
     case logStartGoesBack
+    /// A batch that is read from a segment is served without a look at its CRC.
+    case readNotChecked
+    /// The scrubber, and the survey before a repair, do not look at CRCs.
+    case scrubberSkipsChecksum
+    /// An index is rebuilt and not written.
+    case rebuiltIndexNotWritten
+    /// A repair leaves out the first batch of each piece that a peer sends.
+    case repairLosesRecords
+    /// A repair takes a peer's range however differently the two logs are cleaned.
+    case repairIgnoresCleaningMarks
     /// A batch is acknowledged when it is appended.
     case acknowledgedAtAppend
     /// A batch that is checked on its loop is appended before those that wait for the worker.

@@ -91,6 +91,7 @@ enum NodeSettings {
         broker.maxConnections = configuration.maxConnections
         broker.maxIdleMilliseconds = Int64(configuration.connectionsMaxIdleMilliseconds)
         broker.retentionCheckMilliseconds = Int64(configuration.logRetentionCheckMilliseconds)
+        broker.scrubIntervalMilliseconds = Int64(configuration.logScrubIntervalMilliseconds)
         broker.backgroundBytesPerSecond = configuration.logBackgroundBytesPerSecond
         broker.producerExpirationMilliseconds = Int64(
             configuration.producerIDExpirationMilliseconds

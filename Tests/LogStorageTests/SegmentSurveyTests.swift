@@ -26,6 +26,9 @@ private final class SurveyedSegment {
         }
         try fixture.flush()
         segment = try #require(fixture.log.segments.first)
+        for path in [segment.files.indexPath, segment.files.timeIndexPath] {
+            try disk.open(path, .readWrite).sync()
+        }
         positions = batches.reduce(into: [0]) { $0.append($0[$0.count - 1] + $1.bytes.count) }
     }
 
@@ -49,8 +52,7 @@ private final class SurveyedSegment {
     func survey() -> SegmentSurvey { SegmentSurvey(segment, epochs: fixture.log.epochs) }
 
     /// Runs `body` on a changed file, and restores the file.
-    func with(_ path: String, _ change: (inout [UInt8]) -> Void, _ body: () throws -> Void) throws
-    {
+    func with(_ path: String, _ change: (inout [UInt8]) -> Void, _ body: () throws -> Void) throws {
         let original = disk.contents(path)
         disk.damage(path, change)
         try body()

@@ -84,6 +84,9 @@ extension NodeAdmin {
         guard hears(node) else {
             return .targetUnavailable(reason: "node \(node) is down")
         }
+        if await shard.isMoreDamaged(node, of: id) {
+            return .targetUnavailable(reason: "node \(node) has damaged segments of the partition")
+        }
         return await shard.transfer(id, to: node, within: Self.transferPatience, Self.pause)
     }
 }

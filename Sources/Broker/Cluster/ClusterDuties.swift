@@ -48,8 +48,9 @@ final class ClusterDuties: Sendable {
             look: look
         ) { wanted in
             guard wanted.from == nodeID else { return await claim(wanted) }
-            return await duties[Placement.loop(of: wanted.groupID, of: duties.count)]
-                .transfer(wanted.groupID, to: wanted.to)
+            let place = Placement.loop(of: wanted.groupID, of: duties.count)
+            if await shards[place].isMoreDamaged(wanted.to, of: wanted.partition) { return false }
+            return await duties[place].transfer(wanted.groupID, to: wanted.to)
         }
     }
 

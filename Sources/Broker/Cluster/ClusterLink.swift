@@ -98,6 +98,8 @@ final class ClusterLink: NodeCalls {
                 return await admin?.serve(operation, call.wholePayload)
             case .cleanedOffsets:
                 return await CleanedOffsets.serve(call.wholePayload, from: shards)
+            case .replicaDamage, .readRange:
+                return await RangeService(shards: shards).serve(operation, call.wholePayload)
             case .forwardProduce:
                 let produces = self?.produces.withLock { $0 }
                 return await produces?.serve(call.wholePayload)

@@ -156,7 +156,7 @@ final class LogCleaner: @unchecked Sendable {
             // Otherwise retention or a snapshot has removed the file, which is no failure.
             guard partition.log.segment(of: damage) != nil else { return }
             metrics.failures.increment()
-            partition.log.recordDamage(damage)
+            await shard.report(damage, in: partition)
             return
         }
         metrics.failures.increment()
@@ -180,7 +180,11 @@ final class LogCleaner: @unchecked Sendable {
 
         func perform(_ step: @escaping @Sendable () throws -> Int) async throws {
             guard cleaner.mayClean(partition) else { throw CleaningInterrupted() }
-            cleaner.metrics.ioBytes.increment(by: try await shard.runCleaningStep(step).get())
+            let bytes = try await shard.step(.cleaning) {
+                let bytes = try step()
+                return (bytes, bytes)
+            }
+            cleaner.metrics.ioBytes.increment(by: bytes)
         }
 
         func pause() async throws(CleaningInterrupted) {
@@ -235,14 +239,5 @@ final class LogCleaner: @unchecked Sendable {
 extension PartitionShard {
     fileprivate func flush(_ partition: Partition) async {
         if !partition.isRemoved { await flusher.flushAndWait(partition) }
-    }
-
-    fileprivate func runCleaningStep(
-        _ step: @escaping @Sendable () throws -> Int
-    ) async -> Result<Int, any Error> {
-        await scheduler.run(.cleaning) {
-            let result = Result { try step() }
-            return (result, (try? result.get()) ?? 0)
-        }
     }
 }

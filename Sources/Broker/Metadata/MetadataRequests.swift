@@ -42,7 +42,9 @@ extension MetadataService {
                 return MetadataAttempt.notLeading(error).encoded()
             }
         case .describeQuorum: return await describeLedQuorum()?.encoded() ?? ByteSlice()
-        case .nodeStatus, .transferLeadership, .forwardProduce, .cleanedOffsets: return nil
+        case .nodeStatus, .transferLeadership, .forwardProduce, .cleanedOffsets, .replicaDamage,
+            .readRange:
+            return nil
         }
     }
 

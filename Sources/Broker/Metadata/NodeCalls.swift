@@ -23,6 +23,12 @@ enum NodeOperation: UInt8, Sendable {
     case forwardProduce = 10
     /// How far replicas are compacted: see ``CleanedOffsets``. From feature level 2 on.
     case cleanedOffsets = 12
+    /// How many offsets of a replica are damaged: a ``PartitionReference``, answered by an i64.
+    /// Since feature level 2.
+    case replicaDamage = 13
+    /// Batches for a repair: a ``RangeRequest``, answered by a ``RangeResponse``. Since feature
+    /// level 2.
+    case readRange = 14
 }
 
 /// Asks other nodes of the cluster.

@@ -69,6 +69,7 @@ extension PartitionShard {
                 case .largestTimestamp: found = try await findNewest(in: log)
                 case .time(let timestamp): found = try await find(timestamp, in: log)
                 }
+                for segment in log.segments { checkIndexes(of: segment, in: partition) }
                 guard let found else { return OffsetLookup(error: .none) }
                 if found.offset >= log.logStartOffset {
                     return result(found.offset, timestamp: found.timestamp)

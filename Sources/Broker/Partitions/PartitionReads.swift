@@ -186,6 +186,7 @@ extension PartitionShard {
             let found = await environment.coldReader.run {
                 Result { try cold.perform(with: buffers) }
             }
+            checkIndexes(of: cold.segment, in: partition)
             switch found {
             case .success(let rope): (outcome.records, outcome.isFinal) = (rope, true)
             case .failure(let error) where partition.log.isOfReplacedSegment(error):

@@ -32,6 +32,7 @@ actor PartitionShard: LoopActor {
         shard: self
     )
     private(set) lazy var cleaner = LogCleaner(of: self)
+    private(set) lazy var repairs = RepairCoordinator(shard: self)
     private let firstCampaigns: FirstCampaigns
     private let diskMonitor: DiskMonitor
     private var sweepTimer: LoopTimer?
@@ -186,7 +187,7 @@ actor PartitionShard: LoopActor {
         )
         partitions[start.id] = partition
         flusher.follow(partition)
-        for damage in log.damage { logDamage(damage, in: partition) }
+        reportDamageAtStart(of: partition)
         start.prepare?(partition, opened.batches)
         if replica.isAlone {
             replica.campaign()

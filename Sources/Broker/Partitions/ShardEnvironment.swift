@@ -50,6 +50,7 @@ struct ShardEnvironment: Sendable {
     var calls: @Sendable () -> (any NodeCalls)? = { nil }
     var cleaner = CleanerSettings()
     var cleanerMetrics = CleanerMetrics(in: MetricsRegistry())
+    var repairMetrics = RepairMetrics()
 
     func directory(of id: TopicPartition) -> PartitionDirectory {
         PartitionDirectory(

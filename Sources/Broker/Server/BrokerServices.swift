@@ -204,6 +204,8 @@ package struct BrokerSettings: Sendable {
     package var backgroundBytesPerSecond = 64 << 20
     package var maxIdleMilliseconds: Int64 = 600_000
     package var retentionCheckMilliseconds: Int64 = 300_000
+    /// Between the starts of two passes of the scrubber; 0 turns it off.
+    package var scrubIntervalMilliseconds: Int64 = 604_800_000
     package var producerExpirationMilliseconds: Int64 = 86_400_000
     /// Records of the metadata after which a snapshot of it is written, so that what a start
     /// replays does not grow for ever; at least, as a large one is written less often.

@@ -38,6 +38,17 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case keyMapFull = "key-map-full"
     case tombstoneDropped = "tombstone-dropped"
     case staleReadRefused = "stale-read-refused"
+    // Scrubbing and repair.
+    case scrubPassFinished = "scrub-pass-finished"
+    case segmentDamageFound = "segment-damage-found"
+    case damageSurveyed = "damage-surveyed"
+    case damagedLeaderHandedOver = "damaged-leader-handed-over"
+    case rangeRepaired = "range-repaired"
+    case repairWidened = "repair-widened"
+    case repairFoundNoCopy = "repair-found-no-copy"
+    case damageExpired = "damage-expired"
+    case indexRebuilt = "index-rebuilt"
+    case partitionFileRestored = "partition-file-restored"
     // Partitions.
     case batchCheckedOnWorker = "batch-checked-on-worker"
     case duplicateAnswered = "duplicate-answered"

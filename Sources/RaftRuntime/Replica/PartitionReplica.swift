@@ -68,6 +68,8 @@ public final class PartitionReplica: @unchecked Sendable {
     var idleTicks = 0
     /// Whether it campaigns as soon as it may, instead of when its timeout is over.
     var isFirstInLine = false
+    /// Another replica would serve better, so this one campaigns only after the others' timeouts.
+    package var avoidsLeadership = false
 
     var heldCommits = HeldCommits()
     /// Whether the others learn of every commit without delay; see

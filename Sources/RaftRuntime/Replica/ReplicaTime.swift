@@ -81,6 +81,10 @@ extension PartitionReplica {
     private func tickFollower() {
         let config = manager.config
         silentTicks += 1
+        if avoidsLeadership, silentTicks < 4 * config.electionTicks {
+            let stagger = Int(id.rawValue % UInt64(config.electionTicks))
+            node.setElectionTimeout(ticks: 4 * config.electionTicks + stagger)
+        }
         // The core's timeouts are not shorter: before that it needs nobody's leave.
         if silentTicks >= config.electionTicks && mayCampaign {
             guard manager.mayHoldElection(self) else { return }
@@ -140,7 +144,8 @@ extension PartitionReplica {
             $0 != peer && ($0 == id || manager.peers.isHeard($0))
         }
         isFirstInLine =
-            !candidates.isEmpty && candidates[Int(group % UInt64(candidates.count))] == id
+            !avoidsLeadership && !candidates.isEmpty
+            && candidates[Int(group % UInt64(candidates.count))] == id
         let config = manager.config
         silentTicks = isFirstInLine ? config.electionTicks : config.electionTicks / 2
         if isFirstInLine && mayCampaign && manager.mayHoldElection(self) { node.campaign() }

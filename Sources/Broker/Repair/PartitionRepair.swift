@@ -1,0 +1,211 @@
+import KafkaProtocol
+import LogStorage
+import Platform
+import RaftRuntime
+
+/// Makes one partition's files whole: surveys damaged segments, repairs them, rebuilds indexes.
+actor PartitionRepair: LoopActor {
+    /// What is known of a damaged segment from one attempt to the next.
+    private struct Surveyed {
+        var damage: [SegmentDamage]
+        /// Where the last repair found no copy.
+        var blockedAt: Offset?
+    }
+
+    /// How many ranges of a segment a log line names, and a retry reads again.
+    private static let sampledRanges = 16
+
+    nonisolated let loop: EventLoop
+
+    private let partition: Partition
+    private let limiter: LogLimiter
+    /// By the path of the log file.
+    private var surveyed: [String: Surveyed] = [:]
+
+    init(_ partition: Partition, on loop: EventLoop) {
+        self.loop = loop
+        self.partition = partition
+        limiter = LogLimiter(every: .seconds(60), clock: loop.clock)
+    }
+
+    private var log: PartitionLog { partition.log }
+
+    private var damagedSegments: [Segment] {
+        var segments: [Segment] = []
+        for damage in log.damage where damage.path != segments.last?.files.logPath {
+            if let segment = log.segment(of: damage) { segments.append(segment) }
+        }
+        return segments
+    }
+
+    /// Tries everything once; returns whether anything became whole.
+    func attempt(on shard: PartitionShard) async -> Bool {
+        let damaged = damagedSegments
+        let paths = Set(damaged.map(\.files.logPath))
+        surveyed = surveyed.filter { paths.contains($0.key) }
+        if surveyed.count < damaged.count { await shard.verifyFiles(of: partition) }
+        var hasProgressed = false
+        for segment in damaged {
+            await reportingFailure(shard) { try await survey(segment, shard) }
+        }
+        for segment in damagedSegments where shard.environment.mayRepair {
+            if await repair(segment, shard) { hasProgressed = true }
+        }
+        for segment in log.segments where segment.files.isIndexDamaged {
+            await reportingFailure(shard) {
+                if try await rebuildIndexes(of: segment, shard) { hasProgressed = true }
+            }
+        }
+        return hasProgressed
+    }
+
+    private func reportingFailure(_ shard: PartitionShard, _ body: () async throws -> Void) async {
+        do {
+            try await body()
+        } catch let damage as SegmentDamage {
+            await shard.report(damage, in: partition)
+        } catch {
+            logFailure("\(error)", shard)
+        }
+    }
+
+    private func logFailure(_ error: String, _ shard: PartitionShard) {
+        guard !partition.isRemoved else { return }
+        limiter.limited { suppressed in
+            shard.environment.log.warning(
+                "a repair failed; it is tried again",
+                ["partition": "\(partition.id)", "error": error, "suppressed": "\(suppressed)"]
+            )
+        }
+    }
+
+    // MARK: Surveying
+
+    /// Narrows what reads have reported to the ranges that are really damaged.
+    private func survey(_ damaged: Segment, _ shard: PartitionShard) async throws {
+        guard let segment = log.current(damaged) else { return }
+        let (path, epochs) = (segment.files.logPath, log.epochs)
+        let known = surveyed[path]?.damage ?? []
+        if known == log.damage(of: segment), try await isStillDamaged(known, in: segment, shard) {
+            return
+        }
+        let survey = SegmentSurvey(segment, epochs: epochs)
+        var ranges: [DamagedRange] = []
+        while !survey.isDone {
+            ranges += try await shard.step(.repair) {
+                let before = survey.bytesRead
+                var found: [DamagedRange] = []
+                while let finding = try survey.next(readingUpTo: before + SegmentSurvey.stepBytes) {
+                    if case .damaged(let range) = finding { found.append(range) }
+                }
+                return (found, survey.bytesRead - before)
+            }
+            guard log.current(segment) != nil else { return }
+        }
+        ranges.removeAll { $0.offsets.isEmpty }
+        log.setSurveyed(ranges, of: segment)
+        surveyed[path] = Surveyed(damage: log.damage(of: segment))
+        let old = Set(known.map(\.offsets))
+        announce(ranges.filter { !old.contains($0.offsets) }, in: path, shard)
+        guard ranges.isEmpty else { return }
+        await shard.logReadableAgain(path, of: partition)
+    }
+
+    /// An error of the device may pass, and an operator may restore a file.
+    private func isStillDamaged(
+        _ known: [SegmentDamage],
+        in segment: Segment,
+        _ shard: PartitionShard
+    ) async throws -> Bool {
+        for damage in known.prefix(Self.sampledRanges) {
+            let survey = SegmentSurvey(
+                segment,
+                epochs: log.epochs,
+                from: .init(position: damage.position, offset: damage.offsets.lowerBound)
+            )
+            let finding = try await shard.step(.repair) {
+                (try survey.next(readingUpTo: 1), survey.bytesRead)
+            }
+            if case .batch = finding { return false }
+        }
+        return true
+    }
+
+    private func announce(_ ranges: [DamagedRange], in path: String, _ shard: PartitionShard) {
+        guard let first = ranges.first else { return }
+        CoverageMark.damageSurveyed.hit()
+        shard.environment.repairMetrics.damageFound.increment(by: ranges.count)
+        var offsets = ranges.prefix(Self.sampledRanges).map {
+            "\($0.offsets.lowerBound)-\($0.offsets.upperBound - 1)"
+        }
+        if ranges.count > offsets.count { offsets.append("...") }
+        let remedy =
+            if partition.replica.isAlone {
+                "no other replica exists; restore the file from a backup, or stop the node and run"
+                    + " `chronik-server repair`"
+            } else if shard.environment.mayRepair {
+                "none needed while another replica has these offsets"
+            } else {
+                "finish the upgrade: repairs from other replicas need feature level 2"
+            }
+        shard.environment.log.error(
+            "a segment is damaged; this replica cannot serve the offsets until they are repaired",
+            [
+                "partition": "\(partition.id)", "file": path,
+                "offsets": offsets.joined(separator: ","), "reason": first.reason, "remedy": remedy,
+            ]
+        )
+    }
+
+    // MARK: Repairing
+
+    private func repair(_ damaged: Segment, _ shard: PartitionShard) async -> Bool {
+        let path = damaged.files.logPath
+        guard let segment = log.current(damaged), let known = surveyed[path] else { return false }
+        let repair = SegmentRepair(segment, of: partition, on: shard, blockedAt: known.blockedAt)
+        switch await repair.run() {
+        case .repaired:
+            CoverageMark.rangeRepaired.hit()
+            shard.environment.repairMetrics.segmentsRepaired.increment()
+            shard.environment.log.info(
+                "a damaged segment was repaired",
+                ["partition": "\(partition.id)", "file": path]
+            )
+            return true
+        case .noGoodCopy(let offset):
+            CoverageMark.repairFoundNoCopy.hit()
+            surveyed[path]?.blockedAt = offset
+        case .interrupted: break
+        case .failed(let error): logFailure(error, shard)
+        }
+        return false
+    }
+
+    private func rebuildIndexes(of marked: Segment, _ shard: PartitionShard) async throws -> Bool {
+        // A flush would append entries at the places that the old counts give.
+        guard log.segments.last?.files !== marked.files || log.sealNewestSegment(),
+            let segment = log.current(marked), log.damage(of: segment).isEmpty
+        else { return false }
+        let rebuild = IndexRebuild(
+            segment,
+            epochs: log.epochs,
+            intervalBytes: log.configuration.indexIntervalBytes
+        )
+        while !rebuild.isDone {
+            try await shard.step(.repair) { ((), try rebuild.step()) }
+            guard log.current(segment) != nil else { return false }
+        }
+        // Queued in the turn of the check above, and so ahead of whatever removes the segment.
+        let written = await shard.environment.segmentWriter.run { Result { try rebuild.write() } }
+        log.replaceIndexes(of: try written.get())
+        segment.files.isIndexDamaged = false
+        await shard.requestFlush(partition)
+        CoverageMark.indexRebuilt.hit()
+        shard.environment.repairMetrics.indexesRebuilt.increment()
+        shard.environment.log.warning(
+            "the indexes of a segment were damaged or incomplete, and were rebuilt",
+            ["partition": "\(partition.id)", "file": segment.files.logPath]
+        )
+        return true
+    }
+}

@@ -1,0 +1,89 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import Platform
+
+/// Responds to the calls of ``RepairPeers``.
+struct RangeService: Sendable {
+    let shards: [PartitionShard]
+
+    /// `nil` refuses the call.
+    func serve(_ operation: NodeOperation, _ payload: ByteSlice) async -> ByteSlice? {
+        if operation == .readRange {
+            guard let request = try? RangeRequest(decoding: payload) else { return nil }
+            return await shard(of: request.partition).read(request).encoded()
+        }
+        guard let partition = try? PartitionReference(decoding: payload),
+            let count = await shard(of: partition).damagedOffsets(of: partition)
+        else { return nil }
+        var writer = ByteWriter(capacity: 8)
+        writer.write(count)
+        return writer.finishContiguous()
+    }
+
+    private func shard(of partition: PartitionReference) -> PartitionShard {
+        shards[Placement.loop(of: partition.groupID, of: shards.count)]
+    }
+}
+
+extension PartitionShard {
+    func damagedOffsets(of reference: PartitionReference) -> Int64? {
+        partition(reference.id, of: reference.groupID)?.log.damagedOffsetCount
+    }
+
+    fileprivate func read(_ request: RangeRequest) async -> RangeResponse {
+        guard let partition = partition(request.partition.id, of: request.partition.groupID) else {
+            return .unavailable
+        }
+        let (log, offset) = (partition.log, request.offsets.lowerBound)
+        guard offset >= log.logStartOffset else { return .deleted(logStart: log.logStartOffset) }
+        // Taken in the same turn as the segment, which they describe.
+        let marks = log.cleaningMarks
+        let bytes: ByteSlice?
+        if let segment = log.segments.first(where: { $0.offsets.contains(offset) }) {
+            let epochs = log.epochs
+            let (read, damage) = await scheduler.run(.repair) {
+                let found = Self.read(request.offsets, of: segment, epochs)
+                return (found, found.bytes.count)
+            }
+            if let damage { report(damage, in: partition) }
+            bytes = read
+        } else if case .bytes(let rope) = log.read(
+            from: offset,
+            maxBytes: RangeResponse.targetBytes,
+            minOneBatch: true
+        ) {
+            bytes = rope.joined()
+        } else {
+            bytes = nil
+        }
+        guard let piece = bytes?.dropFirst(request.skippedBytes).prefix(RangeResponse.maxBytes),
+            !piece.isEmpty
+        else { return .unavailable }
+        return .batches(piece, marks)
+    }
+
+    /// The checked batches before the first error; blocks.
+    private static func read(
+        _ offsets: Range<Offset>,
+        of segment: Segment,
+        _ epochs: LeaderEpochs
+    ) -> (bytes: ByteSlice, damage: SegmentDamage?) {
+        var writer = ByteWriter(capacity: 4096)
+        var damage: SegmentDamage?
+        do {
+            var reader = try SegmentReader(segment, from: offsets.lowerBound, epochs: epochs)
+            while let batch = try reader.next() {
+                guard
+                    writer.count == 0
+                        || writer.count + batch.bytes.count <= RangeResponse.targetBytes
+                else { break }
+                writer.write(batch.bytes)
+                if batch.nextOffset >= offsets.upperBound { break }
+            }
+        } catch {
+            damage = error as? SegmentDamage
+        }
+        return (writer.finishContiguous(), damage)
+    }
+}

@@ -1,0 +1,132 @@
+import KafkaProtocol
+import LogStorage
+import Platform
+import RaftRuntime
+
+/// Looks after the partitions of one shard that have damaged segments or indexes, until they are
+/// whole again.
+///
+/// Two things go on side by side for each, both retried with backoff: a leader hands over, and the
+/// files are surveyed and repaired. Only one partition is repaired at a time, which bounds memory.
+actor RepairCoordinator: LoopActor {
+    private enum Schedule {
+        case due(at: Int64)
+        case running
+
+        func isDue(at now: Int64) -> Bool {
+            if case .due(let time) = self { time <= now } else { false }
+        }
+    }
+
+    private struct Entry {
+        let partition: Partition
+        let repair: PartitionRepair
+        var nextRepair = Schedule.due(at: .min)
+        var repairDelay = RepairCoordinator.firstDelay
+        var nextHandover = Schedule.due(at: .min)
+        var handoverDelay = RepairCoordinator.firstDelay
+    }
+
+    private static let tick = Int64.milliseconds(100)
+    private static let firstDelay = Int64.milliseconds(200)
+    private static let longestRepairDelay = Int64.seconds(30)
+    /// How long newly found damage waits at most behind the backoff of older damage.
+    private static let newDamageDelay = Int64.seconds(1)
+    /// Between two searches for a better replica.
+    private static let longestHandoverDelay = Int64.seconds(2)
+    /// Between two handovers to followers that may be damaged as well, below feature level 2.
+    private static let longestBlindHandoverDelay = Int64.seconds(3_600)
+
+    nonisolated let loop: EventLoop
+
+    private weak var shard: PartitionShard?
+    private var entries: [UInt64: Entry] = [:]
+    private var repairing: UInt64?
+    private var timer: LoopTimer?
+
+    init(shard: PartitionShard) {
+        loop = shard.loop
+        self.shard = shard
+    }
+
+    private var now: Int64 { loop.clock.monotonicNanoseconds }
+
+    /// The partition has new damage in `log.damage`, or an index that is marked as damaged.
+    func attend(to partition: Partition) {
+        let group = partition.groupID
+        if entries[group]?.partition !== partition {
+            entries[group] = Entry(
+                partition: partition,
+                repair: PartitionRepair(partition, on: loop)
+            )
+        } else if case .due(let time) = entries[group]?.nextRepair {
+            entries[group]?.nextRepair = .due(at: min(time, now + Self.newDamageDelay))
+        }
+        partition.replica.avoidsLeadership = !partition.log.damage.isEmpty
+        if timer == nil { schedule(after: 0) }
+    }
+
+    private func schedule(after delay: Int64) {
+        timer = loop.schedule(after: delay) { [weak self] in self?.onLoop { $0.startDueWork() } }
+    }
+
+    private func startDueWork() {
+        timer = nil
+        guard let shard else { return }
+        var next: (group: UInt64, due: Int64)?
+        for (group, entry) in entries.sorted(by: { $0.key < $1.key }) {
+            let (partition, isDamaged) = (entry.partition, !entry.partition.log.damage.isEmpty)
+            partition.replica.avoidsLeadership = isDamaged
+            let needsRepair =
+                isDamaged || partition.log.segments.contains(where: \.files.isIndexDamaged)
+            guard !partition.isRemoved, needsRepair || repairing == group else {
+                entries[group] = nil
+                continue
+            }
+            if isDamaged, partition.leaderEpoch != nil, !partition.replica.isAlone,
+                entry.nextHandover.isDue(at: now)
+            {
+                entries[group]?.nextHandover = .running
+                Task.immediate(executorPreference: loop) { await self.handOver(partition, shard) }
+            }
+            if case .due(let time) = entry.nextRepair, time <= now, time < next?.due ?? .max {
+                next = (group, time)
+            }
+        }
+        if repairing == nil, let group = next?.group {
+            repairing = group
+            Task.immediate(executorPreference: loop) { await self.repair(group, shard) }
+        }
+        if !entries.isEmpty, timer == nil { schedule(after: Self.tick) }
+    }
+
+    private func handOver(_ partition: Partition, _ shard: PartitionShard) async {
+        let isBlind = !shard.environment.repairPeers.mayBeCalled
+        let hasBegun = await shard.handOverDamaged(partition)
+        guard var entry = entries[partition.groupID] else { return }
+        var delay = min(entry.handoverDelay, Self.longestHandoverDelay)
+        if isBlind && hasBegun {
+            delay = entry.handoverDelay
+            entry.handoverDelay = min(4 * delay, Self.longestBlindHandoverDelay)
+        } else if !isBlind {
+            entry.handoverDelay = hasBegun ? Self.firstDelay : 2 * delay
+        }
+        entry.nextHandover = .due(at: now + delay)
+        entries[partition.groupID] = entry
+    }
+
+    private func repair(_ group: UInt64, _ shard: PartitionShard) async {
+        guard let repair = entries[group]?.repair else { return repairing = nil }
+        entries[group]?.nextRepair = .running
+        let hasProgressed = await repair.attempt(on: shard)
+        repairing = nil
+        if let entry = entries[group], entry.repair === repair {
+            let delay = hasProgressed ? Self.firstDelay : entry.repairDelay
+            entries[group]?.nextRepair = .due(at: now + delay)
+            entries[group]?.repairDelay = min(2 * delay, Self.longestRepairDelay)
+        }
+        // The next partition need not wait for the tick.
+        timer?.cancel()
+        schedule(after: 0)
+    }
+}

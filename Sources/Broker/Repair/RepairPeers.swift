@@ -1,0 +1,49 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import Platform
+import RaftRuntime
+
+/// The calls that one replica makes to another about damage; they belong to feature level 2.
+struct RepairPeers: Sendable {
+    private static let statusTimeout = Int64.seconds(1)
+    /// The peer reads within its budget for background work.
+    private static let readTimeout = Int64.seconds(20)
+
+    /// `nil` on a standalone node, and below feature level 2.
+    let calls: (any NodeCalls)?
+
+    var mayBeCalled: Bool { calls != nil }
+
+    /// How many offsets the node's replica knows to be damaged; `nil` if it does not say.
+    func damagedOffsets(of partition: PartitionReference, on node: Int32) async -> Int64? {
+        guard
+            let response = await call(node, .replicaDamage, partition.encoded(), Self.statusTimeout)
+        else { return nil }
+        var reader = ByteReader(response)
+        return try? reader.readInt64()
+    }
+
+    /// `nil` without a valid response.
+    func read(_ request: RangeRequest, from node: Int32) async -> RangeResponse? {
+        await call(node, .readRange, request.encoded(), Self.readTimeout)
+            .flatMap { try? RangeResponse(decoding: $0) }
+    }
+
+    private func call(
+        _ node: Int32,
+        _ operation: NodeOperation,
+        _ payload: ByteSlice,
+        _ timeout: Int64
+    ) async -> ByteSlice? {
+        guard let calls, calls.heard[node] != nil else { return nil }
+        return try? await calls.call(node, operation, payload, within: timeout)
+    }
+}
+
+extension ShardEnvironment {
+    /// Repairs write what release 0.1.0 cannot read.
+    var mayRepair: Bool { logFormat() != .initial }
+
+    var repairPeers: RepairPeers { RepairPeers(calls: mayRepair ? calls() : nil) }
+}

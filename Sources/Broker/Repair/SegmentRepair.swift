@@ -1,0 +1,246 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+import RaftRuntime
+
+/// Rewrites one damaged segment from its own intact batches and those that other replicas send.
+///
+/// Only the damaged ranges cross the network. What lies below the log's start needs no copy and
+/// becomes a gap. Nothing is replaced unless every other offset is accounted for.
+actor SegmentRepair: LoopActor {
+    enum Outcome: Equatable {
+        case repaired
+        /// No replica could send this offset.
+        case noGoodCopy(Offset)
+        /// The log changed or is busy.
+        case interrupted
+        case failed(String)
+    }
+
+    private enum Stop: Error {
+        case noGoodCopy(Offset)
+        case interrupted
+        case cleanedDifferently(CleaningMarks)
+    }
+
+    nonisolated let loop: EventLoop
+
+    private let shard: PartitionShard
+    private let partition: Partition
+    private let segment: Segment
+    /// Where the last attempt found no copy.
+    private let blockedAt: Offset?
+
+    init(_ segment: Segment, of partition: Partition, on shard: PartitionShard, blockedAt: Offset?)
+    {
+        loop = shard.loop
+        self.shard = shard
+        self.partition = partition
+        self.segment = segment
+        self.blockedAt = blockedAt
+    }
+
+    private var log: PartitionLog { partition.log }
+
+    func run() async -> Outcome {
+        do {
+            do {
+                try await repair(takingOver: nil)
+            } catch Stop.cleanedDifferently(let marks) {
+                try await repair(takingOver: marks)
+                CoverageMark.repairWidened.hit()
+            }
+            return .repaired
+        } catch Stop.noGoodCopy(let offset) {
+            return .noGoodCopy(offset)
+        } catch is Stop, is SegmentRewrite.Cancelled {
+            return .interrupted
+        } catch {
+            return .failed("\(error)")
+        }
+    }
+
+    /// With a peer's marks, everything that either side has cleaned comes from that peer.
+    private func repair(takingOver peerMarks: CleaningMarks?) async throws {
+        let ownMarks = log.cleaningMarks
+        var download = makeDownload()
+        var ranges = log.damage(of: segment).map(\.offsets)
+        var extent = segment.offsets
+        var replaced: Range<Offset>?
+        if let peerMarks, let first = log.segments.first {
+            let end = max(ownMarks.cleanedThrough, peerMarks.cleanedThrough, first.baseOffset)
+            guard end <= log.flushedOffset else {
+                await shard.requestFlush(partition)
+                throw Stop.interrupted
+            }
+            download.replaceEverything(below: end, takingOver: peerMarks)
+            replaced = first.baseOffset..<end
+            ranges.append(first.baseOffset..<end)
+            extent = first.baseOffset..<max(end, segment.nextOffset)
+        }
+        try await probe(ranges, download)
+        guard !partition.isRemoved, log.cleaningMarks == ownMarks,
+            let rewrite = log.beginRewrite(of: extent)
+        else { throw Stop.interrupted }
+        do {
+            try await fill(rewrite, replacing: replaced, &download)
+            try await shard.step(.repair) { (try rewrite.finish(), 0) }
+        } catch {
+            log.cancelRewrite(rewrite)
+            // The next flush removes its files.
+            await shard.requestFlush(partition)
+            throw error
+        }
+        guard log.finishRewrite(rewrite) else { throw Stop.interrupted }
+        log.cleaningMarks = download.marks
+        await shard.requestFlush(partition)
+    }
+
+    private func makeDownload() -> RangeDownload {
+        let others = partition.replica.info.membership.members.map(\.node)
+        return RangeDownload(
+            PartitionReference(partition.id, groupID: partition.groupID),
+            epochs: log.epochs,
+            marks: log.cleaningMarks,
+            from: others.filter { $0 != shard.nodeID }.sorted(),
+            shard.environment.repairPeers
+        )
+    }
+
+    /// Fails before a whole segment is copied in vain, as it would be at every retry.
+    private func probe(_ ranges: [Range<Offset>], _ download: RangeDownload) async throws {
+        var download = download
+        var offsets = ranges.map { $0.clamped(to: log.logStartOffset..<Offset(.max)) }
+        if let blockedAt, let range = offsets.first(where: { $0.contains(blockedAt) }) {
+            offsets.insert(blockedAt..<range.upperBound, at: 0)
+        }
+        for range in offsets where !range.isEmpty {
+            _ = try await piece(
+                of: range.lowerBound..<range.lowerBound + 1,
+                in: range,
+                within: Offset.zero..<Offset(.max),
+                &download
+            )
+        }
+    }
+
+    private func fill(
+        _ rewrite: SegmentRewrite,
+        replacing replaced: Range<Offset>?,
+        _ download: inout RangeDownload
+    ) async throws {
+        guard var next = rewrite.sources.first?.baseOffset,
+            let end = rewrite.sources.last?.nextOffset
+        else { throw Stop.interrupted }
+        if let replaced, next < replaced.upperBound {
+            next = try await fetch(
+                next..<replaced.upperBound,
+                before: end,
+                into: rewrite,
+                &download
+            )
+        }
+        for source in rewrite.sources where source.nextOffset > next {
+            let survey = SegmentSurvey(source, epochs: rewrite.epochs)
+            while !survey.isDone {
+                let damaged = try await shard.step(.repair) { [next] in
+                    try Self.copyIntactBatches(from: survey, startingAt: next, into: rewrite)
+                }
+                guard let damaged, !damaged.isEmpty, damaged.upperBound > next else { continue }
+                let offsets = max(next, damaged.lowerBound)..<damaged.upperBound
+                next = try await fetch(offsets, before: end, into: rewrite, &download)
+            }
+        }
+    }
+
+    /// One step, which ends early at damage and returns its offsets; blocks.
+    private static func copyIntactBatches(
+        from survey: SegmentSurvey,
+        startingAt start: Offset,
+        into rewrite: SegmentRewrite
+    ) throws -> (result: Range<Offset>?, bytes: Int) {
+        let before = survey.bytesRead
+        var damaged: Range<Offset>?
+        while damaged == nil,
+            let finding = try survey.next(readingUpTo: before + SegmentSurvey.stepBytes)
+        {
+            switch finding {
+            case .batch(let batch):
+                if !batch.isGap, batch.baseOffset >= start { try rewrite.append(batch) }
+            case .damaged(let range): damaged = range.offsets
+            }
+        }
+        // Read once and written once.
+        return (damaged, 2 * (survey.bytesRead - before))
+    }
+
+    /// Appends the peers' batches of `offsets`; returns the offset after them.
+    private func fetch(
+        _ offsets: Range<Offset>,
+        before end: Offset,
+        into rewrite: SegmentRewrite,
+        _ download: inout RangeDownload
+    ) async throws -> Offset {
+        var next = offsets.lowerBound
+        while next < offsets.upperBound {
+            let rest = next..<offsets.upperBound
+            let piece = try await self.piece(of: rest, in: rest, within: next..<end, &download)
+            #if CHRONIK_PLANT
+            let batches = piece.batches.dropFirst(
+                PlantedMistake.inForce == .repairLosesRecords ? 1 : 0
+            )
+            #else
+            let batches = piece.batches
+            #endif
+            let bytes = batches.reduce(0) { $0 + $1.bytes.count }
+            try await shard.step(.repair) {
+                for batch in batches { try rewrite.append(batch) }
+                return ((), bytes)
+            }
+            shard.environment.repairMetrics.repairedBytes.increment(by: bytes)
+            next = piece.nextOffset
+        }
+        return next
+    }
+
+    /// The first piece of `offsets`, which begin the damaged `range`.
+    ///
+    /// If a peer's retention has passed them and no replica has them, this log's start follows, as
+    /// it does with a snapshot, but no further than the damage. The broker's own topics wait for
+    /// their command to delete records, which comes after what replaces those.
+    private func piece(
+        of offsets: Range<Offset>,
+        in range: Range<Offset>,
+        within bounds: Range<Offset>,
+        _ download: inout RangeDownload
+    ) async throws(Stop) -> RangeDownload.Piece {
+        while log.logStartOffset < offsets.upperBound {
+            let start = max(offsets.lowerBound, log.logStartOffset)
+            do {
+                return try await download.piece(of: start..<offsets.upperBound, within: bounds)
+            } catch {
+                switch error {
+                case .cleanedDifferently(let marks): throw .cleanedDifferently(marks)
+                case .noGoodCopy: throw .noGoodCopy(start)
+                case .deleted(let logStart):
+                    guard !partition.isInternal else { throw .noGoodCopy(start) }
+                    try await deleteRecords(before: min(logStart, range.upperBound))
+                }
+            }
+        }
+        return RangeDownload.Piece(nextOffset: offsets.upperBound)
+    }
+
+    private func deleteRecords(before offset: Offset) async throws(Stop) {
+        guard !partition.isRemoved, offset <= log.logEndOffset else { throw .interrupted }
+        CoverageMark.damageExpired.hit()
+        log.deleteRecords(before: offset)
+        shard.environment.log.warning(
+            "damaged records have expired on the other replicas; the log's start moves past them",
+            ["partition": "\(partition.id)", "log-start": "\(offset)"]
+        )
+        await shard.requestFlush(partition)
+    }
+}

@@ -1,0 +1,50 @@
+import Bytes
+package import Platform
+
+/// Verifies the files that describe an open log, which nothing else reads before the next start.
+///
+/// To be performed on the worker that writes the partition's files.
+package struct PartitionFileCheck: Sendable {
+    package struct Findings: Sendable {
+        /// The path of `partition.metadata`, if it was damaged or missing and is written again.
+        package var restoredIdentity: String?
+        /// The path of the checkpoint, if it is damaged or missing; the next flush can write it.
+        package var damagedCheckpoint: String?
+    }
+
+    private let directory: ClaimedDirectory
+    private let segmentDirectory: String?
+
+    /// `nil` for a log that has no checkpoint yet.
+    package init?(_ log: PartitionLog) {
+        guard !log.membership.isEmpty || !log.segments.isEmpty else { return nil }
+        directory = log.directory
+        segmentDirectory = log.segments.first?.files.directory.path
+    }
+
+    /// Also makes directories again that were deleted, so that flushes and repairs can write.
+    package func perform() throws(FileError) -> Findings {
+        let files = directory.files
+        for path in [directory.path, segmentDirectory ?? directory.path] where !files.exists(path) {
+            try files.createDirectory(path)
+        }
+        var findings = Findings()
+        let identity = directory.identity
+        // Later versions may say more.
+        if try read(directory.place.identityPath, limit: identity.count) != identity {
+            try files.replaceAtomically(directory.place.identityPath, with: identity)
+            findings.restoredIdentity = directory.place.identityPath
+        }
+        let path = directory.path + "/" + Checkpoint.fileName
+        let bytes = try read(path, limit: Checkpoint.maxBytes)
+        if (try? Checkpoint(decoding: bytes, in: directory.place)) == nil {
+            findings.damagedCheckpoint = path
+        }
+        return findings
+    }
+
+    private func read(_ path: String, limit: Int) throws(FileError) -> ByteSlice {
+        var file = try UncachedFile(path, expectedSize: limit, directory.files)
+        return try file.bytes(at: 0, count: file.size) ?? ByteSlice()
+    }
+}
