@@ -99,6 +99,32 @@ import Testing
         try waitForAll(cluster, "it is leaderless") { $0.problems.contains(Self.leaderless) }
     }
 
+    @Test func `damage shows on every node and in a gauge until its records are gone`() throws {
+        let cluster = try makeCluster(seed: 76, replicas: [3])
+        let third = cluster.machine(3)
+        let file = "00000000000000000000.log"
+        try third.stop()
+        third.damage = { disk in disk.damage("/data/topics/t-0/" + file) { $0.removeLast() } }
+        third.start()
+        try third.waitReady()
+        let records = DamagedRecords(topic: "t", partition: 0, file: file, offsets: 0..<1)
+        try waitForAll(cluster, "it is named") { $0.problems == [.damaged(node: 3, records)] }
+        let node = try #require(third.node)
+        func metrics() throws -> String {
+            try cluster.perform { _ in await node.admin.sampleMetrics() }
+            return node.metrics.prometheusText()
+        }
+        let series =
+            #"chronik_damaged_offsets{topic="t",partition="0",file="\#(file)","#
+            + #"first_offset="0",last_offset="0"} 1"#
+        #expect(try metrics().contains(series))
+        #expect(try metrics().contains("\nchronik_damaged_segments 1\n"))
+        try cluster.deleteTopic("t")
+        try waitForAll(cluster, "the cluster is healthy again", \.isHealthy)
+        #expect(try !metrics().contains("chronik_damaged_offsets{"))
+        #expect(try metrics().contains("\nchronik_damaged_segments 0\n"))
+    }
+
     @Test func `a node reports its replicas only on request`() throws {
         let cluster = try makeCluster(seed: 75, replicas: [1])
         let admin = try #require(cluster.machine(1).node).admin
