@@ -93,6 +93,13 @@ let package = Package(
                 "Admin",
             ]
         ),
+        module(
+            "Inspection",
+            [
+                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Raft", "WriteAheadLog",
+                "RaftRuntime", "LogStorage", "ClusterMetadata", "Broker",
+            ]
+        ),
         module("Admin", ["Platform"]),
         module("AdminHTTP", ["Platform", "Admin", "CMicroHTTPD"]),
         module("Simulator", ["Bytes", "Platform"]),
@@ -117,7 +124,7 @@ let package = Package(
             [
                 "Bytes", "Platform", "Admin", "AdminHTTP", "Broker", "ClusterMetadata",
                 "Configuration", "Coordinators", "KafkaMessages", "KafkaProtocol", "Raft",
-                "RaftGRPC", "RaftRuntime", "RaftTransport", "TLS", "WriteAheadLog",
+                "RaftGRPC", "RaftRuntime", "RaftTransport", "TLS", "WriteAheadLog", "Inspection",
             ]
         ),
         program(
@@ -210,7 +217,7 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "LogStorage", "ClusterMetadata", "Coordinators", "Broker",
-                "Simulator", "Admin",
+                "Simulator", "Admin", "Inspection",
             ]
         ),
         tests(

@@ -12,8 +12,8 @@ import Platform
 /// registers a node id together with it and refuses the node id with any other: what came back is
 /// then an empty disk, which has forgotten how its replicas voted and what they acknowledged.
 struct DataDirectory {
-    private static let lockName = ".lock"
-    private static let metaName = "meta.properties"
+    private static let lockName = DirectoryLayout.lockName
+    private static let metaName = DirectoryLayout.propertiesName
 
     /// As they were when it was opened.
     let properties: DirectoryProperties
@@ -45,6 +45,11 @@ struct DataDirectory {
             )
         }
         try expectNoneOfKafkas(path, files)
+        guard !files.exists(path + "/" + DirectoryLayout.repairJournalName) else {
+            throw DataDirectoryProblem(
+                "a repair of \(path) was interrupted; finish it with `chronik-server repair --apply`"
+            )
+        }
         try makeNamesDurable(path, files)
         guard files.exists(path + "/" + metaName) else {
             try expectEmpty(path, files)
@@ -85,7 +90,7 @@ struct DataDirectory {
     }
 
     /// Apache Kafka names its own file of the directory alike, with the same keys.
-    private static func expectNoneOfKafkas(_ path: String, _ files: FileSystem) throws {
+    static func expectNoneOfKafkas(_ path: String, _ files: FileSystem) throws {
         let names = [
             "__cluster_metadata-0", "bootstrap.checkpoint", "recovery-point-offset-checkpoint",
         ]

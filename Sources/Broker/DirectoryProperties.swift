@@ -1,7 +1,7 @@
 import Bytes
-import ClusterMetadata
-import KafkaMessages
-import Platform
+package import ClusterMetadata
+package import KafkaMessages
+package import Platform
 
 /// The content of `meta.properties`.
 ///
@@ -12,24 +12,42 @@ import Platform
 /// | `cluster.id`, `node.id`, `directory.id` | whose directory it is |
 /// | `registered` | `true` before the node first serves |
 /// | `feature.level` | the finalized level, once it is above the initial one |
-struct DirectoryProperties: Sendable, Equatable {
+package struct DirectoryProperties: Sendable, Equatable {
     static let formatVersions = 1...2
     private static let checksumKey = "checksum="
     private static let maxBytes = 64 << 10
 
     /// Of the file.
     let path: String
-    let clusterID: String
-    let nodeID: Int32
-    var directoryID: KafkaUUID
+    package let clusterID: String
+    package let nodeID: Int32
+    package var directoryID: KafkaUUID
     /// The cluster has taken the node in with this directory, which has a log since.
-    var isRegistered = false
-    var featureLevel = FeatureLevel.initial
+    package var isRegistered: Bool
+    package var featureLevel: FeatureLevel
     /// Whether the file had one when it was read; it is always written.
-    var hasChecksum = true
+    var hasChecksum: Bool
+
+    package init(
+        path: String,
+        clusterID: String,
+        nodeID: Int32,
+        directoryID: KafkaUUID,
+        isRegistered: Bool = false,
+        featureLevel: FeatureLevel = .initial,
+        hasChecksum: Bool = true
+    ) {
+        self.path = path
+        self.clusterID = clusterID
+        self.nodeID = nodeID
+        self.directoryID = directoryID
+        self.isRegistered = isRegistered
+        self.featureLevel = featureLevel
+        self.hasChecksum = hasChecksum
+    }
 
     /// Replaces the file; returns once that is durable.
-    func write(_ files: FileSystem) throws(FileError) {
+    package func write(_ files: FileSystem) throws(FileError) {
         var text = """
             version=\(featureLevel > .initial ? 2 : 1)
             cluster.id=\(clusterID)
@@ -82,6 +100,24 @@ struct DirectoryProperties: Sendable, Equatable {
             },
             hasChecksum: hasChecksum
         )
+    }
+
+    /// The same, but `nil` for a file that is missing or damaged.
+    package static func readUnlessDamaged(
+        _ path: String,
+        _ files: FileSystem
+    ) throws -> DirectoryProperties? {
+        do {
+            return try read(path, files)
+        } catch let error as DataDirectoryProblem {
+            // A checksum vouches for a version that this program does not know.
+            guard (try? entries(path, files))?.hasChecksum != true else { throw error }
+            return nil
+        } catch let error as FileError
+            where [.notFound, .inputOutput, .tooLarge].contains(error.reason)
+        {
+            return nil
+        }
     }
 
     private static func entries(

@@ -8,12 +8,14 @@ package struct CommandLineParser {
         case standalone(ServerConfiguration, warnings: [String])
         /// Run a node of a cluster.
         case cluster(ClusterConfiguration, warnings: [String])
+        /// Inspect or repair the data directory of a stopped node.
+        case directory(DirectoryCommand)
         /// Print this to standard output and exit with 0.
         case print(String)
     }
 
     static let program = "chronik-server"
-    static let commands = ["standalone", "cluster", "start"]
+    static let commands = ["standalone", "cluster", "start"] + DirectoryCommand.names
     /// Options that are not settings.
     static let ownOptions = [
         "--config", "--set", "--help", "--version", "--config-check", "--config-reference",
@@ -26,6 +28,8 @@ package struct CommandLineParser {
     private var problems: [String] = []
     private var command: String?
     private var isCheck = false
+    /// Options that only some commands take; the command may follow them.
+    private var commandOptions: [String] = []
     private var answer: String?
 
     private init(version: String, machine: Machine) {
@@ -108,13 +112,18 @@ package struct CommandLineParser {
         case "--version", "-V": answer = "\(Self.program) \(version)\n"
         case "--config-reference": answer = ReferencePage.text()
         case "--config-check": isCheck = true
+        case DirectoryCommand.jsonOption, DirectoryCommand.applyOption:
+            commandOptions.append(name)
+            if value != nil { problems.append("\(name) takes no value") }
         case "--config":
             if let path = value ?? takeValue(of: name, "FILE", &rest) { file = path }
         case "--set":
             if let pair = value ?? takeValue(of: name, "KEY=VALUE", &rest) { readPair(pair) }
         default:
             guard let setting = Self.settings[name] else {
-                let known = Self.ownOptions + Self.settings.keys.sorted()
+                let known =
+                    Self.ownOptions + DirectoryCommand.options(of: command)
+                    + Self.settings.keys.sorted()
                 problems.append(
                     "unknown flag \(name)\(Spelling.suggestion(for: name, among: known))"
                 )
@@ -191,6 +200,9 @@ package struct CommandLineParser {
                 "no command given; expected \(Self.program) standalone, cluster or start, or --help"
             )
         }
+        for name in commandOptions where !DirectoryCommand.options(of: command).contains(name) {
+            problems.append("unknown flag \(name)")
+        }
         var parsed: ConfigurationFile?
         if let file {
             let path = HomeDirectory(environment: machine.environment).expanding(file) ?? file
@@ -203,8 +215,21 @@ package struct CommandLineParser {
         let layers = ConfigurationLayers(file: parsed, options: options, on: machine)
         problems += layers.problems
         guard problems.isEmpty else { throw ConfigurationError(problems) }
-        let isCluster = command == "cluster" || (command == "start" && layers.namesNodes)
+        if !isCheck, DirectoryCommand.names.contains(command ?? "") { return directory(layers) }
+        let isCluster = command == "cluster" || (command != "standalone" && layers.namesNodes)
         return try isCluster ? cluster(layers) : standalone(layers)
+    }
+
+    private func directory(_ layers: ConfigurationLayers) -> Invocation {
+        let applies = commandOptions.contains(DirectoryCommand.applyOption)
+        return .directory(
+            DirectoryCommand(
+                action: command == "inspect" ? .inspect : applies ? .applyRepair : .planRepair,
+                printsJSON: commandOptions.contains(DirectoryCommand.jsonOption),
+                configuration: layers.configuration,
+                hasPeers: layers.namesNodes
+            )
+        )
     }
 
     private func standalone(_ given: ConfigurationLayers) throws(ConfigurationError) -> Invocation {

@@ -17,11 +17,14 @@ enum HelpText {
                   cluster       run a node of a cluster
                   start         run a node of a cluster if the configuration names nodes or peers,
                                 else a standalone node
+                  inspect       verify the data directory of a stopped node
+                  repair        salvage the data directory of a stopped standalone node
 
                 \(program) COMMAND --help lists all options.
 
                 """
         }
+        if DirectoryCommand.names.contains(command) { return DirectoryCommand.help(command) }
         let purpose =
             switch command {
             case "standalone": "Runs a standalone node."

@@ -24,6 +24,8 @@ enum ChronikServer {
         switch invocation {
         case .print(let text):
             print(text, terminator: "")
+        case .directory(let command):
+            exit(DirectoryTool.run(command))
         case .standalone(let configuration, let warnings):
             startLogging(configuration, warnings)
             run(configuration, NodeSettings.make(configuration))

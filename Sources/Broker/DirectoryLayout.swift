@@ -1,0 +1,33 @@
+package import Bytes
+package import KafkaProtocol
+package import Platform
+
+/// The names and formats of a data directory that tools for a stopped node need.
+package enum DirectoryLayout {
+    package static let lockName = ".lock"
+    package static let propertiesName = "meta.properties"
+    /// Exists while a repair replaces files; no node starts then.
+    package static let repairJournalName = "repair-journal"
+
+    /// Only a hint, which a node does without if it is damaged.
+    package static var scrubProgressName: String { ScrubCursor.fileName }
+
+    package static var metadataPartition: TopicPartition { MetadataService.partitionID }
+    package static var metadataGroup: UInt64 { MetadataService.groupID }
+
+    package static func isOfKafka(_ path: String, _ files: FileSystem) -> Bool {
+        (try? DataDirectory.expectNoneOfKafkas(path, files)) == nil
+    }
+
+    package static func partition(ofDirectory name: String) -> TopicPartition? {
+        TopicPartition(directory: name)
+    }
+
+    /// The new start of the log, if the Raft entry is a DeleteRecords.
+    package static func logStart(setBy payload: ByteSlice) -> Offset? {
+        guard case .deleteRecords(let before)? = PartitionCommand(decoding: payload) else {
+            return nil
+        }
+        return Offset(before)
+    }
+}

@@ -1,0 +1,192 @@
+import Broker
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+package import Platform
+import WriteAheadLog
+
+/// Salvages what is readable in the data directory of a stopped standalone node; blocks.
+///
+/// It holds the directory's lock for as long as it lives. Only ``apply(now:)`` changes files.
+package final class DirectoryRepair {
+    package enum Proposal {
+        case nothingToRepair
+        /// An earlier repair has committed its changes and did not finish them.
+        case finishInterrupted
+        case plan(RepairPlan)
+        /// A repair would give a replica other records than its peers have.
+        case refuseClusterMember
+    }
+
+    /// More restarts than the lost end of a WAL can hide, so that no leader epoch is used again.
+    private static let skippedEpochs: UInt64 = 1_000
+
+    package let proposal: Proposal
+    /// `nil` for an interrupted repair, whose files do not fit together yet.
+    package let inspection: DirectoryInspection?
+    private let journal: RepairJournal?
+    private let path: String
+    private let files: FileSystem
+    private let lock: AnyObject?
+
+    package init(
+        _ path: String,
+        files: FileSystem,
+        defaults: DirectoryInspection.Defaults = .init()
+    ) throws {
+        self.path = path
+        self.files = files
+        lock = try DirectoryInspection.lock(path, files, creating: true)
+        journal = try RepairJournal.read(in: path, files)
+        guard journal == nil else {
+            inspection = nil
+            proposal = .finishInterrupted
+            return
+        }
+        let found = try DirectoryInspection(path, files: files, defaults: defaults, lock: lock)
+        inspection = found
+        if found.isClusterMember {
+            proposal = .refuseClusterMember
+        } else {
+            proposal = found.isSound ? .nothingToRepair : .plan(RepairPlan(found))
+        }
+    }
+
+    /// Carries out the proposal, and returns the quarantine entries with the original files.
+    ///
+    /// `now` is in milliseconds since 1970. After a crash or an error, make a new repair and apply it.
+    @discardableResult
+    package func apply(now: Int64) throws -> [String] {
+        if let journal { try journal.carryOut() }
+        guard case .plan(let plan) = proposal, let inspection else { return [] }
+        let staging = StagedFiles(files)
+        let changes: RepairJournal
+        let entries: [String]
+        do {
+            let removed = try stage(plan, inspection, in: staging, now: now)
+            entries = try preserve((staging.targets + removed).filter(files.exists))
+            changes = RepairJournal(in: path, files, replacing: staging.targets, removing: removed)
+        } catch {
+            staging.discard()
+            throw error
+        }
+        try changes.commit()
+        try changes.carryOut()
+        return entries
+    }
+
+    /// Writes all new files beside their places; returns the files that go without a successor.
+    private func stage(
+        _ plan: RepairPlan,
+        _ inspection: DirectoryInspection,
+        in staging: StagedFiles,
+        now: Int64
+    ) throws -> [String] {
+        var removed = inspection.wal.dispensable
+        if plan.replacesWAL {
+            let directory = inspection.wal.directory
+            removed = try inspection.names(in: directory).filter(WALSurvey.isOwnFile)
+                .map { directory + "/" + $0 }
+        }
+        for partition in plan.partitions {
+            try stage(partition, plan, inspection, in: staging, now: now)
+            removed += partition.survey.unnamedFiles
+        }
+        if plan.rewritesProperties {
+            try newProperties(inspection, keepingWAL: !plan.replacesWAL).write(staging)
+        }
+        // An interrupted attempt may have left staged files, which this one has written again.
+        let reused = Set(staging.targets + staging.targets.map(StagedFiles.path(for:)))
+        return removed.filter { !reused.contains($0) }
+    }
+
+    private func stage(
+        _ partition: PartitionInspection,
+        _ plan: RepairPlan,
+        _ inspection: DirectoryInspection,
+        in staging: StagedFiles,
+        now: Int64
+    ) throws {
+        let (survey, wal) = (partition.survey, inspection.wal)
+        let rebuild = try PartitionRebuild(survey, staging: staging, now: now)
+        for state in survey.segments {
+            if !state.damage.isEmpty {
+                try rebuild.rewrite(state.segment) { append in
+                    try partition.forEachBatch(in: state.segment, wal, append)
+                }
+            } else if survey.needsNewIndexes(state) {
+                try rebuild.rebuildIndexes(of: state.segment)
+            }
+        }
+        for entry in partition.unflushed {
+            if case .deleteRecords(let offset) = entry.content {
+                rebuild.moveStart(to: offset)
+            } else {
+                try rebuild.append(try wal.batch(of: entry))
+            }
+        }
+        try rebuild.skip(to: RepairPlan.newEnd(of: partition))
+        var position = (index: survey.raftIndex, term: UInt64(max(1, rebuild.latestEpoch.rawValue)))
+        if let last = partition.log?.last, last.index >= position.index { position = last }
+        if plan.replacesWAL {
+            position.term = max(position.term, wal.highestTerm) + Self.skippedEpochs
+        }
+        let epoch = LeaderEpoch(Int32(clamping: position.term))
+        // The log's start may be lost, and only a snapshot at the start is replayed.
+        if partition.id == DirectoryLayout.metadataPartition {
+            let snapshot = inspection.metadata.snapshot(
+                at: partition.endOffset,
+                epoch: max(rebuild.latestEpoch, epoch),
+                level: inspection.properties?.featureLevel ?? .initial,
+                now: now
+            )
+            try rebuild.append(snapshot)
+            rebuild.moveStart(to: snapshot.baseOffset)
+        }
+        try rebuild.finish(
+            topicID: "\(partition.topicID)",
+            raftIndex: max(position.index, GroupLog.foundingIndex),
+            raftTerm: epoch
+        )
+    }
+
+    /// An unregistered directory is the only one that may start with data and an empty WAL.
+    private func newProperties(
+        _ inspection: DirectoryInspection,
+        keepingWAL: Bool
+    ) -> DirectoryProperties {
+        var generator = inspection.defaults.generator
+        let (old, image) = (inspection.properties, inspection.metadata.image)
+        let registered = image.brokers.first?.registration.directoryID
+        return DirectoryProperties(
+            path: inspection.propertiesPath,
+            clusterID: old?.clusterID ?? "\(KafkaUUID(from: &generator))",
+            nodeID: inspection.nodeID,
+            // With a new id, a cluster refuses a member that was taken for a standalone node.
+            directoryID: registered.flatMap { $0 == .zero ? nil : $0 }
+                ?? KafkaUUID(from: &generator),
+            isRegistered: keepingWAL && inspection.wal.groups[DirectoryLayout.metadataGroup] != nil,
+            featureLevel: max(image.featureLevel, old?.featureLevel ?? .initial)
+        )
+    }
+
+    private func preserve(_ paths: [String]) throws(FileError) -> [String] {
+        guard !paths.isEmpty else { return [] }
+        let quarantine = Quarantine(dataDirectory: path, files: files)
+        do {
+            return [try quarantine.preserve(paths)]
+        } catch {
+            guard case .other = error.reason else { throw error }
+        }
+        // `topics` and `wal` may be volumes of their own, and an entry is on one volume.
+        let volumes = Dictionary(grouping: paths) {
+            String($0.dropFirst(path.count + 1).prefix { $0 != "/" })
+        }
+        var entries: [String] = []
+        for (_, paths) in volumes.sorted(by: { $0.key < $1.key }) {
+            entries.append(try quarantine.preserve(paths))
+        }
+        return entries
+    }
+}

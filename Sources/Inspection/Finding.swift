@@ -1,0 +1,57 @@
+package import KafkaProtocol
+
+/// Something that an inspection found in a data directory.
+package struct Finding: Sendable, Equatable {
+    package enum Severity: String, Sendable {
+        /// A file is damaged or missing, or files do not fit together.
+        case damage
+        /// Needs no repair: left by a crash, or not the node's own.
+        case note
+    }
+
+    package let severity: Severity
+    /// Of a file or a directory.
+    package let path: String
+    package let partition: TopicPartition?
+    package let offsets: Range<Offset>?
+    package let message: String
+
+    init(
+        _ severity: Severity,
+        _ path: String,
+        _ message: String,
+        partition: TopicPartition? = nil,
+        offsets: Range<Offset>? = nil
+    ) {
+        self.severity = severity
+        self.path = path
+        self.message = message
+        self.partition = partition
+        self.offsets = offsets
+    }
+}
+
+/// Records that a repair cannot bring back.
+package enum Loss: Sendable, Equatable {
+    case offsets(TopicPartition, Range<Offset>)
+    /// Any records from this offset on; there may have been none.
+    case unknownEnd(TopicPartition, from: Offset)
+    /// Records in the WAL whose topic the metadata no longer names.
+    case unknownPartition(raftGroup: UInt64, Range<Offset>)
+
+    /// Whether the record may be among the lost ones.
+    package func covers(_ offset: Offset, of partition: TopicPartition) -> Bool {
+        switch self {
+        case .offsets(let id, let offsets): id == partition && offsets.contains(offset)
+        case .unknownEnd(let id, let first): id == partition && offset >= first
+        case .unknownPartition: false
+        }
+    }
+}
+
+/// Why a directory cannot be inspected or repaired at all.
+package struct InspectionError: Error, CustomStringConvertible {
+    package let description: String
+
+    init(_ description: String) { self.description = description }
+}

@@ -1,0 +1,144 @@
+import Broker
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+
+/// The metadata that can be read from a node's segments and WAL.
+struct MetadataContents {
+    /// Lost records may have given out producer ids and broker epochs; never this many.
+    private static let counterMargin: Int64 = 1 << 32
+    /// A directory with a higher number is not taken for a partition.
+    private static let maxAdoptedPartitions: Int32 = 100_000
+
+    private(set) var image = MetadataImage()
+    /// Whether no record is missing since the log's start or its last snapshot.
+    private(set) var isComplete: Bool
+    /// Topics that gained partitions from directories, by name.
+    private(set) var adoptedTopics: [String] = []
+    /// Raft groups from this one on were added for directories, so the WAL has nothing of them.
+    private(set) var firstAdoptedGroup = UInt64.max
+
+    init(_ partition: PartitionInspection, _ wal: WALContents) throws {
+        var next = partition.survey.logStartOffset
+        isComplete = next == .zero
+        for state in partition.survey.segments {
+            try partition.forEachBatch(in: state.segment, wal) { try replay($0, expecting: &next) }
+        }
+        for entry in partition.unflushed where entry.offsets != nil {
+            try replay(try wal.batch(of: entry), expecting: &next)
+        }
+        if next < partition.endOffset || !partition.isEndKnown { isComplete = false }
+    }
+
+    private mutating func replay(_ batch: RecordBatch, expecting next: inout Offset) throws {
+        guard batch.nextOffset > next, !batch.isGap else { return }
+        if batch.baseOffset > next { isComplete = false }
+        next = batch.nextOffset
+        do {
+            let values = try batch.records().compactMap(\.value)
+            let records = try values.map { try MetadataRecord(decoding: $0) }
+            if case .snapshot? = records.first {
+                image = try MetadataImage(log: records)
+                isComplete = true
+            } else {
+                for record in records { image.replay(record) }
+            }
+        } catch {
+            throw InspectionError(
+                "the metadata at offset \(batch.baseOffset) is intact but of a later version; use"
+                    + " the program of that version"
+            )
+        }
+    }
+
+    /// Names every directory that lost records may have named, so that no start removes it.
+    mutating func adopt(
+        _ directories: [TopicPartition: PartitionDirectory],
+        wal: WALContents,
+        nodeID: Int32,
+        offsetsPartitions: Int32,
+        generator: inout SeededGenerator
+    ) throws {
+        firstAdoptedGroup = max(image.nextGroupID, (wal.groups.keys.max() ?? 0) &+ 1)
+        image.replay(
+            .counters(
+                nextGroupID: firstAdoptedGroup,
+                nextProducerID: image.nextProducerID &+ Self.counterMargin,
+                nextBrokerEpoch: image.nextBrokerEpoch &+ Self.counterMargin
+            )
+        )
+        var byTopic: [String: [(index: Int32, topicID: KafkaUUID?)]] = [:]
+        for (id, directory) in directories.sorted(by: { $0.key < $1.key }) {
+            let topicID = try PartitionInspection.storedTopicID(in: directory)
+            guard id.topic != DirectoryLayout.metadataPartition.topic,
+                id.partition < Self.maxAdoptedPartitions,
+                (try? MetadataController.checkName(id.topic)) != nil,
+                !image.removedTopics.contains(where: { $0 == topicID })
+            else { continue }
+            byTopic[id.topic, default: []].append((id.partition, topicID))
+        }
+        for (name, found) in byTopic.sorted(by: { $0.key < $1.key }) {
+            let topicID = addTopicIfLost(name, ids: found.compactMap(\.topicID), &generator)
+            var count = (found.map(\.index).max() ?? 0) + 1
+            let known = Int32(image.topic(topicID)?.partitions.count ?? 0)
+            // The count decides which partition has a group's offsets.
+            if name == InternalTopic.consumerOffsets.rawValue, known == 0 {
+                count = max(count, offsetsPartitions)
+            }
+            guard known < count else { continue }
+            adoptedTopics.append(name)
+            for index in known..<count {
+                let group = image.nextGroupID
+                image.replay(
+                    .partition(topicID: topicID, index: index, groupID: group, replicas: [nodeID])
+                )
+            }
+        }
+    }
+
+    /// Returns the topic's id; a directory with another id is that of a later topic of the name.
+    private mutating func addTopicIfLost(
+        _ name: String,
+        ids: [KafkaUUID],
+        _ generator: inout SeededGenerator
+    ) -> KafkaUUID {
+        let known = image.topic(name)?.id
+        let new = ids.first { id in
+            let isKnown = known.map { PartitionInspection.isSameTopic(id, as: $0) } ?? false
+            return !isKnown && image.topic(id) == nil
+        }
+        if let known, new == nil { return known }
+        let id = new ?? KafkaUUID(from: &generator)
+        image.replay(.topic(id: id, name: name))
+        // Its own limits are lost, and the defaults could delete what was meant to stay.
+        for key in ["retention.bytes", "retention.ms"] {
+            image.replay(.topicConfig(topicID: id, key: key, value: "-1"))
+        }
+        return id
+    }
+
+    /// A batch that stands for the whole log before it.
+    func snapshot(
+        at offset: Offset,
+        epoch: LeaderEpoch,
+        level: FeatureLevel,
+        now: Int64
+    ) -> RecordBatch {
+        var image = image
+        image.replay(.featureLevel(level))
+        let position = MetadataSnapshot.Position(
+            index: UInt64(offset.rawValue),
+            term: UInt64(max(0, epoch.rawValue))
+        )
+        var builder = RecordBatchBuilder(baseTimestamp: now)
+        for record in MetadataRecord.snapshot(of: image, at: position) {
+            builder.append(key: nil, value: record.encoded())
+        }
+        let batch = builder.finish()
+        batch.assign(baseOffset: offset, leaderEpoch: epoch)
+        return batch
+    }
+}

@@ -1,0 +1,226 @@
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+
+/// One partition: its directory, and how its records in the WAL continue that.
+struct PartitionInspection {
+    /// What `partition.metadata` says.
+    enum Identity {
+        /// It names the topic, or there is no log yet.
+        case intact
+        case damaged
+        /// It names another topic of the same name, so the files are not this partition's.
+        case foreign
+    }
+
+    let id: TopicPartition
+    let topicID: KafkaUUID
+    let identity: Identity
+    let survey: PartitionSurvey
+    /// `nil` if the WAL has no record of its Raft group.
+    let log: GroupLog?
+    /// Entries of the WAL that the segments lack, in order.
+    private(set) var unflushed: [GroupLog.Entry] = []
+    /// Offsets that are neither in the segments nor in the WAL, in order.
+    private(set) var lost: [Range<Offset>] = []
+    /// The offset after the last record that is known to have existed.
+    private(set) var endOffset: Offset
+    /// Whether no record can have followed ``endOffset``.
+    private(set) var isEndKnown: Bool
+    /// Whether the WAL continues exactly where the directory ends.
+    private(set) var fitsWAL = true
+
+    init(
+        _ id: TopicPartition,
+        topicID: KafkaUUID,
+        directory: PartitionDirectory,
+        log: GroupLog?,
+        walKnowsEnd: Bool
+    ) throws {
+        self.id = id
+        self.topicID = topicID
+        self.log = log
+        identity = try Self.identity(of: directory, expecting: topicID)
+        // After a crash in the first flush there are segments but no checkpoint.
+        let isInWAL =
+            walKnowsEnd && log?.isWhole == true && !directory.files.exists(directory.checkpointPath)
+        survey =
+            try identity == .foreign || isInWAL
+            ? PartitionSurvey(ignoringFilesOf: directory) : Self.survey(directory, before: log)
+        endOffset = survey.logEndOffset
+        isEndKnown = walKnowsEnd
+        for state in survey.segments {
+            for range in state.damage { addLosses(in: range.offsets, of: state.segment) }
+        }
+        followWAL()
+    }
+
+    /// An older copy of the checkpoint would hide records that the segments have.
+    private static func survey(
+        _ directory: PartitionDirectory,
+        before log: GroupLog?
+    ) throws -> PartitionSurvey {
+        let survey = try PartitionSurvey(directory)
+        guard survey.checkpointState == .intact, let log, log.base > max(survey.raftIndex, 1)
+        else { return survey }
+        let rebuilt = try PartitionSurvey(distrusting: survey)
+        return rebuilt.logEndOffset > survey.logEndOffset ? rebuilt : survey
+    }
+
+    // MARK: Identity
+
+    static func storedTopicID(in directory: PartitionDirectory) throws -> KafkaUUID? {
+        try directory.storedTopicID().flatMap { KafkaUUID($0) }
+    }
+
+    /// Random ids differ in nearly every character, so a few different ones are damage.
+    static func isSameTopic(_ stored: KafkaUUID, as id: KafkaUUID) -> Bool {
+        zip("\(stored)".utf8, "\(id)".utf8).count { $0 != $1 } <= 4
+    }
+
+    private static func identity(
+        of directory: PartitionDirectory,
+        expecting id: KafkaUUID
+    ) throws -> Identity {
+        let text = try directory.storedTopicID()
+        if text == "\(id)" { return .intact }
+        if let stored = text.flatMap({ KafkaUUID($0) }), id != .zero, !isSameTopic(stored, as: id) {
+            return .foreign
+        }
+        let isExpected = [directory.checkpointPath, directory.identityPath].contains(
+            where: directory.files.exists
+        )
+        return isExpected ? .damaged : .intact
+    }
+
+    // MARK: The WAL
+
+    private mutating func followWAL() {
+        let hasCheckpoint = survey.checkpointState == .intact
+        // Through this entry every record is accounted for.
+        var accounted = max(GroupLog.foundingIndex, hasCheckpoint ? survey.raftIndex : 0)
+        let applied = hasCheckpoint ? accounted : 0
+        guard let log else {
+            if survey.hasUnreadableEnd { isEndKnown = false }
+            return
+        }
+        fitsWAL = log.base <= accounted && log.hasAll(after: accounted)
+        if !hasCheckpoint, !survey.segments.isEmpty, !survey.hasUnreadableEnd {
+            accounted = max(accounted, log.base)
+        }
+        for entry in log.entries where entry.index > applied {
+            switch entry.content {
+            case .other: continue
+            case .deleteRecords: unflushed.append(entry)
+            case .batch(let offsets):
+                accounted = max(accounted, entry.index)
+                if offsets.lowerBound != endOffset { fitsWAL = false }
+                guard offsets.upperBound > endOffset else { continue }
+                let isUsable = offsets.lowerBound >= endOffset
+                addLoss(endOffset..<(isUsable ? offsets.lowerBound : offsets.upperBound))
+                if isUsable { unflushed.append(entry) }
+                endOffset = offsets.upperBound
+            }
+        }
+        if !log.hasAll(after: accounted) { isEndKnown = false }
+    }
+
+    /// Batches of a damaged range that the WAL still has.
+    ///
+    /// None for a segment that may have been compacted: a deleted key could return.
+    private func substitutes(for range: Range<Offset>, of segment: Segment) -> [GroupLog.Entry] {
+        guard survey.checkpointState == .intact, segment.generation == 0 else { return [] }
+        var next = range.lowerBound
+        return (log?.entries ?? []).filter { entry in
+            guard entry.index <= survey.raftIndex, let offsets = entry.offsets,
+                offsets.lowerBound >= next, offsets.upperBound <= range.upperBound
+            else { return false }
+            next = offsets.upperBound
+            return true
+        }
+    }
+
+    private mutating func addLosses(in range: Range<Offset>, of segment: Segment) {
+        var next = range.lowerBound
+        for offsets in substitutes(for: range, of: segment).compactMap(\.offsets) {
+            addLoss(next..<offsets.lowerBound)
+            next = offsets.upperBound
+        }
+        addLoss(next..<range.upperBound)
+    }
+
+    private mutating func addLoss(_ range: Range<Offset>) {
+        let range = range.clamped(to: survey.logStartOffset..<Offset(.max))
+        guard !range.isEmpty else { return }
+        if let last = lost.last, last.upperBound == range.lowerBound {
+            lost[lost.count - 1] = last.lowerBound..<range.upperBound
+        } else {
+            lost.append(range)
+        }
+    }
+
+    // MARK: Reading
+
+    /// Every batch of a segment that can be read from it or from the WAL, in order.
+    func forEachBatch(
+        in segment: Segment,
+        _ wal: WALContents,
+        _ body: (RecordBatch) throws -> Void
+    ) throws {
+        let scan = survey.scan(segment)
+        while let finding = try scan.next() {
+            switch finding {
+            case .batch(let batch): try body(batch)
+            case .damaged(let range):
+                for entry in substitutes(for: range.offsets, of: segment) {
+                    try body(try wal.batch(of: entry))
+                }
+            }
+        }
+    }
+
+    // MARK: Findings
+
+    /// Whether the WAL lacks entries that the checkpoint has, which only a snapshot explains.
+    var isAheadOfWAL: Bool {
+        guard let log, survey.checkpointState == .intact else { return false }
+        return survey.raftIndex > max(log.last.index, GroupLog.foundingIndex)
+    }
+
+    var isDamaged: Bool { findings.contains { $0.severity == .damage } }
+
+    var findings: [Finding] {
+        let directory = survey.directory
+        var all: [Finding] = []
+        func damage(_ path: String, _ message: String, _ offsets: Range<Offset>? = nil) {
+            all.append(Finding(.damage, path, message, partition: id, offsets: offsets))
+        }
+        if identity == .damaged {
+            damage(directory.identityPath, "the file is missing or does not have the topic's id")
+        }
+        switch survey.checkpointState {
+        case .missing: damage(directory.checkpointPath, "the file is missing")
+        case .damaged: damage(directory.checkpointPath, "the file is damaged")
+        case .outdated: damage(directory.checkpointPath, "the file is older than the segments")
+        case .intact where !fitsWAL:
+            damage(directory.checkpointPath, "the write-ahead log does not continue where it ends")
+        case .notWritten where !fitsWAL:
+            damage(directory.path, "records are neither here nor in the write-ahead log")
+        case .intact, .notWritten: break
+        }
+        for state in survey.segments {
+            let files = state.segment.files
+            for range in state.damage {
+                damage(files.logPath, range.reason, range.offsets.isEmpty ? nil : range.offsets)
+            }
+            if state.hasDamagedIndex {
+                damage(files.indexPath, "this index or the time index is damaged or missing")
+            }
+        }
+        let reason =
+            identity == .foreign
+            ? "the file belongs to another topic of this name" : "no checkpoint names the file"
+        return all + survey.unnamedFiles.map { Finding(.note, $0, reason, partition: id) }
+    }
+}

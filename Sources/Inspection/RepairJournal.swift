@@ -1,0 +1,105 @@
+import Broker
+import Bytes
+import LogStorage
+import Platform
+
+/// The file changes of a repair, which happen all or not at all.
+///
+/// New files are first written beside their places, and the originals are linked into the
+/// quarantine. Writing the journal commits the repair: no node starts while it exists, and carrying
+/// it out again after a crash is harmless.
+///
+///     version u8 (1)
+///     paths to replace, then paths to remove: count u32, each a u16 length and bytes
+///     CRC-32C u32 of all before it
+struct RepairJournal {
+    private static let version: UInt8 = 1
+    private static let maxBytes = 256 << 20
+
+    /// Relative to the data directory; each has a staged file until it is replaced.
+    private var replaced: [String]
+    private var removed: [String]
+    private let directory: String
+    private let files: FileSystem
+
+    private var path: String { directory + "/" + DirectoryLayout.repairJournalName }
+
+    init(in directory: String, _ files: FileSystem, replacing: [String], removing: [String]) {
+        self.directory = directory
+        self.files = files
+        let relative = { (path: String) in String(path.dropFirst(directory.count + 1)) }
+        replaced = replacing.map(relative)
+        removed = removing.map(relative)
+    }
+
+    /// The journal of an interrupted repair, if there is one.
+    static func read(in directory: String, _ files: FileSystem) throws -> RepairJournal? {
+        var journal = RepairJournal(in: directory, files, replacing: [], removing: [])
+        guard files.exists(journal.path) else { return nil }
+        let bytes = try files.readAll(journal.path, limit: maxBytes)
+        do throws(MalformedBytes) {
+            var reader = ByteReader(bytes)
+            let version: UInt8 = try reader.read()
+            journal.replaced = try readPaths(&reader)
+            journal.removed = try readPaths(&reader)
+            guard version == Self.version, journal.encoded() == bytes else {
+                throw .invalidLength(Int64(bytes.count))
+            }
+        } catch {
+            throw InspectionError(
+                "\(journal.path) is damaged; move it out of the directory and repair again"
+            )
+        }
+        return journal
+    }
+
+    func commit() throws(FileError) {
+        try syncParents(of: replaced)
+        try files.replaceAtomically(path, with: encoded())
+    }
+
+    func carryOut() throws(FileError) {
+        // A process that was killed may have left the journal under a name that is not durable.
+        try files.syncDirectory(directory)
+        for name in removed { try files.removeTree(directory + "/" + name) }
+        for name in replaced {
+            let target = directory + "/" + name
+            let staged = StagedFiles.path(for: target)
+            if files.exists(staged) { try files.rename(staged, to: target) }
+        }
+        try syncParents(of: replaced + removed)
+        try files.remove(path)
+        try files.syncDirectory(directory)
+    }
+
+    private func syncParents(of names: [String]) throws(FileError) {
+        let parents = Set(names.map { FileSystem.parent(of: directory + "/" + $0) })
+        for parent in parents.sorted() { try files.syncDirectory(parent) }
+    }
+
+    private func encoded() -> ByteSlice {
+        var writer = ByteWriter(capacity: 1024)
+        writer.write(Self.version)
+        for paths in [replaced, removed] {
+            writer.write(UInt32(paths.count))
+            for path in paths {
+                writer.write(UInt16(path.utf8.count))
+                writer.write(ByteSlice(path))
+            }
+        }
+        let body = writer.finishContiguous()
+        var whole = ByteWriter(capacity: body.count + 4)
+        whole.write(body)
+        whole.write(body.withUnsafeBytes { CRC32C.checksum($0) })
+        return whole.finishContiguous()
+    }
+
+    private static func readPaths(_ reader: inout ByteReader) throws(MalformedBytes) -> [String] {
+        var paths: [String] = []
+        for _ in 0..<(try reader.readUInt32()) {
+            let length: UInt16 = try reader.read()
+            paths.append(try reader.readUTF8(Int(length)))
+        }
+        return paths
+    }
+}

@@ -1,0 +1,112 @@
+import Broker
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+
+/// What a repair of a standalone node would change, and what it cannot bring back.
+///
+/// A partition that is repaired takes its entries from the WAL into its segments, so that its new
+/// checkpoint fits the WAL's end. If the WAL or the metadata lost records, every partition does,
+/// and the node starts with an empty WAL.
+package struct RepairPlan {
+    /// Offsets that are left out after an unknown end, so that none is given out twice.
+    package static let skippedOffsets: Int64 = 1_000_000_000
+
+    package private(set) var steps: [String] = []
+    package private(set) var losses: [Loss] = []
+    /// Effects other than lost records.
+    package private(set) var warnings: [String] = []
+
+    let replacesWAL: Bool
+    let rewritesProperties: Bool
+    let partitions: [PartitionInspection]
+
+    init(_ inspection: DirectoryInspection) {
+        let replacesWAL = inspection.wal.isDamaged || !inspection.metadata.isComplete
+        self.replacesWAL = replacesWAL
+        rewritesProperties = replacesWAL || !inspection.hasIntactProperties
+        partitions = inspection.partitions.filter { replacesWAL || $0.isDamaged }
+        for partition in partitions { add(partition) }
+        if !inspection.metadata.isComplete { addMetadata(inspection) }
+        if replacesWAL {
+            steps.append("wal: move its files to the quarantine; the node starts a new one")
+        } else if !inspection.wal.dispensable.isEmpty {
+            steps.append("wal: move the damaged files that hold no record to the quarantine")
+        }
+        if rewritesProperties { steps.append("meta.properties: write it anew") }
+        if inspection.properties == nil {
+            warnings.append("the node gets a new cluster id; restart its clients")
+        }
+    }
+
+    /// Where the partition's log ends after the repair; only clients see offsets of user topics.
+    static func newEnd(of partition: PartitionInspection) -> Offset {
+        let skips = !partition.isEndKnown && InternalTopic(rawValue: partition.id.topic) == nil
+        return partition.endOffset + (skips ? skippedOffsets : 0)
+    }
+
+    private mutating func add(_ partition: PartitionInspection) {
+        let (id, survey) = (partition.id, partition.survey)
+        var actions: [String] = []
+        if partition.identity != .intact { actions.append("write partition.metadata") }
+        for state in survey.segments {
+            let name = state.segment.files.logPath.split(separator: "/").last ?? ""
+            if !state.damage.isEmpty {
+                actions.append("rewrite \(name) from what is readable")
+            } else if survey.needsNewIndexes(state) {
+                actions.append("rebuild the indexes of \(name)")
+            }
+        }
+        let batches = partition.unflushed.count { $0.offsets != nil }
+        if batches > 0 { actions.append("copy \(batches) batches from the write-ahead log") }
+        let end = Self.newEnd(of: partition)
+        if end > partition.endOffset { actions.append("continue at offset \(end)") }
+        if !survey.unnamedFiles.isEmpty {
+            actions.append("move \(survey.unnamedFiles.count) unexplained files to the quarantine")
+        }
+        steps.append("\(id): " + (actions + ["write the checkpoint"]).joined(separator: ", "))
+        losses += partition.lost.map { .offsets(id, $0) }
+        if !partition.isEndKnown { losses.append(.unknownEnd(id, from: partition.endOffset)) }
+        addWarnings(partition)
+    }
+
+    private mutating func addWarnings(_ partition: PartitionInspection) {
+        let (id, survey) = (partition.id, partition.survey)
+        if survey.checkpointState != .intact, survey.checkpointState != .notWritten {
+            warnings.append(
+                "\(id): without its checkpoint the log starts at offset \(survey.logStartOffset), so"
+                    + " deleted records may return; idempotent producers are known only from the"
+                    + " remaining batches; a lost oldest or newest segment may go unnoticed"
+            )
+        }
+        if id.topic == InternalTopic.consumerOffsets.rawValue,
+            !partition.lost.isEmpty || !partition.isEndKnown
+        {
+            let warning = "consumer groups may return to earlier committed offsets, or have none"
+            if !warnings.contains(warning) { warnings.append(warning) }
+        }
+    }
+
+    private mutating func addMetadata(_ inspection: DirectoryInspection) {
+        let metadata = inspection.metadata
+        for topic in metadata.adoptedTopics.compactMap({ metadata.image.topic($0) }) {
+            steps.append(
+                "metadata: add \(topic.name) with \(topic.partitions.count) partitions from its"
+                    + " directories; a lost configuration becomes unlimited retention"
+            )
+        }
+        warnings.append(
+            "changes to topics may be lost: a deleted topic may return, and a changed configuration"
+                + " may be the earlier one. Check each topic's retention after the start"
+        )
+        let named = Set(metadata.image.allGroups + [DirectoryLayout.metadataGroup])
+        for (group, log) in inspection.wal.groups.sorted(by: { $0.key < $1.key })
+        where !named.contains(group) {
+            let offsets = log.entries.filter { $0.index > log.base }.compactMap(\.offsets)
+            guard let first = offsets.first?.lowerBound, let end = offsets.last?.upperBound,
+                first < end
+            else { continue }
+            losses.append(.unknownPartition(raftGroup: group, first..<end))
+        }
+    }
+}

@@ -1,0 +1,134 @@
+package import KafkaProtocol
+import Platform
+
+/// Writes the files that make a surveyed partition whole, as ``StagedFiles``; blocks.
+///
+/// Files keep their names and formats, so a release that could open the directory still can. Offsets
+/// without a batch become gap batches.
+package final class PartitionRebuild {
+    /// A segment is replaced by exactly one.
+    private static let unlimited = LogConfiguration(segmentBytes: .max, indexBytes: .max)
+
+    private let survey: PartitionSurvey
+    private let staged: PartitionDirectory
+    private let home: SegmentDirectory
+    private let now: Int64
+    private var checkpoint: Checkpoint
+    private var producers: ProducerTable
+    /// Writes what follows the surveyed segments.
+    private let tail: SegmentWriter
+
+    /// `now` is in milliseconds since 1970.
+    package init(_ survey: PartitionSurvey, staging: StagedFiles, now: Int64) throws {
+        self.survey = survey
+        self.now = now
+        checkpoint = survey.checkpoint
+        staged = PartitionDirectory(path: survey.directory.path, files: staging)
+        home = staged.segments(ofSnapshot: survey.checkpoint.snapshotIndex)
+        producers = ProducerTable(
+            producers: survey.checkpoint.producers,
+            forgottenThrough: survey.checkpoint.forgottenThrough
+        )
+        tail = SegmentWriter(in: home, configuration: LogConfiguration(), created: now)
+        try staging.createDirectory(home.path)
+    }
+
+    package var latestEpoch: LeaderEpoch { max(checkpoint.epochs.latest, checkpoint.raftTerm) }
+
+    /// Writes the indexes of an intact segment again.
+    package func rebuildIndexes(of old: Segment) throws {
+        var source = old
+        source.files = home.segment(at: old.baseOffset, generation: old.generation)
+        source.created = created(old)
+        let rebuild = IndexRebuild(
+            source,
+            epochs: survey.checkpoint.epochs,
+            intervalBytes: Self.unlimited.indexIntervalBytes
+        )
+        while !rebuild.isDone { _ = try rebuild.step() }
+        substitute([try rebuild.write()], for: old)
+    }
+
+    /// Writes a segment again from the batches that `read` supplies, in order.
+    package func rewrite(
+        _ old: Segment,
+        read: (_ append: (RecordBatch) throws -> Void) throws -> Void
+    ) throws {
+        let writer = SegmentWriter(
+            in: home,
+            generation: old.generation,
+            configuration: Self.unlimited,
+            created: created(old)
+        )
+        var next = old.baseOffset
+        try read { batch in
+            try writeGap(from: next, to: batch.baseOffset, writer)
+            try writer.append(batch)
+            next = batch.nextOffset
+        }
+        try writeGap(from: next, to: old.nextOffset, writer)
+        try writer.seal()
+        substitute(writer.segments, for: old)
+    }
+
+    private func created(_ segment: Segment) -> Int64 {
+        survey.checkpointState == .intact ? segment.created : now
+    }
+
+    private func substitute(_ new: [Segment], for old: Segment) {
+        guard let place = checkpoint.segments.firstIndex(where: { $0.files === old.files }) else {
+            preconditionFailure("\(old.files.logPath) is not a segment of the survey")
+        }
+        checkpoint.segments.replaceSubrange(place...place, with: new)
+    }
+
+    /// Appends a batch that begins at or after the log's end.
+    package func append(_ batch: RecordBatch) throws {
+        try skip(to: batch.baseOffset)
+        try tail.append(batch)
+        checkpoint.epochs.append(batch.partitionLeaderEpoch, startingAt: batch.baseOffset)
+        checkpoint.logEndOffset = batch.nextOffset
+        producers.commit(batch, now: now)
+    }
+
+    /// Moves the log's end forward without records.
+    package func skip(to offset: Offset) throws {
+        precondition(offset >= checkpoint.logEndOffset, "\(offset) is before the log's end")
+        try writeGap(from: checkpoint.logEndOffset, to: offset, tail)
+        checkpoint.logEndOffset = offset
+    }
+
+    /// As DeleteRecords does.
+    package func moveStart(to offset: Offset) {
+        let start = min(offset, checkpoint.logEndOffset)
+        guard start > checkpoint.logStartOffset else { return }
+        checkpoint.logStartOffset = start
+        checkpoint.epochs.truncate(before: start)
+    }
+
+    /// Writes the checkpoint, as of a Raft entry, and `partition.metadata` unless that is right.
+    package func finish(topicID: String, raftIndex: UInt64, raftTerm: LeaderEpoch) throws {
+        try tail.seal()
+        if !tail.segments.isEmpty, checkpoint.segments.last?.offsets.isEmpty == true {
+            checkpoint.segments.removeLast()
+        }
+        checkpoint.segments += tail.segments
+        checkpoint.producers = producers.producers
+        checkpoint.forgottenThrough = producers.forgottenThrough
+        (checkpoint.raftIndex, checkpoint.raftTerm) = (raftIndex, raftTerm)
+        try checkpoint.write(to: staged, format: .initial)
+        if try survey.directory.storedTopicID() != topicID {
+            try ClaimedDirectory(staged, topicID: topicID).make()
+        }
+    }
+
+    private func writeGap(from start: Offset, to end: Offset, _ writer: SegmentWriter) throws {
+        var next = start
+        while next < end {
+            let upTo = next + min(end.rawValue - next.rawValue, RecordBatch.longestGap)
+            let epoch = checkpoint.epochs.epoch(at: upTo - 1)
+            try writer.append(.gap(next..<upTo, leaderEpoch: epoch))
+            next = upTo
+        }
+    }
+}

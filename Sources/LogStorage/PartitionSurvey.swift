@@ -1,0 +1,218 @@
+import Bytes
+package import KafkaProtocol
+package import Platform
+
+/// Everything in the directory of a partition that does not run, verified; blocks, writes nothing.
+///
+/// Without a usable checkpoint it derives one from the segment files, as far as they go.
+package struct PartitionSurvey {
+    package enum CheckpointState: Sendable {
+        case intact
+        /// There is no log in the directory, and so no checkpoint.
+        case notWritten
+        case missing
+        case damaged
+        /// Intact, but the segments hold more.
+        case outdated
+    }
+
+    package struct SegmentState {
+        package let segment: Segment
+        package var damage: [DamagedRange] = []
+        /// Checked only for an intact segment of an intact checkpoint.
+        package var hasDamagedIndex = false
+    }
+
+    /// A file that begins further than this after the last is not taken for the next segment.
+    private static let longestMissingRange: Int64 = 1 << 40
+
+    package let directory: PartitionDirectory
+    package private(set) var checkpointState = CheckpointState.notWritten
+    /// Oldest first, each beginning where the last ends.
+    package private(set) var segments: [SegmentState] = []
+    /// Paths that are not part of the log.
+    package private(set) var unnamedFiles: [String] = []
+    /// The newest file ends in damage, and no checkpoint says how many offsets that hides.
+    package private(set) var hasUnreadableEnd = false
+    private(set) var checkpoint = Checkpoint()
+
+    /// - Throws: `FileError` unless it is damage, or ``LogDamage`` for a later version's checkpoint.
+    package init(_ directory: PartitionDirectory) throws {
+        self.directory = directory
+        if let stored = try readCheckpoint() {
+            (checkpoint, checkpointState) = (stored, .intact)
+        } else {
+            try deriveCheckpoint()
+            let isEmpty = checkpoint.segments.isEmpty && !hasUnreadableEnd
+            checkpointState =
+                directory.files.exists(directory.checkpointPath)
+                ? .damaged : isEmpty ? .notWritten : .missing
+        }
+        try verify()
+    }
+
+    /// Goes by the segment files, although the survey found a checkpoint.
+    package init(distrusting survey: PartitionSurvey) throws {
+        directory = survey.directory
+        try deriveCheckpoint()
+        checkpointState = .outdated
+        checkpoint.logStartOffset = min(max(logStartOffset, survey.logStartOffset), logEndOffset)
+        try verify()
+    }
+
+    /// An empty log, whatever the directory holds.
+    package init(ignoringFilesOf directory: PartitionDirectory) throws {
+        self.directory = directory
+        try verify()
+    }
+
+    package var logStartOffset: Offset { checkpoint.logStartOffset }
+    package var logEndOffset: Offset { checkpoint.logEndOffset }
+    /// 0 unless the checkpoint is intact.
+    package var raftIndex: UInt64 { checkpoint.raftIndex }
+
+    /// Only a checkpoint says how many entries an index has.
+    package func needsNewIndexes(_ state: SegmentState) -> Bool {
+        state.hasDamagedIndex || checkpointState != .intact
+    }
+
+    /// Reads one of the segments again.
+    package func scan(_ segment: Segment) -> SegmentSurvey {
+        SegmentSurvey(segment, epochs: checkpoint.epochs)
+    }
+
+    private func readCheckpoint() throws -> Checkpoint? {
+        do {
+            return try Checkpoint.read(from: directory)
+        } catch let damage as LogDamage where !damage.isLaterVersion {
+            return nil
+        } catch let error as FileError where [.inputOutput, .tooLarge].contains(error.reason) {
+            return nil
+        }
+    }
+
+    private func paths(in folder: String) throws(FileError) -> [String] {
+        guard directory.files.exists(folder) else { return [] }
+        return try directory.files.list(folder).map { folder + "/" + $0 }
+    }
+
+    private mutating func verify() throws(FileError) {
+        let home = directory.segments(ofSnapshot: checkpoint.snapshotIndex).path
+        var named: Set = [directory.identityPath, directory.checkpointPath, home]
+        for segment in checkpoint.segments {
+            segments.append(try verified(segment))
+            let files = segment.files
+            named.formUnion([files.logPath, files.indexPath, files.timeIndexPath])
+        }
+        var all = try paths(in: directory.path)
+        if home != directory.path { all += try paths(in: home) }
+        unnamedFiles = all.filter { !named.contains($0) }
+        guard hasUnreadableEnd, let last = segments.last?.segment else { return }
+        // So that the file is set aside before a node writes over its end.
+        segments[segments.count - 1].damage.append(
+            DamagedRange(
+                bytes: last.size..<last.size,
+                offsets: last.nextOffset..<last.nextOffset,
+                reason: "what follows offset \(last.nextOffset - 1) cannot be read"
+            )
+        )
+    }
+
+    private func verified(_ segment: Segment) throws(FileError) -> SegmentState {
+        var state = SegmentState(segment: segment)
+        var indexes = try SegmentIndexCheck(segment)
+        let scan = scan(segment)
+        while let finding = try scan.next() {
+            switch finding {
+            case .batch(let batch): indexes.add(batch, at: scan.cursor.position - batch.bytes.count)
+            case .damaged(let range): state.damage.append(range)
+            }
+        }
+        state.hasDamagedIndex =
+            checkpointState == .intact && state.damage.isEmpty && !indexes.finish()
+        return state
+    }
+
+    // MARK: Without a checkpoint
+
+    private mutating func deriveCheckpoint() throws(FileError) {
+        let home = directory.segments(ofSnapshot: 0)
+        var logs: [SegmentFiles] = []
+        for path in try paths(in: home.path) {
+            let name = String(path.dropFirst(home.path.count + 1))
+            guard let (base, generation) = Leftovers.segment(named: name) else { continue }
+            let files = home.segment(at: base, generation: generation)
+            if files.logPath == path { logs.append(files) }
+        }
+        // Of two generations the older is whole until the newer replaces it.
+        logs.sort { ($0.baseOffset, $0.generation) < ($1.baseOffset, $1.generation) }
+        checkpoint.logStartOffset = logs.first?.baseOffset ?? .zero
+        checkpoint.logEndOffset = checkpoint.logStartOffset
+        var producers = ProducerTable(producers: [:], forgottenThrough: .max)
+        for files in logs {
+            let distance = files.baseOffset.rawValue - logEndOffset.rawValue
+            guard (0...Self.longestMissingRange).contains(distance) else { continue }
+            addMissingSegments(upTo: files.baseOffset, in: home)
+            try addSegment(files, &producers)
+        }
+        checkpoint.producers = producers.producers
+        checkpoint.forgottenThrough = producers.forgottenThrough
+    }
+
+    private mutating func addMissingSegments(upTo end: Offset, in home: SegmentDirectory) {
+        while logEndOffset < end {
+            var segment = Segment(files: home.segment(at: logEndOffset), created: 0)
+            let count = min(end.rawValue - logEndOffset.rawValue, RecordBatch.longestGap)
+            segment.nextOffset = logEndOffset + count
+            checkpoint.segments.append(segment)
+            checkpoint.logEndOffset = segment.nextOffset
+        }
+    }
+
+    /// Takes the file up to the end of its last intact batch.
+    private mutating func addSegment(
+        _ files: SegmentFiles,
+        _ producers: inout ProducerTable
+    ) throws(FileError) {
+        let file = try directory.files.open(files.logPath, .read)
+        var whole = Segment(files: files, created: 0)
+        whole.size = try file.size()
+        whole.nextOffset = Offset(.max)
+        // The survey resumes at index entries, each of which it checks.
+        let indexBytes = try? directory.files.open(files.indexPath, .read).size()
+        whole.indexEntries = (indexBytes ?? 0) / SegmentIndex.entryBytes
+        var segment = Segment(files: files, created: 0)
+        segment.indexEntries = whole.indexEntries
+        let scan = SegmentSurvey(whole, epochs: LeaderEpochs())
+        while let finding = try scan.next() {
+            guard case .batch(let batch) = finding else { continue }
+            (segment.size, segment.nextOffset) = (scan.cursor.position, batch.nextOffset)
+            if batch.partitionLeaderEpoch > checkpoint.epochs.latest {
+                checkpoint.epochs.append(batch.partitionLeaderEpoch, startingAt: batch.baseOffset)
+            }
+            producers.commit(batch)
+        }
+        let rest = whole.size - segment.size
+        let padding =
+            rest < FileSystem.directAlignment ? try? file.read(rest, at: segment.size) : nil
+        hasUnreadableEnd = segment.size == 0 || padding?.array.allSatisfy { $0 == 0 } != true
+        guard segment.size > 0 else { return }
+        checkpoint.segments.append(segment)
+        checkpoint.logEndOffset = segment.nextOffset
+    }
+}
+
+extension PartitionDirectory {
+    package var checkpointPath: String { path + "/" + Checkpoint.fileName }
+
+    /// The topic id in `partition.metadata`; `nil` if that is missing or cannot be read.
+    package func storedTopicID() throws(FileError) -> String? {
+        do {
+            guard case .topic(let id) = try owner() else { return nil }
+            return id
+        } catch {
+            guard error.reason == .inputOutput else { throw error }
+            return nil
+        }
+    }
+}

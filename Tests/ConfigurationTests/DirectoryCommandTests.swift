@@ -1,0 +1,40 @@
+import Testing
+
+@testable import Configuration
+
+@Suite struct DirectoryCommandTests {
+    private func parse(_ arguments: String...) throws -> DirectoryCommand {
+        let invocation = try CommandLineParser.parse(
+            arguments: arguments,
+            environment: ["CHRONIK_DATA_DIR": "/from/variable"],
+            version: "1"
+        )
+        guard case .directory(let command) = invocation else {
+            throw ConfigurationError("another command")
+        }
+        return command
+    }
+
+    @Test func `only repair with apply changes anything`() throws {
+        #expect(try parse("inspect").action == .inspect)
+        #expect(try parse("repair", "--json").action == .planRepair)
+        #expect(try parse("--apply", "repair").action == .applyRepair)
+    }
+
+    @Test func `the directory is found as for a start`() throws {
+        #expect(try parse("inspect").configuration.dataDirectory == "/from/variable")
+        let command = try parse("repair", "--data-dir", "/d", "--peers", "2@localhost:1", "--json")
+        #expect(command.configuration.dataDirectory == "/d")
+        #expect(command.hasPeers && command.printsJSON)
+    }
+
+    @Test(arguments: [
+        ("inspect", "--apply", "unknown flag --apply"),
+        ("standalone", "--json", "unknown flag --json"),
+        ("repair", "--apply=false", "--apply takes no value"),
+    ])
+    func `an option of another command is refused`(command: String, option: String, why: String) {
+        let error = #expect(throws: ConfigurationError.self) { try parse(command, option) }
+        #expect(error?.problems == [why])
+    }
+}
