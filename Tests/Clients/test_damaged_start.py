@@ -1,9 +1,11 @@
 """A standalone broker that starts on damaged or missing files keeps them, and names the remedy."""
 
 import re
+import shutil
 
 import pytest
 from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient
 
 from broker import Broker
 
@@ -78,3 +80,15 @@ def test_a_partition_with_a_flipped_file_is_offline_and_untouched(filled, name):
     assert filled.stop() == 0
     assert re.search(r"stays offline.*t-0.*chronik-server repair", filled.log)
     assert contents(folder) == before
+
+
+def test_the_files_of_a_topic_deleted_just_before_a_crash_are_not_missed(filled):
+    # The metadata's segments then name the topic, and only the WAL has its deletion.
+    filled.restart()
+    admin = AdminClient({"bootstrap.servers": filled.address})
+    admin.delete_topics(["t"])["t"].result(60)
+    filled.kill()
+    shutil.rmtree(filled.data_dir / "topics" / "t-0", ignore_errors=True)
+    filled.start()
+    assert filled.stop() == 0
+    assert "ERROR" not in filled.log

@@ -381,10 +381,15 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         _ remembered: RecoveredGroup?,
         _ error: any Error
     ) async {
-        leaders.abandon(groupID)
         // What the write-ahead log has of it must be there when it can be started.
         if let remembered { reclaimer.pin(groupID, from: remembered.oldestFile) }
         waiting[groupID] = remembered
+        // The files may be gone because the topic was deleted since.
+        if mayBeOld, error is StartProblem {
+            postponed.append(.start(id, topicID: topicID, groupID: groupID))
+            return
+        }
+        leaders.abandon(groupID)
         // A full disk will have room, and too many open files or an I/O error may pass.
         guard error is FileError else {
             log.error(
