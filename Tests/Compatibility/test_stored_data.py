@@ -133,9 +133,11 @@ def test_the_killed_node_has_data_in_segments_and_in_its_wal_alone():
 def test_a_changed_byte_of_the_content_is_noticed(tmp_path):
     manifest = unpack(KILLED, tmp_path)
     (segment,) = (tmp_path / "node1/data/topics/codecs-0").glob("*.log")
-    # The first batch's leader epoch, which no checksum covers.
+    # The first batch's base timestamp, with a CRC that fits: the broker refuses any other change.
     data = bytearray(segment.read_bytes())
-    data[15] ^= 1
+    data[34] ^= 1
+    end = 12 + int.from_bytes(data[8:12])
+    data[17:21] = record_batches.crc32c(bytes(data[21:end])).to_bytes(4)
     segment.write_bytes(data)
     with running(tmp_path, 1) as nodes:
         shown = content(nodes)
