@@ -204,6 +204,33 @@ import Testing
         #expect(try cluster.stored(1) == cluster.values)
     }
 
+    @Test func `a repair waits for free space`() throws {
+        let cluster = try DamagedCluster(scrubMilliseconds: 2_000)
+        try cluster.flush()
+        let disk = cluster[2].disk
+        disk.capacity = disk.usedBytes + (3 << 19)
+        try cluster.flip(14, on: 2)
+        cluster.run(seconds: 10)
+        #expect(try cluster.damage(2) == [14..<15])
+        disk.capacity = .max
+        try cluster.wait(2, for: \.segmentsRepaired, toReach: 1)
+        #expect(try cluster.stored(2) == cluster.values)
+    }
+
+    @Test func `below feature level 2 damaged replicas pass leadership ever more rarely`() throws {
+        let cluster = try DamagedCluster(scrubMilliseconds: 2_000) {
+            $0.broker.maxFeatureLevel = .initial
+        }
+        try cluster.flush()
+        for machine in cluster.nodes.machines { try cluster.flip(14, on: machine.id) }
+        cluster.run(seconds: 120)
+        let before = try cluster.nodes.terms(of: "orders")[0]
+        cluster.run(seconds: 60)
+        let after = try cluster.nodes.terms(of: "orders")[0]
+        #expect(after.rawValue - before.rawValue <= 3)
+        try cluster.produce(1)
+    }
+
     @Test func `the metadata heals like any partition`() throws {
         let cluster = try DamagedCluster(scrubMilliseconds: 2_000)
         try cluster.flush()

@@ -25,6 +25,9 @@ actor SegmentRepair: LoopActor {
         case cleanedDifferently(CleaningMarks)
     }
 
+    /// Free space that a repair leaves to flushes.
+    private static let reserveBytes = 2 << 20
+
     nonisolated let loop: EventLoop
 
     private let shard: PartitionShard
@@ -81,6 +84,7 @@ actor SegmentRepair: LoopActor {
             extent = first.baseOffset..<max(end, segment.nextOffset)
         }
         try await probe(ranges, download)
+        try await checkFreeSpace(toRewrite: extent)
         guard !partition.isRemoved, log.cleaningMarks == ownMarks,
             let rewrite = log.beginRewrite(of: extent)
         else { throw Stop.interrupted }
@@ -123,6 +127,19 @@ actor SegmentRepair: LoopActor {
                 within: Offset.zero..<Offset(.max),
                 &download
             )
+        }
+    }
+
+    /// A rewrite that fills the disk would stop the produces of the whole node, at every retry.
+    private func checkFreeSpace(toRewrite offsets: Range<Offset>) async throws {
+        let sources = log.segments.filter { $0.offsets.overlaps(offsets) }
+        let needed = sources.reduce(Self.reserveBytes) { $0 + $1.size }
+        let directory = segment.files.directory
+        let available = try await shard.step(.repair) {
+            (try directory.files.availableBytes(directory.path), 0)
+        }
+        guard available >= needed else {
+            throw FileError(.noSpace, operation: "rewrite a segment in", path: directory.path)
         }
     }
 
