@@ -1,4 +1,5 @@
 import Bytes
+import Glibc
 package import KafkaProtocol
 package import Platform
 
@@ -268,8 +269,9 @@ package final class SegmentSurvey: @unchecked Sendable {
             let span = try bytes(at: cursor.position, count: count)
         else { return [] }
         var (checksum, covered, lengths) = (UInt32(0), Self.checksumStart, [Int]())
-        for length in RecordBatch.headerBytes...count - width
-        where span.loadBigEndian(at: length, as: Int64.self) == offset.rawValue {
+        var from = RecordBatch.headerBytes
+        while let length = Self.position(of: offset, in: span, from: from) {
+            from = length + 1
             checksum = span[covered..<length].withUnsafeBytes {
                 CRC32C.checksum($0, continuing: checksum)
             }
@@ -277,6 +279,23 @@ package final class SegmentSurvey: @unchecked Sendable {
             if checksum == header.checksum { lengths.append(length) }
         }
         return lengths
+    }
+
+    /// Where the bytes next hold the offset, as a header would.
+    private static func position(of offset: Offset, in span: ByteSlice, from: Int) -> Int? {
+        guard let start = span.start else { return nil }
+        let lastByte = MemoryLayout<Int64>.size - 1
+        var next = from + lastByte
+        while next < span.count,
+            let found = memchr(start + next, Int32(offset.rawValue & 0xFF), span.count - next)
+        {
+            next = UnsafeRawPointer(found) - start + 1
+            let position = next - 1 - lastByte
+            if span.loadBigEndian(at: position, as: Int64.self) == offset.rawValue {
+                return position
+            }
+        }
+        return nil
     }
 
     /// Whether nothing but the last offset delta is damaged.
