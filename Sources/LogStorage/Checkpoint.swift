@@ -208,6 +208,23 @@ package struct Checkpoint: Sendable, Equatable {
             try takeOwnSections(home)
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+        try validate()
+    }
+
+    /// What a log relies on without checking again; a right CRC does not vouch for it.
+    private func validate() throws(MalformedBytes) {
+        // Sums and differences of smaller numbers do not overflow.
+        let limit: UInt64 = 1 << 62
+        guard raftIndex < limit else { throw .invalidLength(Int64(clamping: raftIndex)) }
+        guard raftTerm.rawValue >= 0 else { throw .invalidLength(Int64(raftTerm.rawValue)) }
+        guard logStartOffset >= .zero, logStartOffset <= logEndOffset,
+            logEndOffset.rawValue < limit,
+            logEndOffset == segments.last?.nextOffset ?? logEndOffset
+        else { throw .invalidLength(logEndOffset.rawValue) }
+        for segment in segments {
+            guard segment.created.magnitude < limit, segment.size > 0 || segment.offsets.isEmpty
+            else { throw .invalidLength(segment.baseOffset.rawValue) }
+        }
     }
 
     private mutating func readSegment(

@@ -41,8 +41,9 @@ package struct ColdRead: Sendable {
         guard let found = try collect(&reader, limit: limit, withinBuffer: false) else {
             return ByteRope()
         }
+        // A rewrite or retention may have removed the file since the batches were read.
         guard found.count >= Self.copiedBytes, found.end - found.start == found.count,
-            let file = try segment.files.leaseLog()
+            let file = try? segment.files.leaseLog()
         else { return ByteRope(found.copied()) }
         var rope = ByteRope()
         rope.append(ByteRope.FileRegion(file: file, offset: found.start, count: found.count))

@@ -78,6 +78,9 @@ package struct FlushRound: Sendable {
             for place in live { work[place].directory.published() }
         }
         for place in live { results[place].written = staged[place] }
+        for place in places where results[place].written == nil {
+            for files in staged[place]?.begun ?? [] { try? files.remove() }
+        }
         each { (place) throws(FileError) in
             try Checkpoint.publish(in: work[place].directory.place, scope)
         }

@@ -4,9 +4,6 @@ package import Platform
 
 /// What one partition has to write: captured on its loop, performed in a ``FlushRound``.
 package struct FlushWork: Sendable {
-    /// Left of the disk for checkpoints, so that retention can free space when nothing else can.
-    private static let reserveBytes = 1 << 20
-
     let directory: ClaimedDirectory
     /// The state to vouch for, with the segments as they are before this flush.
     let checkpoint: Checkpoint
@@ -27,6 +24,8 @@ package struct FlushWork: Sendable {
         let checkpoint: Checkpoint
         let appended: [Segment]
         let end: SegmentWriter.SegmentEnd?
+        /// The files of the new segments.
+        let begun: [SegmentFiles]
     }
 
     package var byteCount: Int { batches.reduce(0) { $0 + $1.bytes.count } }
@@ -52,13 +51,19 @@ package struct FlushWork: Sendable {
             var written = checkpoint
             written.segments = SegmentManifest.appending(writer.segments, to: checkpoint.segments)
             try written.stage(in: directory.place, format: format, scope)
-            return Staged(checkpoint: written, appended: writer.segments, end: end)
+            return Staged(
+                checkpoint: written,
+                appended: writer.segments,
+                end: end,
+                begun: writer.begun
+            )
         } catch {
             CoverageMark.segmentNotWritten.hit()
+            // The next attempt may roll at other offsets, and nothing would explain these files.
+            writer.abandon()
             // Other partitions need what is left of the disk for their checkpoints.
-            if error.reason == .noSpace {
-                for files in writer.begun { try? files.remove() }
-                if let newest = checkpoint.segments.last { SegmentWriter.trim(newest) }
+            if error.reason == .noSpace, let newest = checkpoint.segments.last {
+                SegmentWriter.trim(newest)
             }
             throw error
         }
@@ -66,8 +71,7 @@ package struct FlushWork: Sendable {
 
     private func write(with writer: SegmentWriter) throws(FileError) -> SegmentWriter.SegmentEnd? {
         guard !batches.isEmpty else { return end }
-        guard try directory.files.availableBytes(directory.path) >= byteCount + Self.reserveBytes
-        else { throw FileError(.noSpace, operation: "write segments in", path: directory.path) }
+        try writer.requireFreeSpace(byteCount)
         if let newest = checkpoint.segments.last {
             try writer.resume(newest, at: end)
             let isOld = abs(now - newest.created) > configuration.segmentMilliseconds

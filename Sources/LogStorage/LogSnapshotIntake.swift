@@ -127,10 +127,6 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         guard checkpoint.raftIndex == raftIndex else {
             throw damage("it is of entry \(checkpoint.raftIndex), not of \(raftIndex)")
         }
-        let end = checkpoint.segments.last?.nextOffset ?? checkpoint.logEndOffset
-        guard end == checkpoint.logEndOffset else {
-            throw damage("it ends at \(end), not at \(checkpoint.logEndOffset)")
-        }
         let transfer = Transfer(
             checkpoint: checkpoint,
             format: format,

@@ -346,15 +346,16 @@ package final class PartitionLog: @unchecked Sendable {
         return work
     }
 
-    /// A flush that only takes what retention has dropped out of the checkpoint; `nil` while another
-    /// is under way.
+    /// A flush that only takes what was dropped or rewritten out of the checkpoint; `nil` while
+    /// another is under way.
     ///
     /// It takes next to no space. What is not yet in segments stays due.
     package func beginRemoval(now: Int64, format: LogFormat = .level2) -> FlushWork? {
         guard mayFlush else { return nil }
         var checkpoint = checkpoint
-        let firstKept = segments.first?.baseOffset ?? checkpoint.logEndOffset
-        checkpoint.segments.removeAll { $0.nextOffset <= firstKept }
+        checkpoint.segments = segments
+        // They describe those segments. Applying a decision in them again changes nothing.
+        checkpoint.sections = sections
         checkpoint.logStartOffset = min(
             max(logStartOffset, checkpoint.logStartOffset),
             checkpoint.logEndOffset

@@ -87,8 +87,10 @@ package struct SegmentReader {
     private func confirmLength(_ header: BatchCursor.Header) throws {
         var after = self
         after.cursor.advance(over: header)
+        guard !after.cursor.isAtEnd else { return }
         do {
-            _ = try after.peek()
+            let next = try after.bytes(RecordBatch.headerBytes)
+            _ = try after.cursor.header(next)
         } catch is SegmentDamage {
             throw cursor.damage("a batch with a wrong length")
         }

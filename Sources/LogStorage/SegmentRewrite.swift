@@ -1,3 +1,4 @@
+import Bytes
 package import KafkaProtocol
 import Platform
 import Synchronization
@@ -5,12 +6,16 @@ import Synchronization
 /// New segments that are to replace some of a log's, written beside them under a new generation.
 ///
 /// It is used on the worker that writes the partition's files, one call at a time. The log begins
-/// it, and then finishes or cancels it. After an error it can only be cancelled.
+/// it, and then finishes or cancels it. After an error it can only be cancelled, and has removed
+/// its files: on a disk that they have filled, no checkpoint could be written to retire them.
 package final class SegmentRewrite: @unchecked Sendable {
     // Unchecked: the loop touches it only between the worker's calls, but for the atomic flag.
 
     /// The log was deleted or replaced by a snapshot, and its directory may be another's by now.
     package struct Cancelled: Error {}
+
+    /// Bytes written between two checks of the free space.
+    private static let checkIntervalBytes = 1 << 20
 
     /// The segments to replace, oldest first.
     package let sources: [Segment]
@@ -23,6 +28,7 @@ package final class SegmentRewrite: @unchecked Sendable {
     private var nextOffset: Offset
     /// The source that holds the last batch written.
     private var source = 0
+    private var uncheckedBytes = 0
     private(set) var isFinished = false
 
     init(
@@ -51,28 +57,33 @@ package final class SegmentRewrite: @unchecked Sendable {
     /// Skipped offsets become a gap; a gap batch counts as skipped, so adjacent gaps merge, unless
     /// it carries a producer's last sequence.
     package func append(_ batch: RecordBatch) throws {
-        try checkCancellation()
-        guard !batch.isGap || batch.hasProducer else { return }
-        precondition(batch.nextOffset <= offsets.upperBound, "a batch beyond its rewrite")
-        try skip(to: batch.baseOffset)
-        try write(batch)
+        try perform {
+            guard !batch.isGap || batch.hasProducer else { return }
+            precondition(batch.nextOffset <= offsets.upperBound, "a batch beyond its rewrite")
+            try skip(to: batch.baseOffset)
+            try write(batch)
+        }
     }
 
     /// Leaves a source as it is; nothing at or after its base offset may have been appended.
     package func keep(_ source: Segment) throws {
-        try checkCancellation()
-        try skip(to: source.baseOffset)
-        try writer.seal()
+        try perform {
+            try skip(to: source.baseOffset)
+            try writer.seal()
+        }
         kept.append(source)
         nextOffset = source.nextOffset
     }
 
     /// Covers the remaining offsets by a gap, and makes the new segments durable.
     package func finish() throws {
-        try checkCancellation()
-        try skip(to: offsets.upperBound)
-        try writer.seal()
-        try writer.finish()
+        try perform {
+            try skip(to: offsets.upperBound)
+            try writer.seal()
+            try writer.finish()
+            // Only a checkpoint lets the sources go.
+            try writer.requireFreeSpace(0)
+        }
         isFinished = true
     }
 
@@ -91,12 +102,24 @@ package final class SegmentRewrite: @unchecked Sendable {
             source += 1
             writer.created = sources[source].created
         }
+        // It fails before it has taken the last free space from the write-ahead log and flushes.
+        uncheckedBytes += batch.bytes.count
+        if uncheckedBytes >= Self.checkIntervalBytes {
+            try writer.requireFreeSpace(uncheckedBytes + SegmentWriter.bufferBytes)
+            uncheckedBytes = 0
+        }
         try writer.append(batch)
         nextOffset = batch.nextOffset
     }
 
-    private func checkCancellation() throws(Cancelled) {
+    private func perform(_ step: () throws -> Void) throws {
         if isCancelled.load(ordering: .acquiring) { throw Cancelled() }
+        do {
+            try step()
+        } catch {
+            writer.abandon()
+            throw error
+        }
     }
 
     // MARK: For the log

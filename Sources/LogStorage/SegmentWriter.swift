@@ -17,6 +17,11 @@ final class SegmentWriter {
         fileprivate let bytesSinceIndexEntry: Int
     }
 
+    /// As much as the write-ahead log writes at once: on a busy disk the two take turns.
+    static let bufferBytes = 2 << 20
+    /// Left of the disk for checkpoints, so that retention can free space when nothing else can.
+    private static let reserveBytes = 1 << 20
+
     /// Milliseconds since 1970 that segments get as their time of creation.
     var created: Int64
     /// The segments that are finished, oldest first; a continued one is the first.
@@ -144,6 +149,20 @@ final class SegmentWriter {
         return end
     }
 
+    /// Fails unless so many bytes can be written without using the reserve for checkpoints.
+    func requireFreeSpace(_ bytes: Int) throws(FileError) {
+        guard try directory.files.availableBytes(directory.path) >= bytes + Self.reserveBytes else {
+            throw FileError(.noSpace, operation: "write segments in", path: directory.path)
+        }
+    }
+
+    /// Removes the segments that this writer began, which no checkpoint may name.
+    func abandon() {
+        // Their space is free only once no descriptor is open.
+        open = nil
+        for files in begun { try? files.remove() }
+    }
+
     /// Cuts the padding off a segment, so that its file holds nothing but batches.
     static func trim(_ segment: Segment) {
         guard let file = try? segment.files.directory.files.open(segment.files.logPath, .readWrite),
@@ -155,8 +174,6 @@ final class SegmentWriter {
 
 /// The segment that a writer appends to.
 private final class OpenSegment {
-    /// As much as the write-ahead log writes at once: on a busy disk the two take turns.
-    private static let bufferBytes = 2 << 20
     private static let block = FileSystem.directAlignment
 
     let log: File
@@ -183,11 +200,11 @@ private final class OpenSegment {
         let bytes = batch.bytes
         var done = 0
         while done < bytes.count, let source = bytes.start {
-            let count = min(bytes.count - done, Self.bufferBytes - filled)
+            let count = min(bytes.count - done, SegmentWriter.bufferBytes - filled)
             (buffer.start + filled).copyMemory(from: source + done, byteCount: count)
             done += count
             filled += count
-            guard filled == Self.bufferBytes else { continue }
+            guard filled == SegmentWriter.bufferBytes else { continue }
             try write(filled)
             bufferPosition += filled
             filled = 0

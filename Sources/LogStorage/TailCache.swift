@@ -10,6 +10,9 @@ package final class TailCache: @unchecked Sendable {
     private var evictable: [(log: ObjectIdentifier, evict: () -> Int)] = []
     private var firstEvictable = 0
 
+    /// Flushes whose batches may still be here.
+    var evictableCount: Int { evictable.count - firstEvictable }
+
     package init(budget: Int) {
         precondition(budget > 0, "a cache of \(budget) bytes")
         self.budget = budget
@@ -49,7 +52,9 @@ package final class TailCache: @unchecked Sendable {
     }
 
     private func evictIfNeeded() {
-        while bytes > budget, firstEvictable < evictable.count {
+        // Where rewrites evict the batches, the budget is never reached and would end no entry.
+        let mostEntries = budget / BatchWindow.overhead
+        while firstEvictable < evictable.count, bytes > budget || evictableCount > mostEntries {
             bytes -= evictable[firstEvictable].evict()
             firstEvictable += 1
         }
