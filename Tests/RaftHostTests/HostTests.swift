@@ -303,6 +303,25 @@ import Testing
         try await again.close()
     }
 
+    @Test func `closing while the log is reclaimed keeps the files that groups need`() async throws
+    {
+        let folder = Folder()
+        var configuration = folder.configuration(1)
+        configuration.logFileBytes = 64 << 10
+        configuration.logBytes = 1 << 20
+        let host = try await RaftHost.open(configuration, on: Folder.threads)
+        let group = try await host.createGroup(1, voters: [ReplicaID(1)]) { Fussy() }
+        // Over a third of the log, in no image, and too much to be written again.
+        let value = String(repeating: "v", count: 32 << 10)
+        for number in 0..<16 { _ = try await group.propose(.set("\(number)", value)) }
+        try await host.close()
+
+        let again = try await RaftHost.open(configuration, on: Folder.threads)
+        let back = try await again.openGroup(1) { MemoryStateMachine() }
+        #expect(try await back.read { $0.values.count } == 16)
+        try await again.close()
+    }
+
     @Test func `a damaged image is not believed`() async throws {
         let folder = Folder()
         let host = try await RaftHost.open(folder.configuration(1), on: Folder.threads)

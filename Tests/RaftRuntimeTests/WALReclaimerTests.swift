@@ -119,6 +119,17 @@ import WriteAheadLog
         #expect(wal.oldestFile == 3)
     }
 
+    @Test func `a stopped reclaimer releases no file of the replicas that stop after it`() throws {
+        let replica = try groupsInSuccessiveFiles(1)[0]
+        let reclaimer = makeReclaimer()
+        reclaimer.reclaim(below: 2)
+        machine.settle()
+        reclaimer.stop()
+        replica.stop()
+        machine.settle()
+        withExtendedLifetime(reclaimer) { #expect(wal.oldestFile == 1) }
+    }
+
     @Test func `a removed replica keeps its files until its tombstone is durable`() throws {
         let replica = try groupsInSuccessiveFiles(1)[0]
         let reclaimer = makeReclaimer()

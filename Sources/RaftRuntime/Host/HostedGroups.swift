@@ -158,8 +158,9 @@ final class HostedGroups: WALReclaimerDelegate, @unchecked Sendable {
 
     // MARK: The end
 
-    /// No group can be started from now on; `false` if that was said before.
+    /// No group is started and no WAL file released from now on; `false` if that was said before.
     func close() -> Bool {
+        reclaimer.stop()
         defer { isClosed = true }
         return !isClosed
     }

@@ -37,6 +37,7 @@ package final class WALReclaimer: Sendable {
         var timing = ReclaimTiming()
         var waiters: [UInt64: UnsafeContinuation<Void, Never>] = [:]
         var lastTicket: UInt64 = 0
+        var isStopped = false
     }
 
     private let wal: GroupCommitWAL
@@ -64,6 +65,11 @@ package final class WALReclaimer: Sendable {
         state.withLock { $0.delegate = delegate }
         wal.onPressure { [weak self] file in self?.reclaim(below: file) }
     }
+
+    /// Releases no more files; call before stopping replicas that the next start will need.
+    ///
+    /// A stopped replica has left its manager, which then reports its files as free.
+    package func stop() { state.withLock { $0.isStopped = true } }
 
     // MARK: Reclaiming
 
@@ -93,9 +99,10 @@ package final class WALReclaimer: Sendable {
     }
 
     private func releaseFreeFiles() {
-        let (needed, pinned, pinCount) = state.withLock {
-            ($0.neededFiles.min() ?? 0, $0.pins.oldestFile, $0.pins.count)
+        let (needed, pinned, pinCount, isStopped) = state.withLock {
+            ($0.neededFiles.min() ?? 0, $0.pins.oldestFile, $0.pins.count, $0.isStopped)
         }
+        guard !isStopped else { return }
         let file = min(needed, pinned)
         // Before the waiters look at the WAL again.
         wal.release(before: file)

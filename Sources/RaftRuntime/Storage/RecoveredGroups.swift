@@ -101,9 +101,6 @@ package final class RecoveredGroups: @unchecked Sendable {
     /// The lowest WAL file that each of them needs.
     package var oldestFiles: [UInt64: UInt64] { storages.mapValues(\.oldestFile) }
 
-    /// The lowest WAL file that any of them needs.
-    var oldestFile: UInt64 { storages.values.map(\.oldestFile).min() ?? .max }
-
     /// Hands over what the WAL has of a group.
     ///
     /// - Parameters:
