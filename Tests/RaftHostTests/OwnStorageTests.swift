@@ -128,6 +128,30 @@ import Testing
         try await host.close()
     }
 
+    @Test func `what a reopened storage shows is synced before its replica starts`() async throws {
+        var host = try await openHost()
+        let voters = (1...3).map { ReplicaID($0) }
+        _ = try await host.createGroup(1, voters: voters, storage: JournalStorage(journal)) {
+            MemoryStateMachine()
+        }
+        try await host.close()
+        host = try await openHost()
+        journal.state.withLock { $0.failsSyncs = true }
+        let error = await #expect(throws: RaftHostError.self) { try await open(on: host) }
+        #expect(error?.description.contains("could not be written") == true)
+        try await host.close()
+
+        host = try await openHost()
+        journal.state.withLock { $0.failsSyncs = false }
+        // As after a killed process: the vote can be read, and a power cut would lose it.
+        let vote = HardState(term: Term(5), vote: ReplicaID(2), commit: LogIndex(1))
+        let storage = JournalStorage(journal)
+        storage.setHardState(vote)
+        _ = try await host.openGroup(1, storage: storage) { MemoryStateMachine() }
+        #expect(JournalStorage(journal).hardState == vote)
+        try await host.close()
+    }
+
     @Test func `closing waits for the sync under way`() async throws {
         let host = try await openHost()
         let group = try await create(on: host)

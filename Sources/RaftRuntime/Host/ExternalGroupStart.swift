@@ -17,7 +17,11 @@ struct ExternalGroupStart: Sendable {
         case .new(let voters): try await initialize(voters: voters)
         case .joining: try await initialize(voters: nil)
         case .known:
-            guard await storage.loop.run({ storage.isEmpty }) else { return }
+            guard await storage.loop.run({ storage.isEmpty }) else {
+                // A killed process may leave changes that can be read and are not durable. The replica
+                // takes all that it finds for durable, and acknowledges it without another sync.
+                return try await sync { storage.sync($0) }
+            }
             throw .groupLost(
                 id,
                 "its storage is empty, so its votes and entries are gone; open it with the storage it"
@@ -30,17 +34,22 @@ struct ExternalGroupStart: Sendable {
         guard await storage.loop.run({ storage.isUnused }) else {
             throw .invalidConfiguration("the storage of the new group \(id) is not empty")
         }
-        let synced: Result<Void, any Error> = await withUnsafeContinuation { continuation in
-            storage.loop.execute {
-                storage.initialize(voters: voters) { continuation.resume(returning: $0) }
-            }
-        }
-        if case .failure(let error) = synced {
-            throw .storage("the storage of group \(id) could not be written: \(error)")
-        }
+        try await sync { storage.initialize(voters: voters, $0) }
         let marked = await worker.run {
             Result { () throws(RaftHostError) in try files.markExternal(id) }
         }
         try marked.get()
+    }
+
+    /// Runs `begin` on the storage's loop, and waits for the sync that it starts.
+    private func sync(
+        _ begin: @escaping @Sendable (_ done: @escaping (Result<Void, any Error>) -> Void) -> Void
+    ) async throws(RaftHostError) {
+        let synced: Result<Void, any Error> = await withUnsafeContinuation { continuation in
+            storage.loop.execute { begin { continuation.resume(returning: $0) } }
+        }
+        if case .failure(let error) = synced {
+            throw .storage("the storage of group \(id) could not be written: \(error)")
+        }
     }
 }

@@ -171,7 +171,7 @@ final class ExternalLogStorage: ReplicaStorage, @unchecked Sendable {
     }
 
     /// Calls `done` on the loop, in a later turn.
-    private func sync(_ done: @escaping (Result<Void, any Error>) -> Void) {
+    func sync(_ done: @escaping (Result<Void, any Error>) -> Void) {
         hasPending = false
         syncs += 1
         state = .syncing(number: syncs, done: done)

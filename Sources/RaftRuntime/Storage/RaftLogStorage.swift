@@ -45,6 +45,9 @@ public protocol DurableRaftLogStorage: RaftLogStorage {
     /// A host starts one sync at a time, and goes on changing the storage meanwhile. It sends no vote
     /// or acknowledgement before the sync that covers it has completed.
     ///
+    /// A host also syncs a reopened storage before it uses it. That sync must cover all that the
+    /// storage found: a killed process may have left it in the kernel's cache only.
+    ///
     /// - Parameter completion: To be called once, on any thread. A failure ends the replica with
     ///   ``RaftError/storageFailed``. A storage that can no longer read its entries throws
     ///   `temporarilyUnavailable` and fails the sync that follows.
