@@ -32,6 +32,19 @@ import WriteAheadLog
         for state in states { #expect(state.values.count == 2) }
     }
 
+    @Test func `a replica that its delegate owns is freed with the manager`() throws {
+        weak var watched: PartitionReplica?
+        do {
+            let replica = try replicas.start(1)
+            replica.script.onApplied = { extendLifetime(replica) }
+            watched = replica
+        }
+        try replicas.restart()
+        // Outside the macro, which would describe a leaked replica and trap on its freed manager.
+        let isFreed = watched == nil
+        #expect(isFreed)
+    }
+
     @Test func `groups do not meet one another's entries`() throws {
         let first = try replicas.start(1)
         let second = try replicas.start(2)

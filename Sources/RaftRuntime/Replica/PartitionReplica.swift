@@ -32,7 +32,7 @@ public final class PartitionReplica: @unchecked Sendable {
     var node: RaftNode
     package unowned let manager: RaftReplicaManager
 
-    /// Kept until the replica is stopped, so a delegate may own its replica.
+    /// Kept until the replica is stopped or its manager is freed, so a delegate may own its replica.
     package var delegate: (any ReplicaDelegate)?
 
     /// Messages this replica refused; see `RaftStepError`.

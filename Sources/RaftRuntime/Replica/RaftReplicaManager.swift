@@ -96,6 +96,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
         loop.atEndOfTurn { [weak self] in self?.turn() }
     }
 
+    /// A node ends without stopping its replicas, and a delegate may own its replica.
+    deinit { for replica in replicas.values { replica.delegate = nil } }
+
     // MARK: Groups come and go
 
     /// Starts a replica from its log.
