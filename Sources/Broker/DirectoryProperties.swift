@@ -132,7 +132,7 @@ package struct DirectoryProperties: Sendable, Equatable {
         if hasChecksum {
             let first = text.prefix { $0 != "\n" }
             guard first == checksumLine(String(text.dropFirst(first.count + 1))) else {
-                throw damaged(path, "its checksum does not match")
+                throw damaged(path, "its checksum does not match (if it was edited, undo that)")
             }
         }
         var entries: [String: String] = [:]

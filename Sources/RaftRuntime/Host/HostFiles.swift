@@ -133,7 +133,8 @@ final class OpenedLog: @unchecked Sendable {
         if isKnown, !files.hasLog {
             throw .storage(
                 "\(files.directory)/log is gone, and with it what node \(node) has promised: put "
-                    + "it back if it was moved (an older copy is not safe), or remove the node's replicas from their groups and start one with an id "
+                    + "it back if it was moved (an older copy is not safe), or remove the node's "
+                    + "replicas from their groups and start one with an id "
                     + "that was never used on an empty directory; if no host was ever open here, "
                     + "remove the file \"node\""
             )
