@@ -43,13 +43,15 @@ extension PartitionShard {
             try await opener.clear(log, explained: explained)
         }
         let storage = takeStorage(for: start, log)
-        let wasInDoubt = storage.isInDoubt
+        let (wasInDoubt, firstIndex) = (storage.isInDoubt, storage.firstIndex)
         if try continues(storage, from: log) {
             let hasUnflushed = storage.lastIndex.rawValue > log.appliedRaftIndex
+            // After damage in the WAL it also starts from a checkpoint that the entries do not follow.
+            let mayBeOld = wasInDoubt || firstIndex.rawValue > log.appliedRaftIndex + 1
             if start.recovered != nil {
                 try await opener.clear(
                     log,
-                    explained: wasInDoubt
+                    explained: mayBeOld
                         ? .nothing : hasUnflushed ? .obsoleteAndUnflushed : .obsolete
                 )
             }

@@ -31,7 +31,7 @@ struct StartProblem: Error, CustomStringConvertible {
             if isStandalone {
                 "stop the node and run `chronik-server repair`, which shows what would be lost"
             } else if partition == MetadataService.partitionID {
-                "start the node with an empty data directory"
+                "run `chronik-server inspect`, which names the next step"
             } else {
                 "delete the topic and create it again"
             }

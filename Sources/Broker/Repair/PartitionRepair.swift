@@ -139,15 +139,11 @@ actor PartitionRepair: LoopActor {
             "\($0.offsets.lowerBound)-\($0.offsets.upperBound - 1)"
         }
         if ranges.count > offsets.count { offsets.append("...") }
-        let remedy =
-            if partition.replica.isAlone {
-                "no other replica exists; restore the file from a backup, or stop the node and run"
-                    + " `chronik-server repair`"
-            } else if shard.environment.mayRepair {
-                "none needed while another replica has these offsets"
-            } else {
-                "finish the upgrade: repairs from other replicas need feature level 2"
-            }
+        let remedy = Self.remedy(
+            isStandalone: shard.environment.transport == nil,
+            isAlone: partition.replica.isAlone,
+            mayRepair: shard.environment.mayRepair
+        )
         shard.environment.log.error(
             "a segment is damaged; this replica cannot serve the offsets until they are repaired",
             [
@@ -155,6 +151,19 @@ actor PartitionRepair: LoopActor {
                 "offsets": offsets.joined(separator: ","), "reason": first.reason, "remedy": remedy,
             ]
         )
+    }
+
+    /// `chronik-server repair` refuses a node of a cluster, even for a partition with one replica.
+    static func remedy(isStandalone: Bool, isAlone: Bool, mayRepair: Bool) -> String {
+        if isAlone {
+            return "no other replica exists; restore the file from a backup, or "
+                + (isStandalone
+                    ? "stop the node and run `chronik-server repair`"
+                    : "delete the records through these offsets, or the topic")
+        }
+        return mayRepair
+            ? "none needed while another replica has these offsets"
+            : "finish the upgrade: repairs from other replicas need feature level 2"
     }
 
     // MARK: Repairing

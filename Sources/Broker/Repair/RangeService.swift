@@ -11,7 +11,7 @@ struct RangeService: Sendable {
     func serve(_ operation: NodeOperation, _ payload: ByteSlice) async -> ByteSlice? {
         if operation == .readRange {
             guard let request = try? RangeRequest(decoding: payload) else { return nil }
-            return await shard(of: request.partition).read(request).encoded()
+            return await shard(of: request.partition).read(request)?.encoded()
         }
         guard let partition = try? PartitionReference(decoding: payload),
             let count = await shard(of: partition).damagedOffsets(of: partition)
@@ -31,9 +31,11 @@ extension PartitionShard {
         partition(reference.id, of: reference.groupID)?.log.damagedOffsetCount
     }
 
-    fileprivate func read(_ request: RangeRequest) async -> RangeResponse {
+    /// `nil` while it is not known whether this node has the offsets: the caller gives records up
+    /// that no replica has.
+    fileprivate func read(_ request: RangeRequest) async -> RangeResponse? {
         guard let partition = partition(request.partition.id, of: request.partition.groupID) else {
-            return .unavailable
+            return nil
         }
         let (log, offset) = (partition.log, request.offsets.lowerBound)
         guard offset >= log.logStartOffset else { return .deleted(logStart: log.logStartOffset) }
@@ -42,11 +44,15 @@ extension PartitionShard {
         let bytes: ByteSlice?
         if let segment = log.segments.first(where: { $0.offsets.contains(offset) }) {
             let epochs = log.epochs
-            let (read, damage) = await scheduler.run(.repair) {
+            let (read, error) = await scheduler.run(.repair) {
                 let found = Self.read(request.offsets, of: segment, epochs)
                 return (found, found.bytes.count)
             }
-            if let damage { report(damage, in: partition) }
+            if let damage = error as? SegmentDamage, log.segment(of: damage) != nil {
+                report(damage, in: partition)
+            } else if error != nil, read.isEmpty {
+                return nil
+            }
             bytes = read
         } else if case .bytes(let rope) = log.read(
             from: offset,
@@ -68,9 +74,8 @@ extension PartitionShard {
         _ offsets: Range<Offset>,
         of segment: Segment,
         _ epochs: LeaderEpochs
-    ) -> (bytes: ByteSlice, damage: SegmentDamage?) {
+    ) -> (bytes: ByteSlice, error: (any Error)?) {
         var writer = ByteWriter(capacity: 4096)
-        var damage: SegmentDamage?
         do {
             var reader = try SegmentReader(segment, from: offsets.lowerBound, epochs: epochs)
             while let batch = try reader.next() {
@@ -82,8 +87,8 @@ extension PartitionShard {
                 if batch.nextOffset >= offsets.upperBound { break }
             }
         } catch {
-            damage = error as? SegmentDamage
+            return (writer.finishContiguous(), error)
         }
-        return (writer.finishContiguous(), damage)
+        return (writer.finishContiguous(), nil)
     }
 }

@@ -79,7 +79,7 @@ enum RangeResponse: Sendable, Equatable {
     case batches(ByteSlice, CleaningMarks)
     /// Retention or DeleteRecords has passed the first offset.
     case deleted(logStart: Offset)
-    /// The node has no such replica, or that is behind or damaged at the same offset.
+    /// The replica is behind, or damaged at the same offset.
     case unavailable
 
     func encoded() -> ByteSlice {
