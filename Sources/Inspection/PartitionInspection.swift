@@ -62,10 +62,15 @@ struct PartitionInspection {
         before log: GroupLog?
     ) throws -> PartitionSurvey {
         let survey = try PartitionSurvey(directory)
-        guard survey.checkpointState == .intact, let log, log.base > max(survey.raftIndex, 1)
-        else { return survey }
+        let isBehindWAL = log?.base ?? 0 > max(survey.raftIndex, GroupLog.foundingIndex)
+        // A rewrite replaces files without moving the log's end.
+        let mayBeRewritten = survey.damagedOffsetCount > 0 && !survey.unnamedFiles.isEmpty
+        guard survey.checkpointState == .intact, isBehindWAL || mayBeRewritten else {
+            return survey
+        }
         let rebuilt = try PartitionSurvey(distrusting: survey)
-        return rebuilt.logEndOffset > survey.logEndOffset ? rebuilt : survey
+        let isLonger = isBehindWAL && rebuilt.logEndOffset > survey.logEndOffset
+        return isLonger || rebuilt.supersedes(survey) ? rebuilt : survey
     }
 
     // MARK: Identity

@@ -26,7 +26,10 @@ package struct RepairPlan {
         self.replacesWAL = replacesWAL
         rewritesProperties = replacesWAL || !inspection.hasIntactProperties
         partitions = inspection.partitions.filter { replacesWAL || $0.isDamaged }
-        for partition in partitions { add(partition) }
+        for partition in partitions {
+            add(partition)
+            addWarnings(partition, topic: inspection.metadata.image.topic(partition.topicID))
+        }
         if !inspection.metadata.isComplete { addMetadata(inspection) }
         if replacesWAL {
             steps.append("wal: move its files to the quarantine; the node starts a new one")
@@ -67,10 +70,10 @@ package struct RepairPlan {
         steps.append("\(id): " + (actions + ["write the checkpoint"]).joined(separator: ", "))
         losses += partition.lost.map { .offsets(id, $0) }
         if !partition.isEndKnown { losses.append(.unknownEnd(id, from: partition.endOffset)) }
-        addWarnings(partition)
     }
 
-    private mutating func addWarnings(_ partition: PartitionInspection) {
+    private mutating func addWarnings(_ partition: PartitionInspection, topic: MetadataImage.Topic?)
+    {
         let (id, survey) = (partition.id, partition.survey)
         if survey.checkpointState != .intact, survey.checkpointState != .notWritten {
             warnings.append(
@@ -79,11 +82,17 @@ package struct RepairPlan {
                     + " remaining batches; a lost oldest or newest segment may go unnoticed"
             )
         }
-        if id.topic == InternalTopic.consumerOffsets.rawValue,
-            !partition.lost.isEmpty || !partition.isEndKnown
-        {
+        guard !partition.lost.isEmpty || !partition.isEndKnown else { return }
+        if id.topic == InternalTopic.consumerOffsets.rawValue {
             let warning = "consumer groups may return to earlier committed offsets, or have none"
             if !warnings.contains(warning) { warnings.append(warning) }
+        } else if survey.wasCompacted
+            || topic?.configs["cleanup.policy"]?.contains("compact") == true
+        {
+            warnings.append(
+                "\(id) is compacted: where a lost record was the last of its key, an older value may"
+                    + " be the last now, and a deleted key may return"
+            )
         }
     }
 

@@ -68,8 +68,25 @@ package struct PartitionSurvey {
 
     package var logStartOffset: Offset { checkpoint.logStartOffset }
     package var logEndOffset: Offset { checkpoint.logEndOffset }
+    /// False unless the checkpoint is intact.
+    package var wasCompacted: Bool { checkpoint.sections[.compaction] != nil }
     /// 0 unless the checkpoint is intact.
     package var raftIndex: UInt64 { checkpoint.raftIndex }
+
+    /// Whether this has the offsets of the other's checkpoint in later rewrites, and more are intact.
+    package func supersedes(_ other: PartitionSurvey) -> Bool {
+        logStartOffset <= other.logStartOffset && logEndOffset >= other.logEndOffset
+            && newestGeneration > other.newestGeneration
+            && damagedOffsetCount < other.damagedOffsetCount
+    }
+
+    private var newestGeneration: UInt32 { segments.map(\.segment.generation).max() ?? 0 }
+
+    package var damagedOffsetCount: Int64 {
+        segments.flatMap(\.damage).map(\.offsets).reduce(0) {
+            $0 + $1.upperBound.rawValue - $1.lowerBound.rawValue
+        }
+    }
 
     /// Only a checkpoint says how many entries an index has.
     package func needsNewIndexes(_ state: SegmentState) -> Bool {
@@ -144,19 +161,53 @@ package struct PartitionSurvey {
             let files = home.segment(at: base, generation: generation)
             if files.logPath == path { logs.append(files) }
         }
-        // Of two generations the older is whole until the newer replaces it.
         logs.sort { ($0.baseOffset, $0.generation) < ($1.baseOffset, $1.generation) }
         checkpoint.logStartOffset = logs.first?.baseOffset ?? .zero
         checkpoint.logEndOffset = checkpoint.logStartOffset
         var producers = ProducerTable(producers: [:], forgottenThrough: .max)
-        for files in logs {
-            let distance = files.baseOffset.rawValue - logEndOffset.rawValue
+        let generations = Dictionary(grouping: logs, by: \.baseOffset)
+        for (base, candidates) in generations.sorted(by: { $0.key < $1.key }) {
+            let distance = base.rawValue - logEndOffset.rawValue
             guard (0...Self.longestMissingRange).contains(distance) else { continue }
-            addMissingSegments(upTo: files.baseOffset, in: home)
+            addMissingSegments(upTo: base, in: home)
+            let files = try choose(among: candidates) { generations[$0] != nil }
             try addSegment(files, &producers)
         }
         checkpoint.producers = producers.producers
         checkpoint.forgottenThrough = producers.forgottenThrough
+    }
+
+    /// One of the generations of a base offset, which come oldest first.
+    ///
+    /// A newer one may be unfinished, and the files that followed an older one may be removed. So it
+    /// is the oldest that another file continues, or else the oldest of those that reach furthest.
+    private func choose(
+        among candidates: [SegmentFiles],
+        beginsFile: (Offset) -> Bool
+    ) throws(FileError) -> SegmentFiles {
+        guard candidates.count > 1 else { return candidates[0] }
+        var best = (files: candidates[0], end: candidates[0].baseOffset)
+        for files in candidates {
+            let scan = SegmentSurvey(try wholeFile(files), epochs: LeaderEpochs())
+            var end = files.baseOffset
+            while let finding = try scan.next() {
+                if case .batch(let batch) = finding { end = batch.nextOffset }
+            }
+            if end > files.baseOffset, beginsFile(end) { return files }
+            if end > best.end { best = (files, end) }
+        }
+        return best.files
+    }
+
+    /// A segment of all bytes of the file, whose last offset is not known.
+    private func wholeFile(_ files: SegmentFiles) throws(FileError) -> Segment {
+        var whole = Segment(files: files, created: 0)
+        whole.size = try directory.files.open(files.logPath, .read).size()
+        whole.nextOffset = Offset(.max)
+        // The survey resumes at index entries, each of which it checks.
+        let indexBytes = try? directory.files.open(files.indexPath, .read).size()
+        whole.indexEntries = (indexBytes ?? 0) / SegmentIndex.entryBytes
+        return whole
     }
 
     private mutating func addMissingSegments(upTo end: Offset, in home: SegmentDirectory) {
@@ -175,12 +226,7 @@ package struct PartitionSurvey {
         _ producers: inout ProducerTable
     ) throws(FileError) {
         let file = try directory.files.open(files.logPath, .read)
-        var whole = Segment(files: files, created: 0)
-        whole.size = try file.size()
-        whole.nextOffset = Offset(.max)
-        // The survey resumes at index entries, each of which it checks.
-        let indexBytes = try? directory.files.open(files.indexPath, .read).size()
-        whole.indexEntries = (indexBytes ?? 0) / SegmentIndex.entryBytes
+        let whole = try wholeFile(files)
         var segment = Segment(files: files, created: 0)
         segment.indexEntries = whole.indexEntries
         let scan = SegmentSurvey(whole, epochs: LeaderEpochs())

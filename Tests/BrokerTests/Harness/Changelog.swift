@@ -21,14 +21,21 @@ struct Changelog {
     init(
         seed: UInt64,
         _ configs: [String: String] = compacted,
+        isStandalone: Bool = false,
         change: (inout Node.Settings) -> Void = { _ in }
     ) throws {
-        cluster = try NodeCluster(seed: seed, retentionCheckMilliseconds: 200) { settings in
+        cluster = try NodeCluster(isStandalone ? 1 : 3, seed: seed, retentionCheckMilliseconds: 200)
+        { settings in
+            if isStandalone { settings.cluster = nil }
             settings.broker.cleaner.backoffMilliseconds = 100
             settings.broker.cleaner.keyMapBytes = 1_000
             change(&settings)
         }
-        try cluster.createTopic(Self.topic, on: [[1, 2, 3]])
+        if isStandalone {
+            try cluster.makeTopics([Self.topic], on: [[1]])
+        } else {
+            try cluster.createTopic(Self.topic, on: [[1, 2, 3]])
+        }
         if !configs.isEmpty { try #require(alter(configs) == ErrorCode.none) }
     }
 
