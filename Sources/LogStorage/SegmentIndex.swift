@@ -88,7 +88,10 @@ struct SegmentIndex {
             return Location(position: position, baseOffset: batch.baseOffset)
         }
         #endif
-        guard position < segment.size, header[16] == 2, batch.lastOffsetDelta >= 0,
+        // One byte early, a header of leader epoch 2 passes every check but that of its length.
+        let count = Int(header.loadBigEndian(at: 8, as: Int32.self)) + RecordBatch.lengthPrefixBytes
+        guard count >= RecordBatch.headerBytes, count <= segment.size - position, header[16] == 2,
+            batch.lastOffsetDelta >= 0,
             segment.offsets.contains(batch.baseOffset),
             batch.lastOffset.rawValue == segment.baseOffset.rawValue &+ relative
         else { return nil }

@@ -138,6 +138,20 @@ import Testing
         #expect(damage?.offsets == Offset(1)..<Offset(3))
     }
 
+    @Test func `an index entry that is one byte early costs no batch`() throws {
+        let fixture = try LogFixture()
+        let batches = (0..<3).map { _ in fixture.append(term: 2) }
+        try fixture.flush()
+        let early = UInt32(2 * batches[0].bytes.count - 1)
+        try fixture.damage(LogFixture.name(0, "index")) {
+            $0 = [0, 0, 0, 0] + withUnsafeBytes(of: early.bigEndian, Array.init)
+        }
+        let log = fixture.log
+        var reader = try SegmentReader(log.segments[0], from: Offset(1), epochs: log.epochs)
+        #expect(try reader.next() == batches[1])
+        #expect(log.segments[0].files.isIndexDamaged)
+    }
+
     @Test func `the cache forgets flushes whose batches a rewrite has evicted`() {
         let cache = TailCache(budget: 10 * BatchWindow.overhead)
         for _ in 0..<100 {
