@@ -271,5 +271,13 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
             ["Bytes", "Raft", "RaftRuntime", "RaftTransport", "FuzzDriver"]
         ),
         fuzzer("fuzz-log", path: "Log", ["Bytes", "Platform", "WriteAheadLog", "FuzzDriver"]),
+        fuzzer(
+            "fuzz-segments",
+            path: "Segments",
+            [
+                "Bytes", "Platform", "Compression", "KafkaProtocol", "LogStorage", "Simulator",
+                "FuzzDriver",
+            ]
+        ),
     ]
 }

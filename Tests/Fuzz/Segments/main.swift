@@ -1,0 +1,12 @@
+import FuzzDriver
+
+FuzzProgram.run(seeds: SegmentSeeds.all) { bytes in
+    var input = FuzzInput(bytes)
+    switch Parser.allCases[Int(input.byte()) % Parser.allCases.count] {
+    case .checkpoint: ForgedCheckpoint.check(&input)
+    case .compaction: CompactionDecisions.check(&input)
+    case .segment: DamagedSegment.check(&input)
+    case .snapshot: ForgedSnapshot.check(&input)
+    case .batch: ThinnedBatch.check(&input)
+    }
+}
