@@ -114,7 +114,7 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "Admin", "ClusterMetadata", "Coordinators", "Broker", "Simulator",
-                "KafkaHistory",
+                "KafkaHistory", "Inspection",
             ]
         ),
         module("Configuration", ["Platform", "CTOML"]),

@@ -13,6 +13,7 @@ package struct HistoryChecker {
     private var replicas: [TopicPartition: [ReplicaContent]] = [:]
     private var places: [TopicPartition] = []
     private var hasFaults = false
+    private var onlyRule: HistoryViolation.Rule?
     package private(set) var violations: [HistoryViolation] = []
 
     private init(_ events: [HistoryEvent]) {
@@ -32,13 +33,21 @@ package struct HistoryChecker {
         return checker.violations
     }
 
+    /// Whether a history breaks one rule, whatever others it breaks.
+    package static func breaks(_ rule: HistoryViolation.Rule, _ events: [HistoryEvent]) -> Bool {
+        var checker = HistoryChecker(events)
+        checker.onlyRule = rule
+        checker.check()
+        return !checker.violations.isEmpty
+    }
+
     /// How many records a history has.
     package static func records(_ events: [HistoryEvent]) -> Int {
         events.count { if case .sends = $0.what { true } else { false } }
     }
 
     private mutating func violate(_ rule: HistoryViolation.Rule, _ what: String) {
-        guard violations.count < Self.maxViolations else { return }
+        guard violations.count < Self.maxViolations, rule == onlyRule ?? rule else { return }
         violations.append(HistoryViolation(rule, what))
     }
 

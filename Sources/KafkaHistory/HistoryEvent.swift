@@ -55,8 +55,6 @@ package struct HistoryEvent: Sendable {
         case assign(process: String, TopicPartition, offset: Int64)
         case poll(process: String, TopicPartition, [Entry])
         case finished(process: String, TopicPartition)
-        /// Until its next `assign`, the consumer may be served by a node that does not lead.
-        case staleReads(process: String, TopicPartition)
         case watermark(
             process: String,
             node: Int32,

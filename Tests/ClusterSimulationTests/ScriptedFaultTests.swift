@@ -11,7 +11,7 @@ import Testing
 /// Clients work all the while, and each run ends with the checks of any other.
 extension ClusterSimulationTests {
     /// The `faults` are not injected: they tell the run what its topics must survive.
-    private func play(
+    func play(
         seed: UInt64,
         faults: ClusterFaults,
         _ script: (ClusterWorld, Troubles) -> Void
@@ -93,6 +93,8 @@ extension ClusterSimulationTests {
                     bytes.replaceSubrange(batches, with: repeatElement(0, count: batches.count))
                 }
             }
+            // With its bounds, the node would know what it has lost, and be refilled.
+            node.disk.lose("/data/wal/bounds.new")
             #expect(!node.logHasMetadata)
             var isRefused = false
             node.onLogGone = { isRefused = true }
@@ -107,10 +109,10 @@ extension ClusterSimulationTests {
 }
 
 extension ClusterWorld {
-    fileprivate func pass(_ nanoseconds: Int64) { _ = simulation.run(for: nanoseconds) }
+    func pass(_ nanoseconds: Int64) { _ = simulation.run(for: nanoseconds) }
 
     /// Runs until a condition holds, which it must within so many simulated seconds.
-    fileprivate func expect(
+    func expect(
         _ what: Comment,
         within seconds: Int64 = 60,
         sourceLocation: SourceLocation = #_sourceLocation,

@@ -93,18 +93,10 @@ import Testing
         #expect(story.rules([2, 3, 5, 6]) == [])
     }
 
-    @Test(
-        arguments: [(99, false, true), (100, false, false), (99, true, false)]
-            as [(Int64, Bool, Bool)]
-    )
-    func `a deleted key does not return to a prompt consumer of leaders`(
-        duration: Int64,
-        isStale: Bool,
-        isFound: Bool
-    ) {
+    @Test(arguments: [(99, true), (100, false)] as [(Int64, Bool)])
+    func `a deleted key does not return to a prompt consumer`(duration: Int64, isFound: Bool) {
         var story = late
         story.assign()
-        if isStale { story.add(.staleReads(process: "c", Story.place)) }
         story.poll([0, 1])
         story.milliseconds += duration
         story.poll([2, 3, 5])

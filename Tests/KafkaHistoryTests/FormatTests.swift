@@ -34,7 +34,6 @@ import Testing
             .deleteTopic("t"),
             .compacted(topic: "t", HistoryEvent.CompactionDelays(minLag: 5, deleteRetention: 9)),
             .cleaned(place, offset: 12),
-            .staleReads(process: "c", place),
             .topics([("a", 1), ("b", 2)]),
             .commit(.invoke, process: "m", group: "g", place, offset: 4),
             .committed(process: "m", group: "g", place, offset: 4),

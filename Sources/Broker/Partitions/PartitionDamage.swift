@@ -45,7 +45,7 @@ extension PartitionShard {
                 requestFlush(partition)
             }
             for case let path? in [findings.restoredIdentity, findings.damagedCheckpoint] {
-                CoverageMark.partitionFileRestored.hit()
+                CoverageMark.partitionFileRestored.hit(partition.groupID)
                 environment.repairMetrics.filesRestored.increment()
                 environment.log.warning(
                     "a partition's file was damaged or missing; it is written again",

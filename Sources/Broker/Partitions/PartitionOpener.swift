@@ -73,7 +73,7 @@ struct PartitionOpener: Sendable {
         let entry = try await onWriter { [place, quarantine = environment.quarantine] in
             try place.move(to: quarantine)
         }
-        if entry != nil { CoverageMark.replicaQuarantined.hit() }
+        if entry != nil { CoverageMark.replicaQuarantined.hit(start.groupID) }
         environment.log.warning(
             "a partition's directory cannot be used; its replica is refilled",
             ["partition": "\(start.id)", "reason": finding, "quarantine": entry ?? "nothing"]

@@ -46,7 +46,7 @@ final class Operator: @unchecked Sendable {
 
     private var replicas: Int16 {
         let most = min(3, world.nodes.count)
-        guard world.faults.contains(.damage) else {
+        guard world.faults.damagesWAL else {
             return Int16(1 + client.generator.below(most))
         }
         return Int16(world.drawsPair(from: &client.generator) ? min(2, most) : most)
@@ -122,7 +122,7 @@ final class Operator: @unchecked Sendable {
     private func reassignOne() async {
         let topic = world.topics[client.generator.below(world.topics.count)]
         // A third replica on its way votes: of two that lost entries none then votes for the other.
-        guard !world.faults.contains(.damage) || topic.replicas != 2 else { return }
+        guard !world.faults.damagesWAL || topic.replicas != 2 else { return }
         var ids = world.nodes.map(\.id)
         ids.shuffle(using: &client.generator)
         var partition = AlterPartitionReassignmentsRequest.ReassignablePartition()
@@ -147,16 +147,34 @@ final class Operator: @unchecked Sendable {
 
     private func configureOne() async {
         let topic = world.topics[client.generator.below(world.topics.count)]
-        var config = IncrementalAlterConfigsRequest.AlterableConfig()
-        config.name = "segment.bytes"
-        config.value = ["16384", "65536", "1048576"][client.generator.below(3)]
+        let bytes = ["16384", "65536", "1048576"][client.generator.below(3)]
+        _ = await configure(topic.name, [("segment.bytes", bytes)])
+    }
+
+    /// Makes a topic that is being written a compacted one, as soon as the cluster accepts that.
+    func beginCompaction(of topic: String, _ plan: CompactionPlan) async {
+        repeat {
+            await client.rest(upTo: .seconds(2))
+        } while !(await configure(topic, plan.configs + [plan.policy])) && !world.isOver
+    }
+
+    private func configure(
+        _ topic: String,
+        _ configs: [(name: String, value: String)]
+    ) async -> Bool {
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
         resource.resourceType = 2
-        resource.resourceName = topic.name
-        resource.configs = [config]
+        resource.resourceName = topic
+        resource.configs = configs.map { config in
+            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
+            entry.name = config.name
+            entry.value = config.value
+            return entry
+        }
         var request = IncrementalAlterConfigsRequest()
         request.resources = [resource]
-        _ = await client.ask(client.controller, request, version: 0)
+        let answer = await client.ask(client.controller, request, version: 0)
+        return answer?.responses.first?.errorCode == 0
     }
 
     private static func word(for code: Int16?) -> String {

@@ -16,6 +16,8 @@ final class PartitionReader: @unchecked Sendable {
     private let process: String
     private let client: KafkaClient
     private(set) var position: Int64
+    /// The highest that any node has reported to it.
+    private(set) var highWatermark: Int64 = 0
 
     init(_ process: String, _ client: KafkaClient, of place: TopicPartition, from offset: Int64) {
         self.process = process
@@ -46,20 +48,32 @@ final class PartitionReader: @unchecked Sendable {
         return request
     }
 
-    /// Asks the leader once.
-    func poll(waitMilliseconds: Int32) async -> Outcome {
-        guard let node = await client.leader(of: place) else {
+    /// Fetches once, from the leader unless a node is chosen.
+    func poll(
+        waitMilliseconds: Int32,
+        maxBytes: Int32 = 1 << 20,
+        at chosen: Int32? = nil
+    ) async -> Outcome {
+        let source = if let chosen { Optional(chosen) } else { await client.leader(of: place) }
+        guard let node = source else {
             await client.pause(upTo: .milliseconds(200))
             return .nothing
         }
-        let request = Self.request(place, position, waitMilliseconds: waitMilliseconds)
-        guard let answer = await client.ask(node, request, version: 11),
+        let request = Self.request(
+            place,
+            position,
+            waitMilliseconds: waitMilliseconds,
+            maxBytes: maxBytes
+        )
+        guard
+            let answer = await client.ask(node, request, version: 11),
             let part = answer.responses.first?.partitions.first
         else {
             client.forgetLeader(of: place)
             await client.pause(upTo: .milliseconds(100))
             return .nothing
         }
+        highWatermark = max(highWatermark, part.highWatermark)
         switch ErrorCode(rawValue: part.errorCode) {
         case .some(.none): return take(part.records?.joined() ?? ByteSlice())
         case .offsetOutOfRange:
@@ -74,12 +88,15 @@ final class PartitionReader: @unchecked Sendable {
     private func take(_ bytes: ByteSlice) -> Outcome {
         var rest = bytes
         var entries: [HistoryEvent.Entry] = []
+        // Beyond the last record, if compaction has thinned the last batch.
+        var next = position
         while rest.count >= RecordBatch.headerBytes {
             let length = Int(rest.loadBigEndian(at: 8) as Int32) + RecordBatch.lengthPrefixBytes
             guard length <= rest.count else { break }
             do {
                 let batch = try RecordBatch.framed(rest.prefix(length))
                 guard batch.isIntact else { throw MalformedBytes.invalidLength(0) }
+                next = max(next, batch.nextOffset.rawValue)
                 for record in try batch.records() where record.offset.rawValue >= position {
                     entries.append(
                         HistoryEvent.Entry(
@@ -98,10 +115,10 @@ final class PartitionReader: @unchecked Sendable {
             }
             rest = rest.dropFirst(length)
         }
-        guard let last = entries.last else { return .nothing }
+        position = next
+        guard !entries.isEmpty else { return .nothing }
         client.world.record(.poll(process: process, place, entries))
         client.world.counts.polled += entries.count
-        position = last.offset + 1
         return .records(entries.count)
     }
 

@@ -31,6 +31,8 @@ final class ProducerLane: @unchecked Sendable {
     let place: TopicPartition
     private let client: KafkaClient
     private let window: Int
+    /// Of a compacted partition; elsewhere each record has a key of its own.
+    private var keys: ChangelogKeys?
     private var nextSequence: Int32 = 0
     /// Batches not acknowledged, in the order of sending; of idempotent producers only.
     private var pending: [Batch] = []
@@ -48,6 +50,13 @@ final class ProducerLane: @unchecked Sendable {
         self.place = place
         self.window = window
         client = producer.client
+        keys = producer.client.world.compaction(of: place.topic).map {
+            ChangelogKeys(
+                producer: producer.name,
+                sharedKeys: $0.sharedKeys,
+                knowsOffsets: producer.acks == .all
+            )
+        }
     }
 
     var description: String {
@@ -110,15 +119,18 @@ final class ProducerLane: @unchecked Sendable {
         let most = client.generator.chance(1, in: 6) ? 30 : 4
         let count = 1 + client.generator.below(most)
         var ids: [Int] = []
-        var values: [String] = []
+        var records: [(key: String, value: String?)] = []
         for _ in 0..<count {
             let id = producer.nextID()
-            let key = "\(producer.name):\(id)"
-            let value =
-                key + ";"
-                + String(repeating: "x", count: client.generator.below(producer.maxValueBytes))
+            let name = "\(producer.name):\(id)"
+            let (key, isTombstone) = keys?.next(&client.generator) ?? (name, false)
+            let padding = String(
+                repeating: "x",
+                count: client.generator.below(producer.maxValueBytes)
+            )
+            let value = isTombstone ? nil : name + ";" + padding
             ids.append(id)
-            values.append(value)
+            records.append((key, value))
             world.record(
                 .sends(
                     process: producer.name,
@@ -130,7 +142,7 @@ final class ProducerLane: @unchecked Sendable {
                 )
             )
         }
-        let batch = Batch(ids: ids, records: encode(ids, values), baseSequence: nextSequence)
+        let batch = Batch(ids: ids, records: encode(records), baseSequence: nextSequence)
         nextSequence += Int32(count)
         if producer.isIdempotent { pending.append(batch) }
         inFlight += 1
@@ -255,17 +267,17 @@ final class ProducerLane: @unchecked Sendable {
         }
     }
 
-    private func encode(_ ids: [Int], _ values: [String]) -> RecordBatch {
+    private func encode(_ records: [(key: String, value: String?)]) -> RecordBatch {
         var builder = RecordBatchBuilder(baseTimestamp: client.loop.clock.wallMilliseconds)
         if producer.isIdempotent {
             builder.producerID = producer.producerID
             builder.producerEpoch = 0
             builder.baseSequence = nextSequence
         }
-        for (id, value) in zip(ids, values) {
+        for (key, value) in records {
             builder.append(
-                key: ByteSlice(Array("\(producer.name):\(id)".utf8)),
-                value: ByteSlice(Array(value.utf8))
+                key: ByteSlice(Array(key.utf8)),
+                value: value.map { ByteSlice(Array($0.utf8)) }
             )
         }
         let codec = Codec.allCases[client.generator.below(Codec.allCases.count)]

@@ -19,30 +19,30 @@ final class SimulatedProducer: @unchecked Sendable {
     private(set) var lanes: [ProducerLane] = []
     private var lastID = -1
 
-    init(_ number: Int, in world: ClusterWorld) {
+    /// Writes to a few partitions of its choice, or idempotently to all of `assigned`.
+    init(_ number: Int, in world: ClusterWorld, assigned: [TopicPartition] = []) {
         name = "p\(number)"
         client = KafkaClient(name, in: world)
-        isIdempotent = client.generator.chance(3, in: 5)
+        isIdempotent = !assigned.isEmpty || client.generator.chance(3, in: 5)
         acks =
             isIdempotent
             ? .all
             : client.generator.chance(1, in: 5)
                 ? .none : client.generator.chance(1, in: 3) ? .leader : .all
         let paces: [Int64] = world.plan.isLong ? [50, 200, 500, 1_500] : [20, 100, 400, 1_500]
-        pace = .milliseconds(paces[client.generator.below(4)])
+        // However many partitions it is assigned, it sends about as much as one that chooses.
+        let drawn = paces[client.generator.below(assigned.isEmpty ? 4 : 2)]
+        pace = .milliseconds(drawn * Int64(max(1, assigned.count)))
         maxValueBytes = [16, 120, 240][client.generator.below(3)]
         timeoutMilliseconds = [100, 1_000, 5_000][client.generator.below(3)]
         let window = isIdempotent ? 1 + client.generator.below(5) : 1 + client.generator.below(2)
-        let places = world.places
-        for _ in 0...client.generator.below(3) {
-            let place = places[client.generator.below(places.count)]
-            guard !lanePlaces.contains(place) else { continue }
-            lanePlaces.append(place)
-            lanes.append(ProducerLane(self, to: place, window: window))
+        var places = assigned
+        for _ in 0...client.generator.below(3) where assigned.isEmpty {
+            let place = world.places[client.generator.below(world.places.count)]
+            if !places.contains(place) { places.append(place) }
         }
+        lanes = places.map { ProducerLane(self, to: $0, window: window) }
     }
-
-    private var lanePlaces: [TopicPartition] = []
 
     /// But for what no majority is left to acknowledge.
     var hasEnded: Bool {

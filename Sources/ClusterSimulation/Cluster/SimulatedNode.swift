@@ -182,6 +182,8 @@ struct ClusterShape {
     var retentionCheckMilliseconds: Int64 = 2_000
     /// The codec that all batches are stored in; those sent in another go to a worker.
     var codec: Codec?
+    var cleaner = CleanerSettings()
+    var scrubIntervalMilliseconds: Int64 = 2_000
 
     /// What the seed makes of it.
     ///
@@ -214,6 +216,11 @@ struct ClusterShape {
         }
         shape.raft.promotionLag = generator.chance(1, in: 2) ? 10 : 1_000
         if generator.chance(1, in: 2) { shape.codec = .lz4 }
+        shape.cleaner.backoffMilliseconds =
+            (isLong ? [2_000, 5_000] : [100, 400])[generator.below(2)]
+        // The smallest holds about eight keys per loop.
+        shape.cleaner.keyMapBytes = [600, 2_000, 1 << 20][generator.below(3)]
+        shape.scrubIntervalMilliseconds = isLong ? 60_000 : [2_000, 20_000][generator.below(2)]
         return shape
     }
 
@@ -226,6 +233,8 @@ struct ClusterShape {
         broker.memoryBytes = memoryBytes
         // After a start one node reads all its entries back, one some of them, and one the large.
         broker.recoveryBytes = [0, 16 << 10, nil][Int(id) % 3]
+        broker.cleaner = cleaner
+        broker.scrubIntervalMilliseconds = scrubIntervalMilliseconds
         broker.autoCreateTopics = false
         broker.retentionCheckMilliseconds = retentionCheckMilliseconds
         broker.brokerConfigs["compression.type"] = codec.map { "\($0)" }

@@ -44,11 +44,21 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let readErrors = ClusterFaults(rawValue: 1 << 17)
     /// Nodes that begin at the initial feature level and restart with another.
     package static let upgrades = ClusterFaults(rawValue: 1 << 18)
+    /// Segments that are flipped, cut or deleted.
+    package static let segmentDamage = ClusterFaults(rawValue: 1 << 19)
+    /// The same of offset and time indexes.
+    package static let indexDamage = ClusterFaults(rawValue: 1 << 20)
+    /// The same of checkpoints and `partition.metadata`.
+    package static let checkpointDamage = ClusterFaults(rawValue: 1 << 21)
+    /// The same of a node's newest WAL file.
+    package static let newestWAL = ClusterFaults(rawValue: 1 << 22)
+    /// Nodes that end in the middle of writing the files of partitions.
+    package static let tornFlushes = ClusterFaults(rawValue: 1 << 23)
 
     package static let all: ClusterFaults = [
         .clogs, .resets, .partitions, .oneWay, .pauses, .kills, .powerCuts, .blackouts, .restarts,
         .syncErrors, .fullDisks, .damage, .wipes, .clocks, .upsets, .losses, .drift, .readErrors,
-        .upgrades,
+        .upgrades, .segmentDamage, .indexDamage, .checkpointDamage, .newestWAL, .tornFlushes,
     ]
 
     package static let names: [(name: String, fault: ClusterFaults)] = [
@@ -58,7 +68,9 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("sync-errors", .syncErrors), ("full-disks", .fullDisks), ("damage", .damage),
         ("wipes", .wipes), ("clocks", .clocks), ("upsets", .upsets),
         ("losses", .losses), ("drift", .drift), ("read-errors", .readErrors),
-        ("upgrades", .upgrades),
+        ("upgrades", .upgrades), ("segment-damage", .segmentDamage),
+        ("index-damage", .indexDamage), ("checkpoint-damage", .checkpointDamage),
+        ("newest-wal", .newestWAL), ("torn-flushes", .tornFlushes),
     ]
 
     /// Parses `all`, `none`, or names with commas between them.
@@ -81,15 +93,22 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         return Self.names.filter { contains($0.fault) }.map(\.name).joined(separator: ",")
     }
 
+    /// Whether a node may lose a part of its WAL.
+    var damagesWAL: Bool { !isDisjoint(with: [.damage, .newestWAL]) }
+
+    /// Whether a node may lose data of all its partitions at once.
+    var losesNodeData: Bool { damagesWAL || contains(.wipes) }
+
     /// Those that are in force, in the order of their names' table.
     var list: [ClusterFaults] { Self.names.map(\.fault).filter(contains) }
 
-    /// A mix of its own for each seed: everything in a sixth of the runs, else some of it.
+    /// A mix of its own for each seed: from a sixth of the kinds to all of them.
     static func draw(_ generator: inout ClusterGenerator) -> ClusterFaults {
-        if generator.chance(1, in: 6) { return .all }
-        let share = 1 + generator.below(5)
+        let share = 1 + generator.below(6)
         var drawn: ClusterFaults = []
         for (_, fault) in names where generator.chance(share, in: 6) { drawn.insert(fault) }
+        // Until the upgrade, which a short run seldom completes, nothing is compacted or repaired.
+        if generator.chance(2, in: 3) { drawn.remove(.upgrades) }
         return drawn
     }
 }

@@ -27,6 +27,21 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case groupsNotAwaited = "groups-not-awaited"
     case decisionNotAwaited = "decision-not-awaited"
     case levelFinalizedEarly = "level-finalized-early"
+    case walBoundsIgnored = "wal-bounds-ignored"
+    case refilledReplicaVotes = "refilled-replica-votes"
+    case sharedSyncSkipped = "shared-sync-skipped"
+    case indexEntryTrusted = "index-entry-trusted"
+    case retiredBeforeCheckpoint = "retired-before-checkpoint"
+    case compactedPrefixKept = "compacted-prefix-kept"
+    case tombstoneDroppedEarly = "tombstone-dropped-early"
+    case newestRecordRemoved = "newest-record-removed"
+    case olderValueKept = "older-value-kept"
+    case staleReplicaServes = "stale-replica-serves"
+    case readNotChecked = "read-not-checked"
+    case scrubberSkipsChecksum = "scrubber-skips-checksum"
+    case rebuiltIndexNotWritten = "rebuilt-index-not-written"
+    case repairLosesRecords = "repair-loses-records"
+    case repairIgnoresCleaningMarks = "repair-ignores-cleaning-marks"
 
     /// Whether this build has it.
     package var isAvailable: Bool {
@@ -73,6 +88,21 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .groupsNotAwaited: .groupsNotAwaited
         case .decisionNotAwaited: .decisionNotAwaited
         case .levelFinalizedEarly: .levelFinalizedEarly
+        case .walBoundsIgnored: .walBoundsIgnored
+        case .refilledReplicaVotes: .refilledReplicaVotes
+        case .sharedSyncSkipped: .sharedSyncSkipped
+        case .indexEntryTrusted: .indexEntryTrusted
+        case .retiredBeforeCheckpoint: .retiredBeforeCheckpoint
+        case .compactedPrefixKept: .compactedPrefixKept
+        case .tombstoneDroppedEarly: .tombstoneDroppedEarly
+        case .newestRecordRemoved: .newestRecordRemoved
+        case .olderValueKept: .olderValueKept
+        case .staleReplicaServes: .staleReplicaServes
+        case .readNotChecked: .readNotChecked
+        case .scrubberSkipsChecksum: .scrubberSkipsChecksum
+        case .rebuiltIndexNotWritten: .rebuiltIndexNotWritten
+        case .repairLosesRecords: .repairLosesRecords
+        case .repairIgnoresCleaningMarks: .repairIgnoresCleaningMarks
         default: nil
         }
     }

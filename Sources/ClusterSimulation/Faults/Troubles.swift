@@ -19,6 +19,7 @@ final class Troubles {
     private var complaints: Set<Int32> = []
     private lazy var upsets = Upsets(world) { [unowned self] in self.tell($0) }
     private lazy var upgrades = Upgrades(world) { [unowned self] in self.tell($0) }
+    private lazy var fileDamage = FileDamage(world) { [unowned self] in self.tell($0) }
     /// Nodes whose disk could not be written or read, and the life that met it.
     private var failed: [Int32: Int] = [:]
 
@@ -53,6 +54,9 @@ final class Troubles {
         guard let node = world.nodes.first(where: \.isInTurn) else { return }
         if mark == .electionWon { world.electionWon(by: node, group: a, term: b) }
         if mark == .logEndLost { world.logEndLost(by: node, of: a) }
+        if [.segmentDamageFound, .partitionFileRestored, .replicaQuarantined].contains(mark) {
+            world.damageFound(by: node, mark, group: a)
+        }
         if isOn { upsets.met(mark, at: node) }
     }
 
@@ -83,7 +87,8 @@ final class Troubles {
     /// A node that did not start must have had a reason.
     private func check(_ node: SimulatedNode) {
         // One that cannot write asks the others to start again, too.
-        guard world.faults.isDisjoint(with: [.fullDisks, .syncErrors, .damage, .readErrors]),
+        guard world.faults.isDisjoint(with: [.fullDisks, .syncErrors, .readErrors]),
+            !world.faults.damagesWAL,
             let problem = node.problem, complaints.insert(node.id).inserted
         else { return }
         world.report(.notConverged, "node \(node.id) does not start: \(problem)")
@@ -118,7 +123,9 @@ final class Troubles {
         }
         switch fault {
         case .clogs, .losses, .resets, .partitions, .oneWay: troubleNetwork(fault)
-        case .syncErrors, .readErrors, .fullDisks, .damage, .wipes: troubleDisk(fault)
+        case .syncErrors, .readErrors, .fullDisks, .damage, .newestWAL, .wipes, .tornFlushes:
+            troubleDisk(fault)
+        case .segmentDamage, .indexDamage, .checkpointDamage: fileDamage.begin(fault)
         case .upsets: upsets.begin()
         case .upgrades: upgrades.begin()
         default: troubleProcess(fault)
@@ -214,12 +221,14 @@ final class Troubles {
             node.stop()
         case .drift:
             guard let platform = node.platform else { return }
+            world.clocks = max(world.clocks, .drifted)
             platform.clockDrift = draw(-100_000, 100_000)
             tell("node \(node.id)'s clock runs \(platform.clockDrift) millionths fast")
         default:
             guard let platform = node.platform else { return }
             let jump = draw(-3_600_000, 3_600_000)
             tell("node \(node.id)'s clock jumps by \(jump) ms")
+            world.clocks = .jumped
             platform.wallOffsetMilliseconds += jump
         }
     }
@@ -248,8 +257,11 @@ final class Troubles {
                 world.tell("node \(node.id)'s disk has room")
             }
         case .readErrors: failReads(node)
-        case .damage: damage(node)
+        case .tornFlushes: tearFlush(node)
+        case .damage: damage(world.victim)
+        case .newestWAL: damageNewestWAL(world.victim)
         default:
+            let node = world.victim
             guard !hasDamaged, world.nodes.count > 2, world.nodes.allSatisfy(\.isUp) else { return }
             hasDamaged = true
             tell("node \(node.id)'s disk is wiped")
@@ -309,11 +321,15 @@ final class Troubles {
 
     /// Some or all reads of one file fail for a while.
     private func failReads(_ node: SimulatedNode) {
-        let paths = node.disk.paths.filter { $0.hasPrefix("/data/") }
+        // A node that cannot load an internal partition at its start gives up its copy.
+        let paths = node.disk.paths.filter {
+            $0.hasPrefix("/data/") && (node === world.victim || !$0.hasPrefix("/data/topics/__"))
+        }
         guard node.isUp, node.disk.failure == nil, !paths.isEmpty else { return }
         let path = paths[generator.below(paths.count)]
         let share = 1 + generator.below(3)
         tell("one of \(share) reads of \(path) of node \(node.id) fails")
+        world.noteDamage(on: node)
         let disk = node.disk
         var dice = generator.fork()
         disk.failure = { [weak self] operation, read in
@@ -339,6 +355,7 @@ final class Troubles {
         let path = files[generator.below(files.count)]
         tell("node \(node.id) is killed, and \(path) damaged")
         node.kill()
+        world.noteDamage(on: node)
         let hadMetadata = node.logHasMetadata
         let seed = generator.fork()
         node.disk.damage(path) { bytes in
@@ -349,11 +366,49 @@ final class Troubles {
         // Just after files were given back, one lost write can be all of the log. The node is
         // right to refuse then, and only then; the operator does what it says.
         guard hadMetadata, !node.logHasMetadata, world.nodes.count > 2 else { return }
-        node.onLogGone = { [unowned self, unowned node] in
-            tell("node \(node.id)'s log is gone, and its disk is wiped")
-            node.wipe()
-            after(.seconds(1)) { [self] in replace(node) }
+        node.onLogGone = { [unowned self, unowned node] in wipeAndReplace(node) }
+    }
+
+    private func wipeAndReplace(_ node: SimulatedNode) {
+        tell("node \(node.id)'s log is gone, and its disk is wiped")
+        node.wipe()
+        after(.seconds(1)) { [self] in replace(node) }
+    }
+
+    /// Damages the newest WAL file of a node that is killed at once or a little later.
+    private func damageNewestWAL(_ node: SimulatedNode) {
+        guard !hasDamaged, world.nodes.count > 2, world.nodes.allSatisfy(\.isUp),
+            let path = node.logFiles.last
+        else { return }
+        hasDamaged = true
+        if generator.chance(1, in: 2) {
+            node.kill()
+        } else {
+            // Only a start reads the WAL through.
+            failed[node.id] = node.incarnation
+            after(draw(.milliseconds(1), .seconds(4))) { [self] in
+                if failed[node.id] == node.incarnation { node.kill() }
+            }
         }
+        world.noteDamage(on: node)
+        tell("\(path) of node \(node.id) \(FileDamage.damage(path, on: node.disk, &generator))")
+        node.onLogGone = { [unowned self, unowned node] in
+            if !node.logHasMetadata { wipeAndReplace(node) }
+        }
+    }
+
+    private func tearFlush(_ node: SimulatedNode) {
+        guard node.isRunning, node.disk.failure == nil else { return }
+        let aimsAtSharedSync = !world.widePlaces.isEmpty && generator.chance(2, in: 3)
+        TornFlushes.arm(node, atSharedSync: aimsAtSharedSync, &generator) { [weak self] in
+            self?.tell($0)
+        }
+        // A stop flushes all partitions in one round.
+        if node.isUp, generator.chance(1, in: 3) {
+            tell("node \(node.id) is stopped")
+            node.stop()
+        }
+        after(draw(.seconds(2), .seconds(6))) { node.disk.failure = nil }
     }
 
     /// Flips a few bytes, or loses a write of some sectors, which may have gone to another place.

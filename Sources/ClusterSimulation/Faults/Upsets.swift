@@ -12,7 +12,8 @@ final class Upsets {
     private static let moments: [CoverageMark] = [
         .electionWon, .voteGranted, .logTruncated, .snapshotInstalled, .snapshotSent,
         .walFileRecycled, .segmentRolled, .retentionDropped, .recordsDeleted, .coordinatorLoaded,
-        .duplicateAnswered, .leadershipHandedOver, .partitionRetired,
+        .duplicateAnswered, .leadershipHandedOver, .partitionRetired, .cleaningFinished,
+        .segmentDamageFound, .rangeRepaired, .replicaQuarantined,
     ]
     /// Those at which it is decided who leads.
     private static let elections = 2

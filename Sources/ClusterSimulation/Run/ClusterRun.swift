@@ -46,7 +46,7 @@ package final class ClusterRun {
         tell: ((String) -> Void)? = nil,
         script: (ClusterWorld, Troubles) -> Void
     ) -> ClusterOutcome {
-        Logger.configure(level: .error, format: .text)
+        Logger.configure(level: tell == nil ? .error : .warning, format: .text)
         PlantedClusterBug.plant(plan.plant)
         CoverageMark.startCounting()
         defer { CoverageMark.watch(nil) }
@@ -63,9 +63,19 @@ package final class ClusterRun {
             heal()
         }
         world.isOver = true
+        recordCompactedTopics()
         world.add(HistoryChecker.check(world.history))
         conclude()
         for node in world.nodes { node.platform?.end() }
+    }
+
+    /// What compaction promises depends on what the run has done to the clocks.
+    private func recordCompactedTopics() {
+        let none = HistoryEvent.CompactionDelays(minLag: 0, deleteRetention: 0)
+        for topic in world.topics {
+            guard let plan = topic.compaction else { continue }
+            world.record(.compacted(topic: topic.name, world.clocks == .right ? plan.delays : none))
+        }
     }
 
     private var loop: EventLoop { world.clients.loops[0] }
@@ -101,7 +111,7 @@ package final class ClusterRun {
         let world = world
         let operatorClient = operatorClient
         var generator = generator
-        let configs = world.topics.map { _ in Self.drawConfigs(&generator) }
+        let configs = world.topics.map { Self.drawConfigs(of: $0, &generator) }
         self.generator = generator
         return perform("topics are created", seconds: 60) {
             for (topic, config) in zip(world.topics, configs) {
@@ -118,6 +128,7 @@ package final class ClusterRun {
     }
 
     private static func drawConfigs(
+        of topic: WorkTopic,
         _ generator: inout ClusterGenerator
     ) -> [(name: String, value: String)] {
         var configs: [(name: String, value: String)] = []
@@ -125,6 +136,7 @@ package final class ClusterRun {
             configs.append(("segment.bytes", "\([16_384, 65_536, 262_144][generator.below(3)])"))
         }
         if generator.chance(1, in: 3) { configs.append(("retention.bytes", "40000")) }
+        if let plan = topic.compaction, !plan.beginsLate { configs += plan.configs + [plan.policy] }
         return configs
     }
 
@@ -132,6 +144,19 @@ package final class ClusterRun {
         let world = world
         world.beginCourse()
         producers = (1...2 + generator.below(3)).map { SimulatedProducer($0, in: world) }
+        let compacted = world.topics.filter { $0.compaction != nil }.flatMap(\.places)
+        for places in [compacted, world.widePlaces] where !places.isEmpty {
+            producers.append(SimulatedProducer(producers.count + 1, in: world, assigned: places))
+        }
+        for (number, place) in compacted.enumerated() {
+            let reader = ChangelogReader(number, of: place, in: world)
+            Task(executorPreference: loop) { await reader.run() }
+        }
+        for topic in world.topics {
+            guard let plan = topic.compaction, plan.beginsLate else { continue }
+            let client = Operator(in: world)
+            Task(executorPreference: loop) { await client.beginCompaction(of: topic.name, plan) }
+        }
         for (number, place) in world.places.enumerated() where generator.chance(2, in: 3) {
             consumers.append(AssignedConsumer(number, of: place, in: world))
         }
@@ -196,6 +221,7 @@ package final class ClusterRun {
         }
         outcome.secondsToHeal =
             (world.simulation.clock.monotonicNanoseconds - mended) / 1_000_000_000
+        guard waitForSoundFiles() else { return }
         guard wait("consumers are done", seconds: 60, { consumers.allSatisfy(\.hasEnded) }) else {
             for consumer in consumers where !consumer.hasEnded {
                 world.tell("\(consumer.name) is at \(consumer.position) of \(consumer.place)")
@@ -211,10 +237,22 @@ package final class ClusterRun {
             )
         else { return }
         for loss in expected.compactMap(configurer.loss) { world.report(.wrongAnswer, loss) }
-        _ = perform("everything is read", seconds: 120) { await finale.readEverything() }
+        _ = perform("everything is read", seconds: 240) { await finale.readEverything() }
         for node in world.nodes where node.isWiped && node.isUp {
             world.report(.wrongAnswer, "node \(node.id) was wiped, and taken in all the same")
         }
+    }
+
+    /// The nodes find and repair all damage by themselves, also where no client reads.
+    private func waitForSoundFiles() -> Bool {
+        var damage: [String] = []
+        for seconds in [1, 2, 4, 8, 15, 30, 60, 0] as [Int64] {
+            damage = expected.flatMap { FileCheck.damage(on: $0, in: world) }
+            if damage.isEmpty { return true }
+            _ = world.simulation.run(for: .seconds(seconds))
+        }
+        for line in damage { world.report(.notConverged, "not repaired within 120 s: \(line)") }
+        return false
     }
 
     /// A node that is lost and not replaced may hold the level back for good.

@@ -13,6 +13,16 @@ struct WorkTopic {
     let replicas: Int16
     /// Moves leave it as many replicas as it has.
     let keepsReplicas: Bool
+    var compaction: CompactionPlan?
+
+    var places: [TopicPartition] {
+        (0..<partitions).map { TopicPartition(topic: name, partition: $0) }
+    }
+}
+
+/// The worst that a run has done to a node's clock.
+enum ClockState: Comparable {
+    case right, drifted, jumped
 }
 
 /// How often what was done; for the story of a run.
@@ -53,12 +63,16 @@ final class ClusterWorld: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     let plan: ClusterPlan
     let faults: ClusterFaults
-    private let storedCodec: Codec?
+    let shape: ClusterShape
     let simulation: Simulation
     let clients: SimulatedPlatform
     private(set) var nodes: [SimulatedNode] = []
     private(set) var topics: [WorkTopic] = []
+    /// The partitions that all kinds of clients use.
     private(set) var places: [TopicPartition] = []
+    /// The partitions of the topic that is wide enough for flushes to share a sync, if there is one.
+    private(set) var widePlaces: [TopicPartition] = []
+    private let victimIndex: Int
     var generator: ClusterGenerator
     /// From when its work begins.
     private(set) var course: Course
@@ -81,6 +95,9 @@ final class ClusterWorld: @unchecked Sendable {
     /// Where ``Configurer`` begins to count `retention.ms` up: for ever, or so little that a clock that
     /// jumps takes records away.
     let retention: Int64
+    var clocks = ClockState.right
+    /// The nodes whose files, other than indexes, a fault has changed or made unreadable.
+    private(set) var damagedNodes: Set<Int32> = []
     /// Nothing is looked at any more.
     var isOver = false
     /// Where partitions end, once nobody writes any more.
@@ -97,12 +114,13 @@ final class ClusterWorld: @unchecked Sendable {
         var generator = simulation.makeGenerator()
         faults = plan.faults ?? ClusterFaults.draw(&generator)
         let shape = ClusterShape.draw(&generator, for: plan)
-        storedCodec = shape.codec
+        self.shape = shape
         clients = SimulatedPlatform(simulation, host: "clients")
         probeGenerator = generator.fork()
         retention = generator.chance(1, in: 3) ? 900_000 : 604_800_000
         calmPace = .seconds(plan.isLong ? [5, 20, 60][generator.below(3)] : 0)
         course = Course(seconds: 0, from: 0, &generator)
+        victimIndex = generator.below(plan.nodes)
         self.generator = generator
         nodes = (1...plan.nodes).map {
             SimulatedNode(Int32($0), of: plan.nodes, simulation, shape)
@@ -115,6 +133,15 @@ final class ClusterWorld: @unchecked Sendable {
         drawTopics()
     }
 
+    /// The one node that may lose data of all its partitions, or of the internal ones.
+    var victim: SimulatedNode { nodes[victimIndex] }
+
+    func noteDamage(on node: SimulatedNode) { damagedNodes.insert(node.id) }
+
+    func compaction(of topic: String) -> CompactionPlan? {
+        topics.first { $0.name == topic }?.compaction
+    }
+
     /// Work begins now.
     func beginCourse() {
         course = Course(
@@ -125,23 +152,32 @@ final class ClusterWorld: @unchecked Sendable {
     }
 
     private func drawTopics() {
-        let mustBeSafe = !faults.isDisjoint(with: [.damage, .wipes])
         let most = min(3, plan.nodes)
         for number in 0..<2 + generator.below(2) {
-            let isSmall = !mustBeSafe && generator.chance(1, in: 4)
+            let isSmall = !faults.losesNodeData && generator.chance(1, in: 4)
             let partitions = Int32(1 + generator.below(3))
             let safe = drawsPair(from: &generator) ? min(2, most) : most
             let topic = WorkTopic(
                 name: "t\(number)",
                 partitions: partitions,
                 replicas: Int16(isSmall ? 1 + generator.below(most) : safe),
-                keepsReplicas: !isSmall
+                keepsReplicas: !isSmall,
+                compaction: generator.chance(1, in: 3) ? CompactionPlan(faults, &generator) : nil
             )
             topics.append(topic)
-            for partition in 0..<topic.partitions {
-                places.append(TopicPartition(topic: topic.name, partition: partition))
-            }
+            places += topic.places
         }
+        guard generator.chance(1, in: faults.contains(.tornFlushes) ? 4 : 10) else { return }
+        // A flush round shares its sync among more than 8 partitions of one of the two loops.
+        let partitions = Int32(20 + generator.below(8))
+        let wide = WorkTopic(
+            name: "wide",
+            partitions: partitions,
+            replicas: Int16(most),
+            keepsReplicas: true
+        )
+        topics.append(wide)
+        widePlaces = wide.places
     }
 
     /// Whether a topic gets two replicas where a log is damaged.
@@ -149,7 +185,7 @@ final class ClusterWorld: @unchecked Sendable {
     /// One of two that lost entries takes part again, for the other has them; a wiped disk of two is
     /// one too many.
     func drawsPair(from generator: inout ClusterGenerator) -> Bool {
-        guard faults.contains(.damage), !faults.contains(.wipes) else { return false }
+        guard faults.damagesWAL, !faults.contains(.wipes) else { return false }
         return generator.chance(1, in: 2)
     }
 
@@ -224,8 +260,16 @@ final class ClusterWorld: @unchecked Sendable {
     /// Nothing takes away what a replica has acknowledged but damage, and that its topic is deleted:
     /// a node may start with metadata that still names it.
     func logEndLost(by node: SimulatedNode, of group: UInt64) {
-        if faults.contains(.damage) || deletedGroups.contains(group) { return }
+        if damagedNodes.contains(node.id) || deletedGroups.contains(group) { return }
         report(.acknowledgedBeforeDurable, "node \(node.id) lost entries that it had acknowledged")
+    }
+
+    /// Repairs would hide a node's own mistakes, such as a missing sync: damage needs a fault.
+    ///
+    /// A node may start with metadata that still names a topic whose files it has removed.
+    func damageFound(by node: SimulatedNode, _ mark: CoverageMark, group: UInt64) {
+        if damagedNodes.contains(node.id) || deletedGroups.contains(group) { return }
+        report(.wrongAnswer, "node \(node.id) reached \(mark.rawValue), and no fault damaged it")
     }
 
     // MARK: Durability
@@ -239,12 +283,11 @@ final class ClusterWorld: @unchecked Sendable {
     ) {
         counts.acknowledged += 1
         guard producer.acks == .all, retention > 3_600_000, probeGenerator.chance(1, in: 10),
-            !faults.contains(.wipes),
-            !faults.contains(.damage),
+            !faults.contains(.wipes), damagedNodes.isEmpty, compaction(of: place.topic) == nil,
             staysPut(place.topic), topics.contains(where: { $0.name == place.topic })
         else { return }
         // The CRC and the header fields it covers identify the batch, in the codec it is stored in.
-        let rules = RecordRules(compressor: storedCodec.map { Compressor($0) })
+        let rules = RecordRules(compressor: shape.codec.map { Compressor($0) })
         guard let stored = try? rules.check(batch, with: RecordDecoder()).batch else {
             return report(.wrongAnswer, "\(producer.name): a malformed batch was acknowledged")
         }

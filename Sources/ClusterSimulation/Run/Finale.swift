@@ -133,47 +133,73 @@ final class Finale: @unchecked Sendable {
             known = await partitions(at: nodes[0])
             if known == nil { await client.pause(upTo: .seconds(1)) }
         }
+        let deadline = client.loop.clock.monotonicNanoseconds + Self.cleaningTime
         for partition in known ?? [] where !partition.place.topic.hasPrefix("__chronik") {
-            await read(partition)
+            await read(partition, cleanedBy: deadline)
         }
         await readTopics()
         for group in groups { await readCommitted(group.name, group.places) }
     }
 
-    /// The coordinators may still write for a while: what is not at rest is read again.
-    private func read(_ known: Partition) async {
+    private typealias Replica = (node: Int32, low: Int64, high: Int64, batches: [ByteSlice])
+
+    /// Coordinators and cleaners may still write for a while: what is not at rest is read again.
+    private func read(_ known: Partition, cleanedBy deadline: Int64) async {
         let place = known.place
         var partition = known
+        var previous: [[ByteSlice]] = []
         for round in 1... {
-            var found: [(node: Int32, low: Int64, high: Int64, batches: [ByteSlice])] = []
+            var found: [Replica] = []
             for node in partition.replicas {
                 guard let held = await ReplicaView.batches(client, node, place) else { continue }
                 found.append((node, held.low, held.high, held.batches))
             }
             let isWhole = found.count == partition.replicas.count
-            guard isWhole, Set(found.map(\.high)).count == 1 || round == Self.patience else {
+            let events = events(of: found, place)
+            var isCleaning = false
+            if world.compaction(of: place.topic) != nil {
+                // One replica takes several fetches, and a cleaning may come between two of them.
+                isCleaning =
+                    previous != found.map(\.batches)
+                    || (client.loop.clock.monotonicNanoseconds < deadline && isDirty(events, place))
+                previous = found.map(\.batches)
+            }
+            guard isWhole, !isCleaning, Set(found.map(\.high)).count == 1 || round >= Self.patience
+            else {
                 await client.pause(upTo: .seconds(1))
                 // A replica may have been about to leave.
                 let now = await partitions(at: nodes[0])?.first { $0.place == place }
                 partition = now ?? partition
                 continue
             }
-            for held in found {
-                world.record(
-                    .replica(
-                        node: held.node,
-                        place,
-                        low: held.low,
-                        high: held.high,
-                        batches: held.batches
-                    )
-                )
-            }
+            for event in events { world.record(event) }
             return
         }
     }
 
     private static let patience = 20
+    /// Within this time, idle compacted partitions must be clean to their ends.
+    private static let cleaningTime = Int64.seconds(120)
+
+    private func events(of replicas: [Replica], _ place: TopicPartition) -> [HistoryEvent.What] {
+        let held: [HistoryEvent.What] = replicas.map {
+            .replica(node: $0.node, place, low: $0.low, high: $0.high, batches: $0.batches)
+        }
+        // A clock that was far ahead postpones cleaning, and the initial feature level rules it out.
+        let isDue =
+            world.clocks < (world.plan.isLong ? .drifted : .jumped)
+            && world.nodes.contains { $0.image.featureLevel >= .level2 }
+        guard isDue, world.compaction(of: place.topic) != nil, let end = replicas.first?.high else {
+            return held
+        }
+        return held + [.cleaned(place, offset: end)]
+    }
+
+    private func isDirty(_ events: [HistoryEvent.What], _ place: TopicPartition) -> Bool {
+        let delays = HistoryEvent.CompactionDelays(minLag: 0, deleteRetention: 0)
+        let history = [.compacted(topic: place.topic, delays)] + events
+        return HistoryChecker.breaks(.notCompacted, history.map { HistoryEvent(time: 0, $0) })
+    }
 
     private func readTopics() async {
         while true {

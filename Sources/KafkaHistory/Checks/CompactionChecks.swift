@@ -8,7 +8,6 @@ struct CompactionChecks {
     private struct Pass {
         var position: Int64
         let began: Int64
-        var isStale = false
         /// The keys whose last record that it read is a value.
         var liveKeys: Set<String?> = []
     }
@@ -99,8 +98,6 @@ struct CompactionChecks {
                 position: offset,
                 began: event.time
             )
-        case .staleReads(let process, let place):
-            passes[Reader(process: process, place: place)]?.isStale = true
         case .poll(let process, let place, let entries):
             guard let log = logs[place], let first = entries.first else { return }
             let reader = Reader(process: process, place: place)
@@ -158,7 +155,7 @@ struct CompactionChecks {
                     violate(unexplained, "\(who) skipped \(record.name), which nothing superseded")
                     continue
                 }
-                if !pass.isStale, pass.liveKeys.contains(record.entry.key),
+                if pass.liveKeys.contains(record.entry.key),
                     Self.isWithin(delays.deleteRetention, from: pass.began, to: time)
                 {
                     violate(.deletedKeyReturned, "\(who) got a value and skipped \(record.name)")

@@ -65,7 +65,7 @@ package enum HistoryReading {
                 nodes: Int(try fields.number("nodes")),
                 replicas: Int(try fields.number("replicas"))
             )
-        case "assign", "poll", "finished", "stale_reads": return try reader(fields)
+        case "assign", "poll", "finished": return try reader(fields)
         case "watermark":
             return .watermark(
                 process: try fields.text("process"),
@@ -132,7 +132,6 @@ package enum HistoryReading {
         case "assign":
             return .assign(process: process, place, offset: try fields.number("offset"))
         case "finished": return .finished(process: process, place)
-        case "stale_reads": return .staleReads(process: process, place)
         default:
             var entries: [HistoryEvent.Entry] = []
             for value in try fields.list("records") {

@@ -20,7 +20,7 @@ extension HistoryEvent {
     private static func fields(of what: What) -> (String, Members) {
         switch what {
         case .producer, .sends, .sent, .durable: producing(what)
-        case .assign, .poll, .finished, .staleReads: reading(what)
+        case .assign, .poll, .finished: reading(what)
         case .commit, .committed, .asksCommitted: committing(what)
         default: serving(what)
         }
@@ -86,8 +86,6 @@ extension HistoryEvent {
             )
         case .finished(let process, let place):
             return ("finished", [("process", .string(process))] + members(place))
-        case .staleReads(let process, let place):
-            return ("stale_reads", [("process", .string(process))] + members(place))
         default: preconditionFailure("no event of a consumer")
         }
     }

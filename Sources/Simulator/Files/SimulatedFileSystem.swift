@@ -136,6 +136,28 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         tree.file(path)?.damage(body)
     }
 
+    /// Removes a file for good, as no call did; a process that has it open goes on using it.
+    package func lose(_ path: String) {
+        tree.unlink(path)
+        tree.sync(Self.parent(of: path))
+    }
+
+    /// Another disk with what a reader of this one sees now, to be examined at leisure.
+    package func copy() -> SimulatedFileSystem {
+        let copy = SimulatedFileSystem(simulation, sectorBytes: sectorBytes)
+        for (path, image) in tree.files {
+            var directory = ""
+            for name in path.split(separator: "/").dropLast() {
+                directory += "/" + name
+                if copy.tree.entry(directory) == nil { copy.tree.link(directory, .directory) }
+            }
+            let twin = FileImage()
+            twin.damage { $0 = image.bytes }
+            copy.tree.link(path, .file(twin))
+        }
+        return copy
+    }
+
     // MARK: Each operation
 
     /// Charges time, and throws when the power is off or fails, or a fault was planted.

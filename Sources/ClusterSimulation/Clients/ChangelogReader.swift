@@ -1,0 +1,51 @@
+import KafkaProtocol
+import Platform
+
+/// Reads a compacted partition from its start again and again, as an application that restores
+/// its state does: from leaders or followers, in large fetches or in small ones.
+final class ChangelogReader: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    private enum Source: CaseIterable { case leader, oneNode, anyNode }
+
+    private static let maxFetches = 200
+    /// A pass ends after so many fetches in a row without progress.
+    private static let maxIdleFetches = 3
+
+    private let place: TopicPartition
+    private let client: KafkaClient
+
+    init(_ number: Int, of place: TopicPartition, in world: ClusterWorld) {
+        self.place = place
+        client = KafkaClient("restorer\(number)", in: world)
+    }
+
+    func run() async {
+        while !client.world.areGroupsEnding {
+            await client.rest(upTo: .seconds(1))
+            await restore()
+        }
+    }
+
+    private func restore() async {
+        let node = client.anyNode
+        guard let marks = await ReplicaView.watermarks(client, node, place) else { return }
+        let reader = PartitionReader(client.name, client, of: place, from: marks.low)
+        let source = Source.allCases[client.generator.below(Source.allCases.count)]
+        let maxBytes: Int32 = [500, 4_000, 1 << 20][client.generator.below(3)]
+        let pace = Int64.milliseconds([1, 50][client.generator.below(2)])
+        var idle = 0
+        for _ in 0..<Self.maxFetches {
+            let before = reader.position
+            let chosen: Int32? =
+                switch source {
+                case .leader: nil
+                case .oneNode: node
+                case .anyNode: client.anyNode
+                }
+            _ = await reader.poll(waitMilliseconds: 0, maxBytes: maxBytes, at: chosen)
+            idle = reader.position > before ? 0 : idle + 1
+            if idle == Self.maxIdleFetches || reader.position >= reader.highWatermark { return }
+            await client.pause(upTo: pace)
+        }
+    }
+}
