@@ -27,7 +27,7 @@ package import Platform
 /// replacing the checkpoint replaces the whole log at once.
 package struct Checkpoint: Sendable, Equatable {
     package static let fileName = "checkpoint"
-    private static let temporaryName = fileName + ".tmp"
+    static let temporaryName = fileName + ".tmp"
     private static let magic: UInt32 = 0x4348_4b50
     private static let versionWithoutSections: UInt16 = 3
     private static let version: UInt16 = 4
@@ -52,24 +52,37 @@ package struct Checkpoint: Sendable, Equatable {
 
     /// Replaces the directory's checkpoint durably; all that it names must be synced.
     package func write(to directory: PartitionDirectory, format: LogFormat) throws(FileError) {
-        try stage(in: directory, format: format, .file)
+        try stage(in: directory, format: format, reusingFile: false, .file)
         try Self.publish(in: directory, .file)
     }
 
+    /// Writes the checkpoint under its temporary name.
+    ///
+    /// The file there may be the checkpoint before the last. It may be overwritten only if the
+    /// exchange of their names is known to be durable.
     func stage(
         in directory: PartitionDirectory,
         format: LogFormat,
+        reusingFile: Bool,
         _ scope: SyncScope
     ) throws(FileError) {
-        let file = try directory.files.open(directory.path + "/" + Self.temporaryName, .replace)
-        try file.write(encoded(format), at: 0)
+        let (path, files) = (directory.path + "/" + Self.temporaryName, directory.files)
+        if !reusingFile, files.exists(path) { try files.remove(path) }
+        let (file, bytes) = (try files.open(path, .create), encoded(format))
+        try file.write(bytes, at: 0)
+        if try file.size() > bytes.count { try file.truncate(to: bytes.count) }
         try scope.sync(file)
     }
 
     /// Gives the staged checkpoint, which must be synced, its name.
+    ///
+    /// In a round of many partitions the old file stays for the next flush: freeing it and
+    /// allocating another would take longer than writing a small partition's batches.
     static func publish(in directory: PartitionDirectory, _ scope: SyncScope) throws(FileError) {
         let (path, files) = (directory.path, directory.files)
-        try files.rename(path + "/" + temporaryName, to: path + "/" + fileName)
+        let (staged, current) = (path + "/" + temporaryName, path + "/" + fileName)
+        if case .volume(let volume) = scope, try volume.exchange(staged, current) { return }
+        try files.rename(staged, to: current)
         try scope.syncDirectory(path, files)
     }
 

@@ -50,7 +50,7 @@ package struct FlushWork: Sendable {
             let end = try write(with: writer)
             var written = checkpoint
             written.segments = SegmentManifest.appending(writer.segments, to: checkpoint.segments)
-            try written.stage(in: directory.place, format: format, scope)
+            try written.stage(in: directory.place, format: format, reusingFile: !syncsAlone, scope)
             return Staged(
                 checkpoint: written,
                 appended: writer.segments,

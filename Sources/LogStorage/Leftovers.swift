@@ -23,11 +23,13 @@ package struct Leftovers: Sendable {
         isOwn: Bool = true
     ) throws(FileError) {
         let (top, files) = (directory.path, directory.files)
-        let named = Set(
+        var named = Set(
             checkpoint.segments.flatMap {
                 [$0.files.logPath, $0.files.indexPath, $0.files.timeIndexPath]
             }
         )
+        // The next flush writes its checkpoint there.
+        if directory.hasCheckpoint { named.insert(top + "/" + Checkpoint.temporaryName) }
         let home = directory.segments(ofSnapshot: checkpoint.snapshotIndex).path
         let start = checkpoint.segments.first?.baseOffset ?? checkpoint.logEndOffset
         let isRewritten = checkpoint.segments.contains { $0.generation > 0 }

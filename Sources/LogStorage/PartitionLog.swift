@@ -226,53 +226,19 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// A search for the first record with at least that timestamp, at `offset` or later.
     package func lookUp(timestamp: Int64, from offset: Offset = .zero) -> TimeLookup {
-        let start = max(offset, logStartOffset)
-        let first = tail.firstOffset ?? logEndOffset
-        let older = segments.filter {
-            $0.maxTimestamp >= timestamp && $0.nextOffset > start
-                && max($0.baseOffset, start) < first
-        }
-        return TimeLookup(
-            segments: older,
-            epochs: epochs,
-            batch: tail.firstBatch(from: start, reaching: timestamp),
-            timestamp: timestamp,
-            start: start
-        )
+        timestamps.lookUp(timestamp, from: offset)
     }
 
     /// A search for the largest timestamp that leaves deleted records out.
-    package func lookUpLargestTimestamp() -> LargestTimestampLookup {
-        let start = logStartOffset
-        let cutBatch = tail.firstBatch(from: start, reaching: .min)
-            .flatMap { $0.baseOffset < start ? $0 : nil }
-        let whole = segments.lazy.filter { $0.baseOffset >= start }.map(\.maxTimestamp).max()
-        let inMemory = tail.batchOfMaxTimestamp(from: cutBatch?.nextOffset ?? start)?.maxTimestamp
-        return LargestTimestampLookup(
-            known: max(whole ?? RecordBatch.noTimestamp, inMemory ?? RecordBatch.noTimestamp),
-            segment: segments.first { $0.baseOffset < start && start < $0.nextOffset },
-            epochs: epochs,
-            batch: cutBatch,
-            start: start
-        )
-    }
+    package func lookUpLargestTimestamp() -> LargestTimestampLookup { timestamps.lookUpLargest() }
 
     /// The largest timestamp that a header states, and the last offset of its batch.
     ///
     /// The record itself may lie below the log's start.
-    package var maxTimestamp: TimeLookup.Found? {
-        var best: TimeLookup.Found?
-        for segment in segments where segment.nextOffset > logStartOffset {
-            if segment.maxTimestamp >= 0, segment.maxTimestamp > best?.timestamp ?? -1 {
-                best = .init(offset: segment.maxTimestampOffset, timestamp: segment.maxTimestamp)
-            }
-        }
-        if let batch = tail.batchOfMaxTimestamp(from: logStartOffset),
-            batch.maxTimestamp > best?.timestamp ?? -1
-        {
-            best = .init(offset: batch.lastOffset, timestamp: batch.maxTimestamp)
-        }
-        return best
+    package var maxTimestamp: TimeLookup.Found? { timestamps.largestStated }
+
+    private var timestamps: LogTimestamps {
+        LogTimestamps(segments: segments, tail: tail, epochs: epochs, logStart: logStartOffset)
     }
 
     /// Bytes in segments and not yet in them.

@@ -178,7 +178,7 @@ import Testing
         let log = try Self.open(files)
         Self.append(to: log)
         try Self.flush(log)
-        let obsolete = ["00000000000000000000.4.log", "checkpoint.tmp", "snapshot-9"]
+        let obsolete = ["00000000000000000000.4.log", "partition.metadata.tmp", "snapshot-9"]
         let unflushed = ["00000000000000000020.index", "00000000000000000020.log"]
         let unknown = ["00000000000000000001.log", "copy.log"]
         for name in obsolete + unflushed + unknown + ["notes.txt"] {

@@ -139,6 +139,36 @@ import Testing
         #expect(try partitions.readAll().allSatisfy { $0 == 3 })
     }
 
+    @Test(arguments: [false, true])
+    func `a checkpoint that a power cut may leave is never overwritten`(hasFailed: Bool) throws {
+        var (place, isDone) = (0, false)
+        while !isDone {
+            place += 1
+            let partitions = try Partitions(9, seed: UInt64(place))
+            for end in Int64(1)...2 {
+                partitions.append(until: end)
+                partitions.flush()
+            }
+            #expect(partitions.disk.exists("/data/topics/t-0/checkpoint.tmp"))
+            // The sync that follows the exchange of the names.
+            var syncs = 0
+            partitions.disk.failure = { operation, _ in
+                if operation == .sync { syncs += 1 }
+                return hasFailed && operation == .sync && syncs == 2 ? .inputOutput : nil
+            }
+            partitions.append(until: 3)
+            #expect(partitions.flush() == (hasFailed ? 9 : 0))
+            partitions.append(until: 9)
+            partitions.disk.changesUntilPowerCut = place
+            partitions.flush()
+            isDone = partitions.disk.isOn
+            partitions.disk.powerOn()
+            try partitions.open(9)
+            let possible = hasFailed ? [2, 3, 9] : [3, 9]
+            #expect(try partitions.readAll().allSatisfy(possible.contains), "\(place) changes")
+        }
+    }
+
     @Test func `one partition that cannot be written does not fail the others`() throws {
         let partitions = try Partitions(12)
         partitions.append(until: 3)

@@ -76,7 +76,7 @@ import Testing
         }
         for name in [
             LogFixture.name(15), LogFixture.name(15, "index"), LogFixture.name(15, "timeindex"),
-            "checkpoint.tmp",
+            "partition.metadata.tmp",
         ] { _ = try LogFixture.realFiles.open(fixture.path(name), .create) }
         try fixture.reopen()
         #expect(fixture.names == names)

@@ -193,7 +193,8 @@ import Testing
             try fixture.reopen(LogFixture.realFiles)
             let found = try consume(fixture, from: 0, maxBytes: 1 << 20)
             #expect(found == Array(0..<9) || found == [0, 2, 3, 4, 5, 7, 8])
-            #expect(fixture.names.count == fixture.log.segments.count * 3 + 2)
+            let names = fixture.names.filter { $0 != "checkpoint.tmp" }
+            #expect(names.count == fixture.log.segments.count * 3 + 2)
             outcomes.insert(found.count)
         }
         #expect(outcomes == [7, 9])

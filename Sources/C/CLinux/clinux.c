@@ -37,6 +37,9 @@ int clinux_sync_file_system_is_reliable(int fd) {
         return 0;
     }
 }
+int clinux_exchange(const char *one, const char *other) {
+    return renameat2(AT_FDCWD, one, AT_FDCWD, other, RENAME_EXCHANGE);
+}
 int clinux_open(const char *path, int flags, unsigned mode) {
     return open(path, flags | O_CLOEXEC, mode);
 }

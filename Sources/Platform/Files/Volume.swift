@@ -8,6 +8,11 @@ public protocol Volume: Sendable {
     /// Makes a directory in an existing one, without a sync; one that exists is fine.
     func createDirectory(_ path: String) throws(FileError)
 
+    /// Swaps the names of two files in one directory, atomically and without a sync.
+    ///
+    /// - Returns: False, having changed nothing, if one is missing or the volume cannot do it.
+    func exchange(_ one: String, _ other: String) throws(FileError) -> Bool
+
     /// Makes all writes and names so far survive a power cut.
     ///
     /// After an error nothing may be assumed about any write since the volume was opened.

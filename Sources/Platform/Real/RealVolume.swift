@@ -36,6 +36,14 @@ final class RealVolume: Volume {
         }
     }
 
+    func exchange(_ one: String, _ other: String) throws(FileError) -> Bool {
+        if clinux_exchange(one, other) == 0 { return true }
+        guard [ENOENT, EINVAL, ENOSYS].contains(errno) else {
+            throw FileError(errno: errno, operation: "rename", path: one)
+        }
+        return false
+    }
+
     func sync() throws(FileError) {
         guard clinux_sync_file_system(descriptor) == 0 else {
             throw FileError(errno: errno, operation: "sync the file system of", path: path)

@@ -93,6 +93,14 @@ struct DirectoryTree {
         )
     }
 
+    mutating func exchange(_ one: String, _ other: String) {
+        guard let first = entry(one), let second = entry(other) else { return }
+        let steps: [Step] = [
+            .link(Self.split(one).name, second), .link(Self.split(other).name, first),
+        ]
+        change(Change(directory: Self.split(one).directory, steps: steps))
+    }
+
     private mutating func change(_ change: Change) {
         Self.apply(change, to: &current)
         unsynced.append(change)

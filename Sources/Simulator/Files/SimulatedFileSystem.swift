@@ -357,6 +357,14 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         hasVolumeSync ? SimulatedVolume(system: self, path: directory) : nil
     }
 
+    fileprivate func exchange(_ one: String, _ other: String) throws(FileError) -> Bool {
+        guard exists(one), exists(other) else { return false }
+        let isCut = try begin(.rename, one)
+        tree.exchange(one, other)
+        try end(isCut, .rename, one)
+        return true
+    }
+
     /// A failure spares the files outside `path`, whose owners would get errors of their own.
     fileprivate func syncVolume(_ path: String) throws(FileError) {
         syncs += 1
@@ -403,6 +411,10 @@ private struct SimulatedVolume: Volume {
 
     func createDirectory(_ path: String) throws(FileError) {
         if !system.exists(path) { try system.linkDirectory(path) }
+    }
+
+    func exchange(_ one: String, _ other: String) throws(FileError) -> Bool {
+        try system.exchange(one, other)
     }
 
     func sync() throws(FileError) { try system.syncVolume(path) }

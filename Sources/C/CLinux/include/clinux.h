@@ -10,6 +10,8 @@ int clinux_fallocate_keep_nothing(int fd, off_t offset, off_t length);
 int clinux_sync_file_system(int fd);
 /* Whether syncfs(2) on this descriptor is as durable as fsync(2), and reports the same errors. */
 int clinux_sync_file_system_is_reliable(int fd);
+/* renameat2(2) with RENAME_EXCHANGE. */
+int clinux_exchange(const char *one, const char *other);
 /* open(2) is variadic; the flags the project uses are named here. */
 int clinux_open(const char *path, int flags, unsigned mode);
 int clinux_o_direct(void);
