@@ -148,9 +148,12 @@ package final class ClusterRun {
         for places in [compacted, world.widePlaces] where !places.isEmpty {
             producers.append(SimulatedProducer(producers.count + 1, in: world, assigned: places))
         }
-        for (number, place) in compacted.enumerated() {
-            let reader = ChangelogReader(number, of: place, in: world)
-            Task(executorPreference: loop) { await reader.run() }
+        // Other consumers stay near the end, and would seldom meet the damage.
+        let damagesSegments = !world.faults.isDisjoint(with: [.segmentDamage, .indexDamage])
+        for (number, place) in world.places.enumerated()
+        where compacted.contains(place) || (damagesSegments && generator.chance(1, in: 2)) {
+            let restorer = Restorer(number, of: place, in: world)
+            Task(executorPreference: loop) { await restorer.run() }
         }
         for topic in world.topics {
             guard let plan = topic.compaction, plan.beginsLate else { continue }

@@ -1,13 +1,14 @@
 import KafkaProtocol
 import Platform
 
-/// Reads a compacted partition from its start again and again, as an application that restores
+/// Reads a partition from its start again and again, as an application that restores
 /// its state does: from leaders or followers, in large fetches or in small ones.
-final class ChangelogReader: @unchecked Sendable {
+final class Restorer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     private enum Source: CaseIterable { case leader, oneNode, anyNode }
 
     private static let maxFetches = 200
+    private static let seeks = 16
     /// A pass ends after so many fetches in a row without progress.
     private static let maxIdleFetches = 3
 
@@ -22,7 +23,20 @@ final class ChangelogReader: @unchecked Sendable {
     func run() async {
         while !client.world.areGroupsEnding {
             await client.rest(upTo: .seconds(1))
-            await restore()
+            if client.generator.chance(1, in: 2) { await restore() } else { await seek() }
+        }
+    }
+
+    /// Fetches at arbitrary offsets of one node: reading on from the last fetch needs no index.
+    private func seek() async {
+        let node = client.anyNode
+        guard let marks = await ReplicaView.watermarks(client, node, place), marks.low < marks.high
+        else { return }
+        for _ in 0..<Self.seeks {
+            let offset = marks.low + Int64(client.generator.below(Int(marks.high - marks.low)))
+            let reader = PartitionReader(client.name, client, of: place, from: offset)
+            guard case .records = await reader.poll(waitMilliseconds: 0, maxBytes: 1, at: node)
+            else { return }
         }
     }
 
