@@ -38,6 +38,27 @@ import Testing
         #expect(isKept)
     }
 
+    @Test(arguments: [true, false])
+    func `a read error at the start costs the metadata's copy only if it lasts`(lasts: Bool) throws
+    {
+        let stored = try StoredCluster(nodes: 3, seed: 83)
+        try stored.write(records: 60)
+        try stored.victim.stop()
+        var failures = 0
+        stored.victim.disk.failure = { [disk = stored.victim.disk] operation, path in
+            guard operation == .read, path.contains("/__chronik_metadata-0/"),
+                path.hasSuffix(".log"),
+                lasts ? !disk.exists(Self.entry) : failures < 3
+            else { return nil }
+            failures += 1
+            return .inputOutput
+        }
+        try stored.restart()
+        try stored.waitWhole()
+        #expect(failures >= 3 && quarantined(stored).isEmpty != lasts)
+        stored.victim.disk.failure = nil
+    }
+
     @Test func `a flipped topic id moves the directory to the quarantine, which a metric shows`()
         throws
     {

@@ -29,6 +29,7 @@ extension PartitionShard {
         cache: TailCache
     ) async throws -> (OpenedPartition, WALRaftStorage) {
         let opener = PartitionOpener(
+            loop: loop,
             start: start,
             environment: environment,
             cache: cache,

@@ -31,6 +31,12 @@ struct PartitionOpener: Sendable {
         case obsoleteAndUnflushed
     }
 
+    /// How often a log is read again after a read error, a second apart.
+    ///
+    /// The error may pass, and the copy may be needed for a majority.
+    private static let readRetries = 15
+
+    let loop: EventLoop
     let start: PartitionStart
     let environment: ShardEnvironment
     let cache: TailCache
@@ -41,6 +47,13 @@ struct PartitionOpener: Sendable {
 
     func open() async throws -> OpenedPartition {
         do {
+            for _ in 0..<Self.readRetries {
+                do {
+                    return try await read()
+                } catch let damage as SegmentDamage where damage.isReadError {
+                    await loop.sleep(nanoseconds: .seconds(1))
+                }
+            }
             return try await read()
         } catch let foreign as ForeignDirectory where start.recovered == nil {
             // Without the earlier WAL, a replica that is not new looks as if it were.

@@ -321,10 +321,7 @@ final class Troubles {
 
     /// Some or all reads of one file fail for a while.
     private func failReads(_ node: SimulatedNode) {
-        // A node that cannot load an internal partition at its start gives up its copy.
-        let paths = node.disk.paths.filter {
-            $0.hasPrefix("/data/") && (node === world.victim || !$0.hasPrefix("/data/topics/__"))
-        }
+        let paths = node.disk.paths.filter { $0.hasPrefix("/data/") }
         guard node.isUp, node.disk.failure == nil, !paths.isEmpty else { return }
         let path = paths[generator.below(paths.count)]
         let share = 1 + generator.below(3)
