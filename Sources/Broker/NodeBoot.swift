@@ -99,7 +99,7 @@ struct NodeBoot {
             wal: wal,
             segmentWriter: platform.makeWorker(name: "segments"),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
-            coldReader: platform.makeWorker(name: "cold-reads"),
+            coldReaders: (0..<2).map { _ in platform.makeWorker(name: "cold-reads") },
             readBuffers: ReadBuffers(
                 limit: max(2, settings.broker.memoryBytes / 32 / ReadBuffers.bytes)
             ),

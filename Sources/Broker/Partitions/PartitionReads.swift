@@ -183,7 +183,7 @@ extension PartitionShard {
             let expected = ConnectionLimits.socketQueueBytes
             charge?.add(bytes: expected)
             let buffers = environment.readBuffers
-            let found = await environment.coldReader.run {
+            let found = await environment.coldReader(of: item.groupID).run {
                 Result { try cold.perform(with: buffers) }
             }
             checkIndexes(of: cold.segment, in: partition)

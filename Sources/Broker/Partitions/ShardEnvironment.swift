@@ -19,7 +19,9 @@ struct ShardEnvironment: Sendable {
     /// Produced batches are decompressed here; loops may share one.
     var codecWorker: CodecWorker
     /// Segments and the WAL are read here.
-    let coldReader: Worker
+    ///
+    /// Fetches use all of them, so that one checks its batches while another waits for the disk.
+    let coldReaders: [Worker]
     let readBuffers: ReadBuffers
     let replicaID: ReplicaID
     let raft: RaftConfig
@@ -51,6 +53,12 @@ struct ShardEnvironment: Sendable {
     var cleaner = CleanerSettings()
     var cleanerMetrics = CleanerMetrics(in: MetricsRegistry())
     var repairMetrics = RepairMetrics()
+
+    var coldReader: Worker { coldReaders[0] }
+
+    func coldReader(of groupID: UInt64) -> Worker {
+        coldReaders[Int(groupID % UInt64(coldReaders.count))]
+    }
 
     func directory(of id: TopicPartition) -> PartitionDirectory {
         PartitionDirectory(

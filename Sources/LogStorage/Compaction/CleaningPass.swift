@@ -207,7 +207,9 @@ private final class SteppedScan: @unchecked Sendable {
     }
 
     /// A step ends after the batch that takes it past this, read or decompressed.
-    private static let stepBytes = 1 << 20
+    ///
+    /// That is about a millisecond of a processor that an event loop may be waiting for.
+    private static let stepBytes = 256 << 10
 
     private var segments: ArraySlice<Segment>
     private let start: Offset
@@ -239,7 +241,7 @@ private final class SteppedScan: @unchecked Sendable {
                 break
             }
             let first = max(start, segment.baseOffset)
-            reader = try SegmentReader(segment, from: first, epochs: epochs)
+            reader = try SegmentReader(segment, from: first, epochs: epochs, access: .direct)
             // Opening a file costs about a block.
             bytes += FileSystem.directAlignment
         }

@@ -286,7 +286,7 @@ final class PartitionNode: @unchecked Sendable {
             wal: wal,
             segmentWriter: platform.makeWorker(name: "segments"),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
-            coldReader: platform.makeWorker(name: "cold-reads"),
+            coldReaders: [platform.makeWorker(name: "cold-reads")],
             readBuffers: ReadBuffers(limit: 2),
             replicaID: replicaID,
             raft: raft,
