@@ -23,6 +23,8 @@ def limited(tmp_path, monkeypatch):
         return popen(["prlimit", f"--nofile={FILES}", *command], **options)
 
     monkeypatch.setattr(subprocess, "Popen", with_few_files)
+    # It guards against a hang, and this start opens ten thousand directories.
+    monkeypatch.setattr("broker.START_SECONDS", 300)
     # The WAL is smaller than what is written, so that partitions are flushed under load too.
     broker = Broker(
         tmp_path / "data", "--set", "wal.total.bytes=16MiB", "--set", "wal.file.bytes=2MiB"
@@ -70,6 +72,7 @@ def test_ten_thousand_partitions_are_written_and_read_from_their_segments(limite
     assert resource.prlimit(limited.process.pid, resource.RLIMIT_NOFILE) == (FILES, FILES)
     admin = AdminClient({"bootstrap.servers": limited.address})
     admin.create_topics([NewTopic("wide", PARTITIONS, 1)], request_timeout=120)["wide"].result()
+    del admin
     write(limited, range(3))
     limited.restart()
     assert len(list(limited.data_dir.glob("topics/wide-*/*.log"))) > PARTITIONS // 2
