@@ -68,7 +68,8 @@ package struct Checkpoint: Sendable, Equatable {
     ) throws(FileError) {
         let (path, files) = (directory.path + "/" + Self.temporaryName, directory.files)
         if !reusingFile, files.exists(path) { try files.remove(path) }
-        let (file, bytes) = (try files.open(path, .create), encoded(format))
+        let file = try files.open(path, reusingFile ? .create : .replace)
+        let bytes = encoded(format)
         try file.write(bytes, at: 0)
         if try file.size() > bytes.count { try file.truncate(to: bytes.count) }
         try scope.sync(file)

@@ -71,6 +71,8 @@ extension Simulations {
                 guard operation == .sync, path.hasPrefix("/data/wal/"), !hasFailed.isSet else {
                     return nil
                 }
+                // It only names the log's first and last file, and holds no record.
+                guard path != "/data/wal/bounds.new" else { return nil }
                 syncs[path, default: 0] += 1
                 // The first is that of a file being made, by whatever name it had then.
                 guard syncs[path] == 3 else { return nil }
