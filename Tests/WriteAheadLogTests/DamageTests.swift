@@ -39,11 +39,12 @@ import Testing
     @Test func `a damaged log is cut, refused or served intact`() throws {
         var outcomes = Outcomes()
         var fresh = SeededGenerator(seed: Self.commitSeed)
-        let seeds = [1, 2, fresh.next()]
+        // The third seed cuts a file within the part that its last batch added.
+        let seeds = [1, 2, 11_084_002_630_381_538_654, fresh.next()]
         for seed in seeds {
             var generator = SeededGenerator(seed: seed)
             var image = try Self.makeImage(&generator)
-            for number in 0..<max(1, Self.cases / seeds.count) {
+            for number in 0..<max(1, Self.cases / 3) {
                 if number % 250 == 249 { image = try Self.makeImage(&generator) }
                 try Self.damageOnce(image, &generator, seed, &outcomes)
             }

@@ -106,6 +106,8 @@ final class GroupWriter: @unchecked Sendable {
                 durableSize = file.capacity
             }
             let durable = clock.monotonicNanoseconds
+            // If the file has grown, a cut in its new part must not pass for a torn write.
+            try updateBounds()
             observe(sync: durable - written)
             nextNumber += 1
             end += header.paddedLength
