@@ -89,7 +89,7 @@ package struct Checkpoint: Sendable, Equatable {
 
     /// `nil` when the partition has never been flushed.
     package static func read(from directory: PartitionDirectory) throws -> Checkpoint? {
-        let path = directory.path + "/" + fileName
+        let path = directory.checkpointPath
         guard directory.files.exists(path) else { return nil }
         let bytes = try directory.files.readAll(path, limit: maxBytes)
         do {

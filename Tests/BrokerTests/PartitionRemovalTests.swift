@@ -284,7 +284,7 @@ import WriteAheadLog
         _ = try cluster.leader()
         only.cutPower()
         only.damage = { try $0.removeTree("/data/topics/orders-0") }
-        let problem = #expect(throws: StartProblem.self) { try only.start() }
+        let problem = #expect(throws: PartitionStartError.self) { try only.start() }
         #expect("\(try #require(problem))".contains("no other replica has them"))
         #expect(!only.isOn)
     }

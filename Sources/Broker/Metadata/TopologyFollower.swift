@@ -385,7 +385,7 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         if let remembered { reclaimer.pin(groupID, from: remembered.oldestFile) }
         waiting[groupID] = remembered
         // The files may be gone because the topic was deleted since.
-        if mayBeOld, error is StartProblem {
+        if mayBeOld, error is PartitionStartError {
             postponed.append(.start(id, topicID: topicID, groupID: groupID))
             return
         }

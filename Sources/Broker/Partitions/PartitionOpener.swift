@@ -73,8 +73,8 @@ struct PartitionOpener: Sendable {
         }
     }
 
-    func refusal(because finding: String) -> StartProblem {
-        StartProblem(
+    func refusal(because finding: String) -> PartitionStartError {
+        PartitionStartError(
             partition: start.id,
             finding: finding,
             isStandalone: environment.transport == nil

@@ -21,7 +21,7 @@ struct PartitionStart: Sendable {
 }
 
 /// A partition's files are damaged or missing, and no other replica can refill it.
-struct StartProblem: Error, CustomStringConvertible {
+struct PartitionStartError: Error, CustomStringConvertible {
     let partition: TopicPartition
     let finding: String
     let isStandalone: Bool
