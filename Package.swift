@@ -67,12 +67,14 @@ let package = Package(
         ),
         .target(name: "CLinux", path: "Sources/C/CLinux"),
         .target(name: "CTOML", path: "Sources/C/CTOML"),
+        .target(name: "CRE2", path: "Sources/C/CRE2", linkerSettings: [.linkedLibrary("re2")]),
 
         module("Bytes"),
         module("Platform", ["Bytes", "CLibUV", "CISAL", "CLinux"]),
         module("KafkaMessages", ["Bytes"]),
         module("Compression", ["Bytes", "CCodecs"]),
         module("KafkaProtocol", ["Bytes", "Platform", "Compression", "KafkaMessages"]),
+        module("Patterns", ["CRE2"]),
         module("Raft"),
         module("RaftScript", ["Raft"]),
         module("RaftSimulation", ["Raft"]),
@@ -83,14 +85,17 @@ let package = Package(
         module("TLS", ["Bytes", "Platform", "Raft", "RaftTransport", "COpenSSL"]),
         module("LogStorage", ["Bytes", "Platform", "KafkaProtocol"]),
         module("ClusterMetadata", ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol"]),
-        module("Coordinators", ["Bytes", "KafkaMessages", "KafkaProtocol", "ClusterMetadata"]),
+        module(
+            "Coordinators",
+            ["Bytes", "KafkaMessages", "KafkaProtocol", "ClusterMetadata", "Patterns"]
+        ),
         module(
             "Broker",
             [
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "RaftTransport", "LogStorage", "ClusterMetadata", "Coordinators",
-                "Admin",
+                "Admin", "Patterns",
             ]
         ),
         module(
@@ -167,6 +172,7 @@ let package = Package(
             "KafkaProtocolTests",
             ["Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol"]
         ),
+        tests("PatternsTests", ["Patterns"]),
         tests("RaftTests", ["Raft", "RaftScript"]),
         tests("RaftSimulationTests", ["RaftSimulation", "ClusterSimulation", "chronik-sim"]),
         tests("WriteAheadLogTests", ["Bytes", "Platform", "WriteAheadLog", "Simulator"]),
@@ -209,7 +215,10 @@ let package = Package(
         ),
         tests(
             "CoordinatorsTests",
-            ["Bytes", "KafkaMessages", "KafkaProtocol", "ClusterMetadata", "Coordinators"]
+            [
+                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "ClusterMetadata",
+                "Coordinators", "Patterns",
+            ]
         ),
         tests(
             "BrokerTests",
