@@ -122,6 +122,14 @@ package enum ErrorCode: Int16, Sendable, CaseIterable {
     case telemetryTooLarge = 118
     case invalidRegistration = 119
     case transactionAbortable = 120
+    case invalidRecordState = 121
+    case shareSessionNotFound = 122
+    case invalidShareSessionEpoch = 123
+    case fencedStateEpoch = 124
+    case invalidVoterKey = 125
+    case duplicateVoter = 126
+    case voterNotFound = 127
+    case invalidRegularExpression = 128
 
     /// Whether a client may succeed by trying again.
     package var isRetriable: Bool {

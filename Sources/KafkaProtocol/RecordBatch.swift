@@ -51,6 +51,7 @@ package struct RecordBatch: Sendable, Equatable {
     package var isTransactional: Bool { attributes & 0x10 != 0 }
     package var isControl: Bool { attributes & 0x20 != 0 }
     package var hasProducer: Bool { producerID >= 0 }
+    package var producer: ProducerIdentity { .init(id: producerID, epoch: producerEpoch) }
 
     /// Sequences count up to the largest Int32 and start again at 0.
     package var lastSequence: Int32 {

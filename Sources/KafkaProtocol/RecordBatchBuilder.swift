@@ -3,6 +3,13 @@ package import Compression
 
 /// Builds a batch: the broker's own records, and those of tools and tests.
 package struct RecordBatchBuilder: ~Copyable {
+    /// The raw value is the kind's bits in the batch's attributes.
+    package enum Kind: Int16, Sendable {
+        case plain = 0
+        case transactional = 0x10
+        case control = 0x30
+    }
+
     private var writer = ByteWriter(capacity: 512)
     private let baseTimestamp: Int64
     private var maxTimestamp: Int64
@@ -10,6 +17,7 @@ package struct RecordBatchBuilder: ~Copyable {
     package var producerID: Int64 = -1
     package var producerEpoch: Int16 = -1
     package var baseSequence: Int32 = -1
+    package var kind = Kind.plain
 
     package init(baseTimestamp: Int64) {
         self.baseTimestamp = baseTimestamp
@@ -60,10 +68,12 @@ package struct RecordBatchBuilder: ~Copyable {
         precondition(count > 0, "a batch without records")
         let (base, last, producer) = (baseTimestamp, maxTimestamp, producerID)
         let (epoch, sequence, records) = (producerEpoch, baseSequence, count)
+        let attributes = kind.rawValue
         let bytes = writer.finishContiguous()
         bytes.patchBigEndian(Int32(bytes.count - RecordBatch.lengthPrefixBytes), at: 8)
         bytes.patchBigEndian(Int32(-1), at: 12)
         bytes.patchBigEndian(Int8(2), at: 16)
+        bytes.patchBigEndian(attributes, at: 21)
         bytes.patchBigEndian(records - 1, at: 23)
         bytes.patchBigEndian(base, at: 27)
         bytes.patchBigEndian(last, at: 35)

@@ -51,7 +51,7 @@ import Testing
 
 @Suite struct ErrorCodeTests {
     @Test func `codes are those of the protocol guide, without a gap`() {
-        #expect(ErrorCode.allCases.map(\.rawValue) == Array(-1...120))
+        #expect(ErrorCode.allCases.map(\.rawValue) == Array(-1...128))
         #expect(ErrorCode.none.rawValue == 0)
         #expect(ErrorCode.unknownServerError.rawValue == -1)
         #expect(ErrorCode.notLeaderOrFollower.rawValue == 6)
@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test func `a number that is no code is none of them, least of all success`() {
-        for number in Int16.min...Int16.max where !(-1...120).contains(number) {
+        for number in Int16.min...Int16.max where !(-1...128).contains(number) {
             if ErrorCode(rawValue: number) != nil { Issue.record("\(number) is a code") }
         }
     }

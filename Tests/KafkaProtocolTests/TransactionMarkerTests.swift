@@ -1,0 +1,30 @@
+import Bytes
+import KafkaProtocol
+import Testing
+
+@Suite struct TransactionMarkerTests {
+    private let producer = ProducerIdentity(id: 7, epoch: 3)
+
+    @Test(arguments: [TransactionMarker.Outcome.abort, .commit])
+    func `a marker is one control record in Kafka's layout`(
+        outcome: TransactionMarker.Outcome
+    ) throws {
+        let marker = TransactionMarker(producer: producer, outcome: outcome, coordinatorEpoch: 258)
+        let batch = marker.batch(timestamp: 1_000)
+        #expect(batch.isIntact && batch.attributes == 0x30 && batch.baseSequence == -1)
+        let records = try batch.records()
+        #expect(records.map(\.key) == [ByteSlice([0, 0, 0, outcome == .commit ? 1 : 0])])
+        #expect(records.map(\.value) == [ByteSlice([0, 0, 0, 0, 1, 2])])
+        #expect(TransactionMarker(batch) == marker)
+    }
+
+    @Test func `a user's record with a marker's bytes is no marker`() {
+        var builder = RecordBatchBuilder(baseTimestamp: 1_000)
+        builder.producerID = producer.id
+        builder.producerEpoch = producer.epoch
+        builder.kind = .transactional
+        builder.append(key: ByteSlice([0, 0, 0, 1]), value: ByteSlice([0, 0, 0, 0, 0, 0]))
+        let batch = builder.finish()
+        #expect(batch.isTransactional && TransactionMarker(batch) == nil)
+    }
+}
