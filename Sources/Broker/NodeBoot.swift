@@ -178,19 +178,12 @@ struct NodeBoot {
             clock: platform.clock,
             generator: platform.makeGenerator()
         )
-        let coordinators = platform.loops.map { loop in
-            CoordinatorLoop(
-                loop: loop,
-                shard: shards[loop.index],
-                settings: settings.groups,
-                published: published,
-                generator: platform.makeGenerator()
-            )
-        }
         let groups = GroupService(
-            loops: coordinators,
+            GroupDriver(settings: settings.groups),
+            shards: shards,
             published: published,
-            leaders: environment.leaders
+            leaders: environment.leaders,
+            generators: shards.map { _ in platform.makeGenerator() }
         )
         let reclaimer = WALReclaimer(wal: wal, managers: shards.map(\.manager), logger: log)
         let gate = ProduceGate(

@@ -158,23 +158,9 @@ extension MetadataImage {
     /// What the records of a log make, from its start, where a snapshot may stand for all that was
     /// there before.
     package init(log records: some Sequence<MetadataRecord>) throws(MetadataSnapshotError) {
-        self.init()
-        var reader = MetadataSnapshotReader()
-        var isReading = true
-        var pieces: UInt32 = 0
-        for record in records {
-            if isReading, case .snapshot(let piece) = record {
-                pieces += 1
-                guard try reader.append(piece) else { continue }
-                self = try reader.finish().image
-                isReading = false
-            } else {
-                guard pieces == 0 || !isReading else { throw .incomplete(pieces: pieces) }
-                isReading = false
-                replay(record)
-            }
-        }
-        guard pieces == 0 || !isReading else { throw .incomplete(pieces: pieces) }
+        var reader = MetadataLogReader()
+        for record in records { try reader.replay(record) }
+        self = try reader.finish()
     }
 }
 

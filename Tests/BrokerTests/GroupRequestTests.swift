@@ -173,7 +173,7 @@ import Testing
             let request = OffsetCommitRequest(group, 1, partitions: Array(partitions))
             let effects = coordinator.commitOffsets(request, token: ReplyToken(1), now: 0)
             for record in effects.writes.flatMap(\.records) {
-                coordinator.replay(record, isLoading: false)
+                coordinator.replay(record, from: RecordOrigin(offset: 0), isLoading: false)
             }
             return !effects.writes.isEmpty
         }

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -53,7 +54,13 @@ import WriteAheadLog
             shards: [shard],
             published: published,
             staticConfigs: [:],
-            groups: GroupService(loops: [], published: published, leaders: leaders),
+            groups: GroupService(
+                GroupDriver(settings: GroupSettings()),
+                shards: [],
+                published: published,
+                leaders: leaders,
+                generators: []
+            ),
             leaders: leaders,
             reclaimer: WALReclaimer(wal: wal, managers: [shard.manager], logger: log),
             log: log,

@@ -89,6 +89,7 @@ import Testing
         for (key, value) in bad {
             coordinator.shard.replay(
                 CoordinatorRecord(key: ByteSlice(key), value: value.map { ByteSlice($0) }),
+                from: RecordOrigin(offset: 0),
                 isLoading: true
             )
         }

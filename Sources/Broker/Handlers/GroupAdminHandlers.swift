@@ -170,10 +170,10 @@ struct DescribeGroupsHandler: RequestHandler {
         _ id: String,
         version: Int16
     ) async -> DescribeGroupsResponse.DescribedGroup {
-        guard var group = await broker.groups.read(group: id, { $0.describe(id) }) else {
+        guard var group = await broker.groups.read(key: id, { $0.describe(id) }) else {
             var refused = DescribeGroupsResponse.DescribedGroup()
             refused.groupId = id
-            refused.errorCode = await broker.groups.refusal(group: id).rawValue
+            refused.errorCode = await broker.groups.refusal(key: id).rawValue
             return refused
         }
         if version >= 6 && group.groupState == GroupState.dead.rawValue {
@@ -195,7 +195,7 @@ struct DeleteGroupsHandler: RequestHandler {
     ) async -> DeleteGroupsResponse? {
         var response = DeleteGroupsResponse()
         for id in request.groupsNames.distinct(by: \.self) {
-            let reply = await broker.groups.request(group: id) { coordinator, token, now in
+            let reply = await broker.groups.request(key: id) { coordinator, token, now in
                 coordinator.delete(id, token: token, now: now)
             }
             var result = DeleteGroupsResponse.DeletableGroupResult()
@@ -203,7 +203,7 @@ struct DeleteGroupsHandler: RequestHandler {
             if case .delete(let code) = reply {
                 result.errorCode = code
             } else {
-                result.errorCode = await broker.groups.refusal(group: id).rawValue
+                result.errorCode = await broker.groups.refusal(key: id).rawValue
             }
             response.results.append(result)
         }

@@ -35,13 +35,13 @@ struct JoinGroupHandler: RequestHandler {
             version: context.apiVersion
         )
         let reply = await broker.groups.request(
-            group: request.groupId,
+            key: request.groupId,
             of: context.client
         ) { coordinator, token, now in
             coordinator.join(request, client, token: token, now: now)
         }
         if case .join(let response) = reply { return response }
-        refused.errorCode = await broker.groups.refusal(group: request.groupId).rawValue
+        refused.errorCode = await broker.groups.refusal(key: request.groupId).rawValue
         return refused
     }
 }
@@ -54,7 +54,7 @@ struct SyncGroupHandler: RequestHandler {
     func handle(_ request: SyncGroupRequest, _ context: RequestContext) async -> SyncGroupResponse?
     {
         let reply = await broker.groups.request(
-            group: request.groupId,
+            key: request.groupId,
             of: context.client
         ) { coordinator, token, now in
             coordinator.sync(request, token: token, now: now)
@@ -76,7 +76,7 @@ struct HeartbeatHandler: RequestHandler {
 
     func handle(_ request: HeartbeatRequest, _ context: RequestContext) async -> HeartbeatResponse?
     {
-        let reply = await broker.groups.request(group: request.groupId) { coordinator, token, now in
+        let reply = await broker.groups.request(key: request.groupId) { coordinator, token, now in
             coordinator.heartbeat(request, token: token, now: now)
         }
         if case .heartbeat(let response) = reply { return response }
@@ -98,7 +98,7 @@ struct LeaveGroupHandler: RequestHandler {
         _ context: RequestContext
     ) async -> LeaveGroupResponse? {
         let version = context.apiVersion
-        let reply = await broker.groups.request(group: request.groupId) { coordinator, token, now in
+        let reply = await broker.groups.request(key: request.groupId) { coordinator, token, now in
             coordinator.leave(request, version: version, token: token, now: now)
         }
         if case .leave(let response) = reply { return response }
@@ -111,6 +111,6 @@ struct LeaveGroupHandler: RequestHandler {
 extension GroupService {
     /// No group with members has the empty id, whichever node is asked.
     fileprivate func refusal(ofMemberIn group: String) async -> ErrorCode {
-        group.isEmpty ? .invalidGroupId : await refusal(group: group)
+        group.isEmpty ? .invalidGroupId : await refusal(key: group)
     }
 }

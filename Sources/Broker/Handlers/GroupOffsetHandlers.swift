@@ -40,7 +40,7 @@ struct OffsetCommitHandler: RequestHandler {
         guard level.canStore(name: request.groupId) else {
             return OffsetCommitResponse(request, refused, else: .invalidGroupId)
         }
-        let reply = await broker.groups.request(group: request.groupId) {
+        let reply = await broker.groups.request(key: request.groupId) {
             [request, topicIDs, refused] coordinator, token, now in
             coordinator.commitOffsets(
                 request,
@@ -52,7 +52,7 @@ struct OffsetCommitHandler: RequestHandler {
             )
         }
         if case .offsetCommit(let response) = reply { return response }
-        let refusal = await broker.groups.refusal(group: request.groupId)
+        let refusal = await broker.groups.refusal(key: request.groupId)
         return OffsetCommitResponse(request, refused, else: refusal)
     }
 }
@@ -72,13 +72,13 @@ struct OffsetDeleteHandler: RequestHandler {
             return response
         }
         let image = broker.image
-        let reply = await broker.groups.request(group: request.groupId) { coordinator, token, now in
+        let reply = await broker.groups.request(key: request.groupId) { coordinator, token, now in
             coordinator.deleteOffsets(request, token: token, now: now) { topic, partition in
                 image.topic(topic)?.hasPartition(partition) == true
             }
         }
         if case .offsetDelete(let response) = reply { return response }
-        response.errorCode = await broker.groups.refusal(group: request.groupId).rawValue
+        response.errorCode = await broker.groups.refusal(key: request.groupId).rawValue
         return response
     }
 }

@@ -90,7 +90,7 @@ struct OffsetFetchHandler: RequestHandler {
             response.topics = found.map(Self.response)
             return response
         }
-        let refusal = await broker.groups.refusal(group: group)
+        let refusal = await broker.groups.refusal(key: group)
         if version >= 2 {
             response.errorCode = refusal.rawValue
         } else {
@@ -155,12 +155,12 @@ struct OffsetFetchHandler: RequestHandler {
         _ requested: [TopicOffsets]?
     ) async -> [TopicOffsets]? {
         // The client may have sent a commit right before, and not waited for the answer.
-        _ = await broker.groups.request(group: group) { coordinator, token, _ in
+        _ = await broker.groups.request(key: group) { coordinator, token, _ in
             coordinator.awaitCommits(of: group, token: token)
         }
         // Another may coordinate the group by now, and have later commits.
-        guard await broker.groups.confirmsLead(group: group) else { return nil }
-        return await broker.groups.read(group: group) { coordinator in
+        guard await broker.groups.confirmsLead(key: group) else { return nil }
+        return await broker.groups.read(key: group) { coordinator in
             guard var topics = requested else {
                 return coordinator.committedOffsets(group: group).map { topic, partitions in
                     TopicOffsets(

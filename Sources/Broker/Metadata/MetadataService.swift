@@ -12,7 +12,7 @@ import WriteAheadLog
 /// it does not, and lets the node follow what is committed.
 ///
 /// Group 0 is the partition `__chronik_metadata`-0. Only committed records change the image.
-actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
+actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
     static let partitionID = TopicPartition(
         topic: InternalTopic.clusterMetadata.rawValue,
         partition: 0
@@ -22,6 +22,7 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
     static let pause = Int64.milliseconds(20)
 
     nonisolated let loop: EventLoop
+    nonisolated let replicatedLog: ReplicatedLog
 
     private let shard: PartitionShard
     private let wal: GroupCommitWAL
@@ -61,9 +62,6 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
     var newDirectories: [Int32: KafkaUUID] = [:]
     private let acknowledgement: MetadataAcknowledgement
     private let early: EarlyAcknowledgements
-    let snapshotRecords: Int64
-    /// Where the log has to end for a snapshot to be tried again; `nil` while one is written.
-    var nextSnapshot: Int64? = 0
 
     private struct Waiting {
         let isOver: (DecisionPipeline, _ end: Int64) -> Bool
@@ -89,7 +87,10 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
         self.wal = wal
         self.incarnation = incarnation
         self.isNew = isNew
-        self.snapshotRecords = snapshotRecords
+        replicatedLog = ReplicatedLog(
+            shard: shard,
+            snapshots: SnapshotPolicy(leastRecords: snapshotRecords)
+        )
         self.acknowledgement = acknowledgement
         self.early = early
         nodeID = settings.nodeID
@@ -121,9 +122,7 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
             beginning: beginning,
             votedUpTo: votedUpTo,
             recovered: recovered,
-            prepare: { [weak self] partition, replayed in
-                self?.onLoop { $0.load(replayed, partition) }
-            }
+            state: self
         )
         partition = try await shard.start(start)
         // Without metadata no topic is deleted to make room.
@@ -150,52 +149,40 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
 
     // MARK: Following the log
 
-    private func load(_ batches: [RecordBatch], _ partition: Partition) {
-        self.partition = partition
-        // Whoever is told of a topic may ask another node for it next.
-        partition.replica.tellsCommitsAtOnce = true
-        startOver(batches)
-        partition.observer = self
-    }
+    nonisolated func makeLoader() -> any StateLoader { MetadataLoader(for: self) }
 
-    nonisolated func batchCommitted(_ batch: RecordBatch) { onLoop { $0.replay(batch) } }
+    nonisolated func replay(_ batch: CommittedBatch) { onLoop { $0.apply(batch) } }
 
-    nonisolated func logReplaced(with batches: [RecordBatch]) { onLoop { $0.startOver(batches) } }
-
-    nonisolated func leadershipChanged(of partition: Partition, to epoch: Int32?) {
-        onLoop { $0.leadershipChanged(epoch) }
-    }
+    nonisolated func leadershipChanged(to epoch: Int32?) { onLoop { $0.leadershipChanged(epoch) } }
 
     nonisolated func membershipChanged(to membership: Membership) {
         onLoop { $0.votersListener?(GroupMembers(membership).voters) }
     }
 
-    private func replay(_ batch: RecordBatch) {
+    private func apply(_ committed: CommittedBatch) {
         if untold == nil {
             untold = pipeline.committed
             loop.execute { [weak self] in self?.onLoop { $0.tellApplied() } }
         }
         let level = pipeline.committed.featureLevel
-        pipeline.replay(Self.records(of: batch))
+        pipeline.replay(committed.metadataRecords)
         checkFeatureLevel(since: level)
-        reportLost(early.committed(batch))
-        if isSnapshotDue {
-            Task.immediate(executorPreference: loop) { await self.writeSnapshot() }
+        reportLost(early.committed(committed.batch))
+        let image = pipeline.committed
+        replicatedLog.snapshotIfDue(stateRecords: image.partitionCount + image.brokers.count) {
+            await self.writeSnapshot()
         }
     }
 
-    /// This is the whole log; another may have been followed before.
-    private func startOver(_ batches: [RecordBatch]) {
+    /// The image of the whole log; another log may have been followed before.
+    func startOver(with image: MetadataImage) {
+        partition = replicatedLog.partition
+        // Whoever is told of a topic may ask another node for it next.
+        partition?.replica.tellsCommitsAtOnce = true
         if pipeline.isLeading { leadershipChanged(nil) }
         tellApplied()
         let before = pipeline.committed
-        do throws(MetadataSnapshotError) {
-            pipeline.restore(try MetadataImage(log: batches.lazy.flatMap(Self.records)))
-        } catch .malformed(.unsupportedVersion) {
-            fatalError("the snapshot of the metadata is of a later version; upgrade this node")
-        } catch {
-            fatalError("the snapshot the metadata's log begins with: \(error)")
-        }
+        pipeline.restore(image)
         checkFeatureLevel(since: before.featureLevel)
         reportLost(early.replaced(below: appliedEnd))
         tell(changesSince: before)
@@ -209,23 +196,6 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
                 + " a majority had them",
             ["count": "\(count)"]
         )
-    }
-
-    private static func records(of batch: RecordBatch) -> [MetadataRecord] {
-        guard let records = try? batch.records() else {
-            preconditionFailure("the metadata batch at \(batch.baseOffset) cannot be read")
-        }
-        return records.compactMap { record in
-            guard let value = record.value else { return nil }
-            guard let change = try? MetadataRecord(decoding: value) else {
-                // Says so in release builds too.
-                fatalError(
-                    "the metadata record at \(record.offset) is of a later version;"
-                        + " upgrade this node"
-                )
-            }
-            return change
-        }
     }
 
     /// Tells of all that was applied since it was last told: once for a whole turn of the loop,
@@ -257,7 +227,7 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
         onLeading?(epoch != nil)
     }
 
-    var appliedEnd: Int64 { partition?.log.logEndOffset.rawValue ?? 0 }
+    var appliedEnd: Int64 { replicatedLog.end }
 
     private func resumeWaiting(end: Int64) {
         guard !waiting.isEmpty else { return }
@@ -438,27 +408,18 @@ actor MetadataService: LoopActor, MetadataStore, PartitionObserver {
         guard let partition else { preconditionFailure("a decision without a log") }
         var builder = RecordBatchBuilder(baseTimestamp: clock.wallMilliseconds)
         for record in pending.records { builder.append(key: nil, value: record.encoded()) }
-        let wait = ProduceWait(
-            count: 1,
-            deadline: clock.monotonicNanoseconds + Self.patience
-        )
-        partition.append(
-            builder.finish(),
-            maxBytes: partition.configuration.maxMessageBytes,
+        let append = replicatedLog.append(
+            [builder.finish()],
             until: point,
-            to: wait,
-            slot: 0
+            timeoutMilliseconds: Int32(Self.patience / 1_000_000)
         )
-        if wait.isDone, wait.results[0].error != .none {
+        if let refusal = append.result, refusal.error != .none {
             pipeline.withdraw(pending)
             // Its leadership goes to another: nothing was appended.
-            if wait.results[0].error == .notLeaderOrFollower {
-                return (.notLeading(problem(wait.results[0])), -1)
-            }
-            return (.refused(problem(wait.results[0])), -1)
+            if refusal.error == .notLeaderOrFollower { return (.notLeading(problem(refusal)), -1) }
+            return (.refused(problem(refusal)), -1)
         }
-        await wait.wait()
-        let result = wait.results[0]
+        let result = await append.wait()
         guard result.error != .none else { return (nil, result.baseOffset) }
         return (partition.hasFailed ? .refused(problem(result)) : .unknown(problem(result)), -1)
     }

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -113,7 +114,9 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private func forgetOffsets(of deleted: [MetadataImage.Topic]) {
         guard !deleted.isEmpty else { return }
         Task.immediate(executorPreference: loop) { [groups] in
-            for topic in deleted { await groups.topicDeleted(topic.name, id: topic.id) }
+            for topic in deleted {
+                await groups.broadcast { $0.topicDeleted(topic.name, id: topic.id, now: $1) }
+            }
         }
     }
 
@@ -361,10 +364,13 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 beginning: beginning,
                 recovered: remembered
             )
-            if topic.name == InternalTopic.consumerOffsets.rawValue {
-                start.prepare = groups.prepare(partition: id.partition, on: shard(of: groupID).loop)
-            }
             starting = remembered.map { (groupID, $0.oldestFile) }
+            if topic.name == InternalTopic.consumerOffsets.rawValue {
+                start.state = await groups.makeState(
+                    partition: id.partition,
+                    on: shard(of: groupID).loop
+                )
+            }
             _ = try await shard(of: groupID).start(start)
             starting = nil
             reclaimer.unpin(groupID)

@@ -27,9 +27,7 @@ final class Partition: @unchecked Sendable {
     var cleanerProgress = CleanerProgress()
 
     /// The offset the next batch gets; ahead of the log's end by what is not yet committed.
-    private var nextOffset: Int64
-    /// Whether this replica leads, and everything that it has appended is applied.
-    var isDrained: Bool { leaderEpoch != nil && nextOffset == log.logEndOffset.rawValue }
+    private(set) var nextOffset: Int64
     /// The term this replica leads in; `nil` while it does not lead.
     private(set) var leaderEpoch: Int32?
     private(set) var hasFailed = false
@@ -43,12 +41,6 @@ final class Partition: @unchecked Sendable {
     private var isSwept = false
     private var fetchSignals: [FetchSignal] = []
     private let events: PartitionEvents
-
-    /// Replays the log; not kept alive by the partition.
-    var observer: (any PartitionObserver)? {
-        get { stateMachine.observer }
-        set { stateMachine.observer = newValue }
-    }
 
     init(
         id: TopicPartition,
@@ -288,10 +280,10 @@ final class Partition: @unchecked Sendable {
         announceLeadership()
     }
 
-    /// The observer comes first: its state is ready before requests are directed here.
+    /// The replicated state comes first: it is ready before requests are directed here.
     private func announceLeadership() {
         let epoch = leaderEpoch
-        observer?.leadershipChanged(of: self, to: epoch)
+        stateMachine.replicatedLog?.leadershipChanged(to: epoch)
         events.leadershipChanged(of: self, to: epoch)
     }
 
@@ -421,7 +413,7 @@ extension Partition: ReplicaDelegate {
 
     func replica(_ replica: PartitionReplica, membershipChangedTo membership: Membership) {
         updateDemand()
-        observer?.membershipChanged(to: membership)
+        stateMachine.replicatedLog?.membershipChanged(to: membership)
     }
 
     func replica(_ replica: PartitionReplica, persistedThrough index: LogIndex) {

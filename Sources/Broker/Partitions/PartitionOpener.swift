@@ -8,8 +8,8 @@ import WriteAheadLog
 struct OpenedPartition: Sendable {
     let directory: ClaimedDirectory
     let log: PartitionLog
-    /// What the segments hold, for a partition that is loaded from its start.
-    var batches: [RecordBatch] = []
+    /// Has replayed the segments, for a partition with a ``ReplicatedState``.
+    var loader: (any StateLoader)?
 }
 
 /// Opens a partition's directory on the workers, and moves what cannot be used to the quarantine.
@@ -128,18 +128,15 @@ struct PartitionOpener: Sendable {
         let log = try await onWriter { [cache] in
             try PartitionLog.open(directory: directory, configuration: configuration, cache: cache)
         }
-        var opened = OpenedPartition(directory: directory, log: log)
-        guard start.prepare != nil, !log.replay.isEmpty else { return opened }
-        let read: Result<[RecordBatch], any Error> = await environment.coldReader.run {
-            [replay = log.replay] in
-            Result {
-                var batches: [RecordBatch] = []
-                try replay.forEachBatch { batches.append($0) }
-                return batches
+        let loader = start.state?.makeLoader()
+        if let loader, !log.replay.isEmpty {
+            let read: Result<Void, any Error> = await environment.coldReader.run {
+                [replay = log.replay] in
+                Result { try replay.forEachBatch { loader.replay(CommittedBatch($0)) } }
             }
+            try read.get()
         }
-        opened.batches = try read.get()
-        return opened
+        return OpenedPartition(directory: directory, log: log, loader: loader)
     }
 
     private func onWriter<T: Sendable>(

@@ -161,7 +161,7 @@ actor PartitionShard: LoopActor {
                 shard: self
             )
         )
-        // From here to `prepare` nothing may be waited for: a replica that is started applies what
+        // From here to `attach` nothing may be waited for: a replica that is started applies what
         // comes, and those that follow its log must not miss any of it.
         stateMachine.begin()
         let replica = try manager.start(
@@ -188,7 +188,10 @@ actor PartitionShard: LoopActor {
         partitions[start.id] = partition
         flusher.follow(partition)
         reportDamageAtStart(of: partition)
-        start.prepare?(partition, opened.batches)
+        if let state = start.state, let loader = opened.loader {
+            stateMachine.replicatedLog = state.replicatedLog
+            state.replicatedLog.attach(partition, to: state, loader: loader)
+        }
         if replica.isAlone {
             replica.campaign()
         } else if isFirstFounder(start) {

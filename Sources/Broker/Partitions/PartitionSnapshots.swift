@@ -78,8 +78,8 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
         self.stateMachine = stateMachine
         self.place = place
         limiter = LogLimiter(every: .seconds(10), clock: place.loop.clock)
-        // An observer reads all of the new log at once, so no part of it may be unchecked.
-        let keepsPrefix = !stateMachine.wantsWholeSnapshots && stateMachine.observer == nil
+        // A replicated state is loaded from all of the new log, so no part of it may be unchecked.
+        let keepsPrefix = !stateMachine.wantsWholeSnapshots && stateMachine.replicatedLog == nil
         intake = LogSnapshotIntake(
             directory: place.directory,
             raftIndex: metadata.index.rawValue,
@@ -115,23 +115,25 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     func install(_ completion: @escaping @Sendable (Result<Void, any Error>) -> Void) {
         // A flush under way ends before; none begins until the log is the new one.
         stateMachine.log.beginReplacing()
-        let isFollowed = stateMachine.observer != nil
+        let loader = stateMachine.replicatedLog?.makeLoader()
         place.writer.execute { [self] in
             let result = Result {
-                var batches: [RecordBatch] = []
                 // Before, for afterwards there is no way back.
                 do {
-                    if isFollowed { try intake.replay().forEachBatch { batches.append($0) } }
+                    if let loader {
+                        try intake.replay().forEachBatch { loader.replay(CommittedBatch($0)) }
+                    }
                 } catch let damage as SegmentDamage where damage.isReadError {
                     // The replica tries again after a FileError, and fails after any other.
                     throw FileError(.inputOutput, operation: "read", path: damage.path)
                 }
-                return (try intake.install(), batches)
+                return try intake.install()
             }
             place.loop.execute { [self] in
                 switch result {
-                case .success(let (replacement, batches)):
-                    stateMachine.restored(to: replacement, batches)
+                case .success(let replacement):
+                    stateMachine.restored(to: replacement)
+                    loader?.install()
                     completion(.success(()))
                 case .failure(let error):
                     stateMachine.log.finishReplacing(with: nil)

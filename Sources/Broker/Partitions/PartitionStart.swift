@@ -15,9 +15,8 @@ struct PartitionStart: Sendable {
     var votedUpTo = Term.zero
     /// What the WAL remembered of the group.
     var recovered: RecoveredGroup?
-    /// Called on the shard's loop before the replica campaigns, with what the segments hold; sets the
-    /// partition's observer.
-    var prepare: (@Sendable (Partition, [RecordBatch]) -> Void)?
+    /// For an internal topic: loaded from the segments before the replica campaigns.
+    var state: (any ReplicatedState)?
 }
 
 /// A partition's files are damaged or missing, and no other replica can refill it.

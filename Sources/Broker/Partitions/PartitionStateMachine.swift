@@ -13,7 +13,8 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     // Unchecked: confined to the loop of its partition.
     let log: PartitionLog
     private(set) var lastApplied: LogIndex
-    weak var observer: (any PartitionObserver)?
+    /// For an internal topic.
+    weak var replicatedLog: ReplicatedLog?
 
     /// What was kept of the log for a snapshot did not fit: the next comes whole.
     var wantsWholeSnapshots = false
@@ -53,7 +54,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
                 "batch at offset \(batch.baseOffset) committed after \(log.logEndOffset)"
             )
             log.append(batch: batch, raftIndex: index, term: epoch, now: clock.wallMilliseconds)
-            observer?.batchCommitted(batch)
+            replicatedLog?.committed(batch)
             return ByteSlice()
         }
         switch PartitionCommand(decoding: payload) {
@@ -86,11 +87,10 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         PartitionSnapshotSink(self, metadata, place)
     }
 
-    func restored(to replacement: LogReplacement, _ batches: [RecordBatch]) {
+    func restored(to replacement: LogReplacement) {
         wantsWholeSnapshots = false
         log.finishReplacing(with: replacement)
         begin()
-        observer?.logReplaced(with: batches)
     }
 }
 

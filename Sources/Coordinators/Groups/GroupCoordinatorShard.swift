@@ -1,4 +1,5 @@
 import Bytes
+package import ClusterMetadata
 package import KafkaMessages
 package import KafkaProtocol
 
@@ -28,14 +29,15 @@ package struct GroupSettings: Sendable {
 /// in ``GroupEffects``. Deadlines are in milliseconds of a clock that only goes forward, what goes
 /// into the log in milliseconds since 1970. Offsets change only by replay of what is committed; a
 /// reply that promises something is given only after the write it depends on.
-package final class GroupCoordinatorShard {
+package final class GroupCoordinatorShard: CoordinatorShard {
+    package typealias Reply = GroupReply
+    package typealias Action = Never
+
     let settings: GroupSettings
     private(set) var groups: [String: Group] = [:]
     let earliest = EarliestDeadline()
     let memory = MemberMemory()
-    /// Called when a write is committed or has failed.
-    private var writesUnderWay: [UInt64: (ErrorCode, inout GroupEffects, Int64) -> Void] = [:]
-    private var nextWrite: UInt64 = 1
+    let writes = PendingWrites<Reply, Action>()
     var commitsUnderWay = CommitsUnderWay()
     private let memberSuffix: () -> String
     let wallMilliseconds: () -> Int64
@@ -86,18 +88,12 @@ package final class GroupCoordinatorShard {
         _ effects: inout GroupEffects,
         then finish: @escaping (ErrorCode, inout GroupEffects, Int64) -> Void
     ) -> UInt64 {
-        let id = nextWrite
-        nextWrite += 1
-        writesUnderWay[id] = finish
-        effects.writes.append(GroupEffects.Write(id: id, records: records))
-        return id
+        writes.add(records, to: &effects, then: finish)
     }
 
     /// A write is committed (`.none`), or it failed.
     package func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Int64) -> GroupEffects {
-        var effects = GroupEffects()
-        writesUnderWay.removeValue(forKey: id)?(Self.translated(code), &effects, now)
-        return effects
+        writes.finish(id, Self.translated(code), now: now)
     }
 
     /// What a client of the coordinator makes of a failure to append.
@@ -116,7 +112,7 @@ package final class GroupCoordinatorShard {
     ///
     /// Offsets always; members only while another node leads, because a live group is ahead of
     /// its log.
-    package func replay(_ record: CoordinatorRecord, isLoading: Bool) {
+    package func replay(_ record: CoordinatorRecord, from origin: RecordOrigin, isLoading: Bool) {
         guard let record = try? GroupRecords.decode(record) else {
             unknownRecords += 1
             return
@@ -143,6 +139,8 @@ package final class GroupCoordinatorShard {
         case .unknown: unknownRecords += 1
         }
     }
+
+    package func replay(_ marker: TransactionMarker) {}
 
     private func forgetMembership(of group: Group) {
         for member in group.members { group.remove(member.id) }
@@ -187,9 +185,11 @@ package final class GroupCoordinatorShard {
     }
 
     /// When an offset was last committed, in milliseconds since 1970.
-    package var newestCommit: Int64? {
+    package var newestTimestamp: Int64? {
         groups.values.lazy.flatMap(\.offsets.values).flatMap(\.values).map(\.commitTimestamp).max()
     }
+
+    package var snapshotKeys: [String] { groups.keys.sorted() }
 
     /// What the log says of a group, in as few records as there can be.
     package func records(of id: String) -> [CoordinatorRecord] {
@@ -208,10 +208,11 @@ package final class GroupCoordinatorShard {
     // MARK: Leadership
 
     /// This node coordinates from now on: members get a whole session to report to it.
-    package func lead(now: Int64) {
+    package func lead(epoch: Int32, now: Int64) -> GroupEffects {
         for group in groups.values {
             group.updateAll { $0.sessionDeadline = now + $0.sessionTimeout }
         }
+        return GroupEffects()
     }
 
     /// Gives up: whoever waits is told to look for the coordinator again, and what is not in the
@@ -241,9 +242,7 @@ package final class GroupCoordinatorShard {
             kept.committed = group.committed
             if let value = group.committed { load(value, into: kept) }
         }
-        let writes = writesUnderWay.sorted { $0.key < $1.key }
-        writesUnderWay = [:]
-        for (_, finish) in writes { finish(.notCoordinator, &effects, 0) }
+        writes.failAll(with: .notCoordinator, into: &effects)
         return effects
     }
 
@@ -371,6 +370,10 @@ package final class GroupCoordinatorShard {
             _ = write(records, &effects) { _, _, _ in }
         }
         return effects
+    }
+
+    package func removeExpired(image: MetadataImage, now: Int64) -> GroupEffects {
+        expireOffsets { topic, id in image.topic(topic)?.id == id }
     }
 
     // MARK: Descriptions

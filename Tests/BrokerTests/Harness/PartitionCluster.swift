@@ -123,7 +123,7 @@ final class PartitionNode: @unchecked Sendable {
     private(set) var leaders: LeaderTable
     private(set) var partition: Partition?
     private(set) var startError: (any Error)?
-    private(set) var coordinators: CoordinatorLoop?
+    private(set) var coordinators: CoordinatorRuntime<GroupDriver>?
     private(set) var snapshotLimits: SnapshotLimits?
     private var wal: GroupCommitWAL?
     private var recovered: RecoveredGroups?
@@ -181,10 +181,9 @@ final class PartitionNode: @unchecked Sendable {
             let shard = PartitionShard(loop: loop, environment: environment)
             self.shard = shard
             if cluster.partition.topic == InternalTopic.consumerOffsets.rawValue {
-                coordinators = CoordinatorLoop(
-                    loop: loop,
+                coordinators = CoordinatorRuntime(
+                    GroupDriver(settings: GroupSettings()),
                     shard: shard,
-                    settings: GroupSettings(),
                     published: PublishedImage(),
                     generator: platform.makeGenerator()
                 )
@@ -205,7 +204,7 @@ final class PartitionNode: @unchecked Sendable {
     }
 
     func beginPartition() throws {
-        var start = PartitionStart(
+        let start = PartitionStart(
             id: cluster.partition,
             topicID: KafkaUUID(high: 1, low: 2),
             groupID: PartitionCluster.group,
@@ -215,14 +214,10 @@ final class PartitionNode: @unchecked Sendable {
             beginning: beginning,
             recovered: try takeRecovered()
         )
-        if let coordinators {
-            start.prepare = { partition, batches in
-                coordinators.assumeIsolated { $0.follow(partition, batches) }
-            }
-        }
         let shard = try #require(shard)
-        let started = start
         Task(executorPreference: shard.loop) { [self] in
+            var started = start
+            started.state = await coordinators?.makeState(partition: start.id.partition)
             do { partition = try await shard.start(started) } catch { startError = error }
             await shard.startSweeping()
         }

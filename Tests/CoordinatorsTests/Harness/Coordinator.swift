@@ -16,7 +16,7 @@ final class Coordinator {
     var commitsAtOnce = true
     private(set) var log: [CoordinatorRecord] = []
     private(set) var isLeading = true
-    private(set) var underWay: [GroupEffects.Write] = []
+    private(set) var underWay: [CoordinatorWrite] = []
     private var replies: [ReplyToken: GroupReply] = [:]
     private var unanswered: Set<ReplyToken> = []
     private var nextToken: UInt64 = 1
@@ -67,7 +67,11 @@ final class Coordinator {
         underWay = []
         for record in writes.flatMap(\.records) {
             log.append(record)
-            shard.replay(record, isLoading: !isLeading)
+            shard.replay(
+                record,
+                from: RecordOrigin(offset: Int64(log.count - 1)),
+                isLoading: !isLeading
+            )
         }
         for write in writes { take(shard.appendFinished(write.id, .none, now: now)) }
     }
@@ -93,8 +97,8 @@ final class Coordinator {
     /// What another node makes of the log.
     func replayed() -> GroupCoordinatorShard {
         let other = makeShard()
-        for record in log {
-            other.replay(record, isLoading: true)
+        for (offset, record) in log.enumerated() {
+            other.replay(record, from: RecordOrigin(offset: Int64(offset)), isLoading: true)
         }
         return other
     }
@@ -108,7 +112,7 @@ final class Coordinator {
 
     func lead() {
         isLeading = true
-        shard.lead(now: now)
+        take(shard.lead(epoch: 1, now: now))
     }
 
     func loseLead() {
@@ -120,7 +124,7 @@ final class Coordinator {
     func follow(_ records: [CoordinatorRecord]) {
         for record in records {
             log.append(record)
-            shard.replay(record, isLoading: true)
+            shard.replay(record, from: RecordOrigin(offset: Int64(log.count - 1)), isLoading: true)
         }
     }
 

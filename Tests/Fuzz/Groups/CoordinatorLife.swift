@@ -19,7 +19,7 @@ final class CoordinatorLife {
     }
     private var nextToken: UInt64 = 1
     private var waiting: [ReplyToken: Encoder] = [:]
-    private var writes: [GroupEffects.Write] = []
+    private var writes: [CoordinatorWrite] = []
     private var log: [CoordinatorRecord] = []
     private var strings = RequestStrings()
 
@@ -100,9 +100,9 @@ final class CoordinatorLife {
         let fails = flags & 3 == 3
         let write = writes.remove(at: fails ? Int(flags >> 2) % writes.count : 0)
         if !fails {
-            log += write.records
             for record in write.records {
-                shard.replay(record, isLoading: false)
+                shard.replay(record, from: RecordOrigin(offset: Int64(log.count)), isLoading: false)
+                log.append(record)
             }
         }
         carryOut(shard.appendFinished(write.id, fails ? .messageTooLarge : .none, now: now))
@@ -115,8 +115,8 @@ final class CoordinatorLife {
             wallMilliseconds: { [now] in now },
             memberSuffix: { "" }
         )
-        for record in log {
-            next.replay(record, isLoading: true)
+        for (offset, record) in log.enumerated() {
+            next.replay(record, from: RecordOrigin(offset: Int64(offset)), isLoading: true)
         }
         require(next.unknownRecords == 0, "\(next.unknownRecords) records of the log are unknown")
         for group in shard.list() {

@@ -1,0 +1,55 @@
+import ClusterMetadata
+import Coordinators
+import Platform
+
+typealias GroupService = CoordinatorService<GroupDriver>
+
+/// Runs the group coordinator on the partitions of `__consumer_offsets`.
+struct GroupDriver: CoordinatorDriver {
+    static let topic = InternalTopic.consumerOffsets
+
+    let settings: GroupSettings
+    let retentionInterval = Int64.seconds(600)
+
+    var snapshots: SnapshotPolicy {
+        SnapshotPolicy(leastRecords: settings.snapshotRecords, keptRecords: settings.keptRecords)
+    }
+
+    func makeShard(
+        partition: Int32,
+        clock: any Clock,
+        generator: SeededGenerator
+    ) -> GroupCoordinatorShard {
+        var generator = generator
+        return GroupCoordinatorShard(
+            settings: settings,
+            wallMilliseconds: { clock.wallMilliseconds },
+            memberSuffix: { Self.memberSuffix(&generator) }
+        )
+    }
+
+    func perform(_ action: Never, for leader: CoordinatorLeader<Self>) async {}
+
+    func clientDisconnected(
+        _ token: ReplyToken,
+        key: String,
+        in shard: GroupCoordinatorShard,
+        now: Int64
+    ) -> GroupEffects {
+        shard.clientIsGone(token, group: key, now: now)
+    }
+
+    /// 128 random bits, written like a UUID.
+    private static func memberSuffix(_ generator: inout SeededGenerator) -> String {
+        let digits = [generator.next(), generator.next()].map { number in
+            let text = String(number, radix: 16)
+            return String(repeating: "0", count: 16 - text.count) + text
+        }.joined()
+        var text = ""
+        for (place, digit) in digits.enumerated() {
+            if [8, 12, 16, 20].contains(place) { text += "-" }
+            text.append(digit)
+        }
+        return text
+    }
+}

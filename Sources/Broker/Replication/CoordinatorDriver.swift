@@ -1,0 +1,51 @@
+import ClusterMetadata
+import Coordinators
+import Platform
+
+/// What one kind of coordinator needs beyond its pure ``CoordinatorShard``.
+protocol CoordinatorDriver: Sendable {
+    associatedtype Shard: CoordinatorShard
+
+    static var topic: InternalTopic { get }
+    var snapshots: SnapshotPolicy { get }
+    /// Nanoseconds between two calls of ``CoordinatorShard/removeExpired(image:now:)``.
+    var retentionInterval: Int64 { get }
+
+    func makeShard(partition: Int32, clock: any Clock, generator: SeededGenerator) -> Shard
+
+    /// Carries out a shard's action, in a task of its own on the shard's loop.
+    func perform(_ action: Shard.Action, for leader: CoordinatorLeader<Self>) async
+
+    /// The connection of a request that still waits for its reply has closed.
+    func clientDisconnected(
+        _ token: ReplyToken,
+        key: String,
+        in shard: Shard,
+        now: Int64
+    ) -> Shard.Effects
+}
+
+extension CoordinatorDriver {
+    func clientDisconnected(
+        _ token: ReplyToken,
+        key: String,
+        in shard: Shard,
+        now: Int64
+    ) -> Shard.Effects { Shard.Effects() }
+}
+
+/// A shard for as long as this node leads its partition in one term; usable from any task.
+struct CoordinatorLeader<Driver: CoordinatorDriver>: Sendable {
+    let runtime: CoordinatorRuntime<Driver>
+    let partition: Int32
+    let epoch: Int32
+
+    var loop: EventLoop { runtime.loop }
+
+    func isCurrent() async -> Bool { await runtime.leads(partition, in: epoch) }
+
+    /// Does nothing once the term's leadership has ended.
+    func run(_ body: @Sendable (Driver.Shard, _ now: Int64) -> Driver.Shard.Effects) async {
+        await runtime.run(partition, in: epoch, body)
+    }
+}

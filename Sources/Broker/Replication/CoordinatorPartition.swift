@@ -1,0 +1,208 @@
+import Coordinators
+import KafkaProtocol
+import Platform
+import RaftRuntime
+
+/// One partition of a coordinator's topic: gives the pure shard its log, its clock, and the requests
+/// that wait for it.
+///
+/// Every replica replays the log, so one that comes to lead has the state at once.
+///
+/// | the replica | requests |
+/// |---|---|
+/// | follows | refused: not the coordinator |
+/// | was elected | refused: it is loading |
+/// | has applied all that earlier leaders committed | served |
+final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @unchecked Sendable {
+    // Unchecked: confined to the runtime's loop.
+    typealias Shard = Driver.Shard
+
+    /// Deadlines are kept that much late at most, so that many cost one call.
+    private static var leastDelay: Int64 { .milliseconds(50) }
+
+    let index: Int32
+    let replicatedLog: ReplicatedLog
+    private weak var runtime: CoordinatorRuntime<Driver>?
+    private let driver: Driver
+    private var generator: SeededGenerator
+    private let loop: EventLoop
+    /// `nil` until the log is loaded.
+    private var shard: Shard?
+    /// `nil` unless this node leads.
+    private var writer: CoordinatorWriter?
+    private var waiting: [ReplyToken: UnsafeContinuation<Shard.Reply?, Never>] = [:]
+    private var nextToken: UInt64 = 1
+    private var deadlineTimer: LoopTimer?
+
+    init(index: Int32, runtime: CoordinatorRuntime<Driver>, generator: SeededGenerator) {
+        self.index = index
+        self.runtime = runtime
+        self.generator = generator
+        driver = runtime.driver
+        loop = runtime.loop
+        replicatedLog = ReplicatedLog(
+            shard: runtime.partitionShard,
+            snapshots: runtime.driver.snapshots
+        )
+    }
+
+    /// The term in which this node serves requests.
+    var epoch: Int32? { writer?.epoch }
+
+    var ledShard: Shard? { writer == nil ? nil : shard }
+
+    /// It leads, or will once everything of earlier leaders is replayed.
+    var isElected: Bool {
+        guard let partition = replicatedLog.partition, !partition.hasFailed else { return false }
+        return partition.replica.info.isLeader
+    }
+
+    private var now: Int64 { loop.clock.monotonicNanoseconds / 1_000_000 }
+
+    // MARK: The log
+
+    private struct Loader: StateLoader, @unchecked Sendable {
+        // Unchecked: the shard belongs to one worker until `install` hands it to the loop.
+        let shard: Shard
+        let owner: CoordinatorPartition
+
+        func replay(_ batch: CommittedBatch) { shard.replay(batch, isLoading: true) }
+
+        func install() { owner.install(shard) }
+    }
+
+    func makeLoader() -> any StateLoader {
+        let own = SeededGenerator(seed: generator.next())
+        let shard = driver.makeShard(partition: index, clock: loop.clock, generator: own)
+        return Loader(shard: shard, owner: self)
+    }
+
+    private func install(_ loaded: Shard) {
+        if shard != nil { CoverageMark.coordinatorStartedOver.hit() }
+        unload()
+        shard = loaded
+        runtime?.onLoop { $0.add(self) }
+    }
+
+    func replay(_ batch: CommittedBatch) {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .followersDoNotReplay && writer == nil { return }
+        #endif
+        shard?.replay(batch, isLoading: writer == nil)
+    }
+
+    func leadershipChanged(to epoch: Int32?) {
+        if epoch != self.epoch { unload() }
+        if replicatedLog.partition?.isRemoved == true { runtime?.onLoop { $0.remove(self) } }
+        guard let epoch, writer == nil else { return }
+        CoverageMark.coordinatorLoaded.hit()
+        writer = CoordinatorWriter(log: replicatedLog, epoch: epoch, clock: loop.clock)
+        run { $0.lead(epoch: epoch, now: $1) }
+    }
+
+    private func unload() {
+        guard let shard, let writer else { return }
+        CoverageMark.coordinatorUnloaded.hit()
+        self.writer = nil
+        writer.close()
+        deadlineTimer?.cancel()
+        deadlineTimer = nil
+        reply(shard.unload())
+        let unanswered = waiting.sorted { $0.key.rawValue < $1.key.rawValue }
+        waiting = [:]
+        for (_, continuation) in unanswered { continuation.resume(returning: nil) }
+    }
+
+    // MARK: Requests
+
+    /// Waits for the shard's reply; `nil` unless this node leads until then.
+    func request(
+        from client: (connection: ClientConnection, key: String)?,
+        _ body: (Shard, ReplyToken, _ now: Int64) -> Shard.Effects
+    ) async -> Shard.Reply? {
+        guard writer != nil else { return nil }
+        let token = ReplyToken(nextToken)
+        nextToken += 1
+        let watch = client.map { [driver] connection, key in
+            connection.onEnd { [self] in
+                loop.execute {
+                    self.run { driver.clientDisconnected(token, key: key, in: $0, now: $1) }
+                }
+            }
+        }
+        defer { if let watch { client?.connection.forget(watch) } }
+        return await withUnsafeContinuation { continuation in
+            waiting[token] = continuation
+            run { body($0, token, $1) }
+        }
+    }
+
+    /// Calls the shard if this node leads, and carries out the effects.
+    func run(_ body: (Shard, _ now: Int64) -> Shard.Effects) {
+        guard let shard, let writer else { return }
+        let effects = body(shard, now)
+        reply(effects)
+        for write in effects.writes {
+            Task.immediate(executorPreference: loop) { await self.append(write, with: writer) }
+        }
+        for action in effects.actions {
+            guard let runtime else { break }
+            let leader = CoordinatorLeader(runtime: runtime, partition: index, epoch: writer.epoch)
+            Task(executorPreference: loop) { await self.driver.perform(action, for: leader) }
+        }
+        scheduleDeadline()
+    }
+
+    private func reply(_ effects: Shard.Effects) {
+        for (token, reply) in effects.replies {
+            waiting.removeValue(forKey: token)?.resume(returning: reply)
+        }
+    }
+
+    private func append(_ write: CoordinatorWrite, with writer: CoordinatorWriter) async {
+        let error = await writer.append(write)
+        guard writer === self.writer, let shard else { return }
+        run { $0.appendFinished(write.id, error, now: $1) }
+        // What a later release wrote would be lost.
+        guard shard.unknownRecords == 0 else { return }
+        replicatedLog.snapshotIfDue(stateRecords: shard.recordCount) {
+            guard let shard = self.shard else { return nil }
+            return await writer.writeSnapshot(of: shard)
+        }
+    }
+
+    // MARK: Time
+
+    private func scheduleDeadline() {
+        guard let deadline = ledShard?.nextDeadline, deadline < .max else { return }
+        let now = loop.clock.monotonicNanoseconds
+        let due = max(deadline * 1_000_000, now + Self.leastDelay)
+        if let deadlineTimer, deadlineTimer.deadline <= due { return }
+        deadlineTimer?.cancel()
+        deadlineTimer = loop.schedule(after: due - now) { [weak self] in
+            self?.deadlineTimer = nil
+            self?.run { $0.expire(now: $1) }
+        }
+    }
+}
+
+extension CoordinatorShard {
+    fileprivate func replay(_ committed: CommittedBatch, isLoading: Bool) {
+        let batch = committed.batch
+        guard !batch.isControl else {
+            if let marker = TransactionMarker(batch) { replay(marker) }
+            return
+        }
+        for record in committed.records {
+            guard let key = record.key else { continue }
+            replay(
+                CoordinatorRecord(key: key, value: record.value, headers: record.headers),
+                from: RecordOrigin(
+                    offset: record.offset.rawValue,
+                    transaction: batch.isTransactional ? batch.producer : nil
+                ),
+                isLoading: isLoading
+            )
+        }
+    }
+}

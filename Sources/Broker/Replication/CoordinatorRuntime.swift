@@ -1,0 +1,134 @@
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import Platform
+
+/// The partitions of one kind of coordinator on one event loop.
+actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
+    typealias Shard = Driver.Shard
+    typealias Request = @Sendable (Shard, ReplyToken, _ now: Int64) -> Shard.Effects
+
+    nonisolated let loop: EventLoop
+    nonisolated let driver: Driver
+    nonisolated let partitionShard: PartitionShard
+
+    private let published: PublishedImage
+    private var generator: SeededGenerator
+    private var partitions: [Int32: CoordinatorPartition<Driver>] = [:]
+    private var retentionTimer: LoopTimer?
+    private var expiry = ExpiryClock()
+
+    init(
+        _ driver: Driver,
+        shard: PartitionShard,
+        published: PublishedImage,
+        generator: SeededGenerator
+    ) {
+        loop = shard.loop
+        self.driver = driver
+        partitionShard = shard
+        self.published = published
+        self.generator = generator
+    }
+
+    // MARK: Partitions
+
+    /// The state for a partition that is about to start.
+    func makeState(partition: Int32) -> any ReplicatedState {
+        CoordinatorPartition(
+            index: partition,
+            runtime: self,
+            generator: SeededGenerator(seed: generator.next())
+        )
+    }
+
+    func add(_ partition: CoordinatorPartition<Driver>) {
+        partitions[partition.index] = partition
+        if retentionTimer == nil { scheduleRetention() }
+    }
+
+    func remove(_ partition: CoordinatorPartition<Driver>) {
+        if partitions[partition.index] === partition { partitions[partition.index] = nil }
+    }
+
+    private var led: [CoordinatorPartition<Driver>] {
+        partitions.values.filter { $0.epoch != nil }.sorted { $0.index < $1.index }
+    }
+
+    // MARK: Requests
+
+    /// Hands a request to the shard and waits for the reply; `nil` unless this node leads.
+    func request(
+        partition: Int32,
+        from client: (connection: ClientConnection, key: String)? = nil,
+        _ body: Request
+    ) async -> Shard.Reply? {
+        await partitions[partition]?.request(from: client, body)
+    }
+
+    /// Why a request was not taken.
+    func refusal(partition: Int32) -> ErrorCode {
+        partitions[partition]?.isElected == true ? .coordinatorLoadInProgress : .notCoordinator
+    }
+
+    func confirmsLead(partition: Int32) async -> Bool {
+        guard let entry = partitions[partition], entry.epoch != nil else { return false }
+        return await entry.replicatedLog.partition?.confirmsLead() ?? false
+    }
+
+    /// Reads a shard; `nil` unless this node leads.
+    func read<T: Sendable>(partition: Int32, _ body: @Sendable (Shard) -> T) -> T? {
+        partitions[partition]?.ledShard.map(body)
+    }
+
+    /// Reads every shard that this node leads; `nil` while one is loading.
+    func readAll<T: Sendable>(_ body: @Sendable (Shard) -> T) -> [T]? {
+        guard partitions.values.allSatisfy({ $0.epoch != nil || !$0.isElected }) else { return nil }
+        return led.compactMap(\.ledShard).map(body)
+    }
+
+    func broadcast(_ body: @Sendable (Shard, _ now: Int64) -> Shard.Effects) {
+        for partition in led { partition.run(body) }
+    }
+
+    func leads(_ partition: Int32, in epoch: Int32) -> Bool {
+        partitions[partition]?.epoch == epoch
+    }
+
+    func run(
+        _ partition: Int32,
+        in epoch: Int32,
+        _ body: @Sendable (Shard, _ now: Int64) -> Shard.Effects
+    ) {
+        if leads(partition, in: epoch) { partitions[partition]?.run(body) }
+    }
+
+    // MARK: Retention
+
+    private func scheduleRetention() {
+        retentionTimer = loop.schedule(after: driver.retentionInterval) { [weak self] in
+            self?.onLoop { $0.removeExpired() }
+        }
+    }
+
+    private func removeExpired() {
+        scheduleRetention()
+        let led = led
+        guard !led.isEmpty else { return }
+        let newest = led.lazy.compactMap { $0.ledShard?.newestTimestamp }
+        let mayExpire = expiry.mayExpire(by: loop.clock, newest: newest.max()) {
+            partitionShard.environment.log.warning(
+                "the clock is far from where it was when a coordinator last wrote: nothing expires"
+                    + " for an hour; see that it is right",
+                ["topic": Driver.topic.rawValue]
+            )
+        }
+        guard mayExpire else { return }
+        for partition in led {
+            // One per turn: each may have very many names.
+            loop.execute { [published] in
+                partition.run { $0.removeExpired(image: published.current, now: $1) }
+            }
+        }
+    }
+}

@@ -1,0 +1,157 @@
+import Bytes
+import Coordinators
+import KafkaProtocol
+import Platform
+
+/// Appends a coordinator's records and snapshots during one term of leadership.
+///
+/// A snapshot writes the state again as the records it was made of, a part at a time. A part is
+/// appended only while every earlier write is applied, so that it undoes none. Writes that come
+/// meanwhile are held until it has been proposed, about as long as one commit takes.
+final class CoordinatorWriter: @unchecked Sendable {
+    // Unchecked: confined to the partition's loop.
+
+    private static let timeoutMilliseconds: Int32 = 5_000
+    /// What a group's deletion takes may be many records.
+    private static let writeBatchBytes = 16 << 20
+    private static let snapshotBatchBytes = 64 << 10
+    /// Bytes of a snapshot's part, unless a single name has more.
+    private static let partBytes = 256 << 10
+
+    private enum Mode {
+        case open
+        /// A part of a snapshot waits for the writes in flight.
+        case draining(UnsafeContinuation<Void, Never>?)
+        case closed
+    }
+
+    let epoch: Int32
+    private let log: ReplicatedLog
+    private let clock: any Clock
+    private var mode = Mode.open
+    private var inFlight = 0
+    private var held: [(write: CoordinatorWrite, done: UnsafeContinuation<PendingAppend?, Never>)] =
+        []
+    /// Writes that were reported as failed may still be committed below this offset.
+    private var unsettledEnd: Int64 = 0
+
+    init(log: ReplicatedLog, epoch: Int32, clock: any Clock) {
+        self.log = log
+        self.epoch = epoch
+        self.clock = clock
+    }
+
+    /// The leadership has ended.
+    func close() {
+        if case .draining(let snapshot) = mode { snapshot?.resume() }
+        mode = .closed
+        for entry in held { entry.done.resume(returning: nil) }
+        held = []
+    }
+
+    // MARK: Writes
+
+    /// Writes reach the log in the order of the calls.
+    func append(_ write: CoordinatorWrite) async -> ErrorCode {
+        let pending: PendingAppend? =
+            switch mode {
+            case .open: propose(write)
+            case .draining: await withUnsafeContinuation { held.append((write, $0)) }
+            case .closed: nil
+            }
+        guard let pending else { return .notLeaderOrFollower }
+        let error = await pending.wait().error
+        if error != .none { unsettledEnd = log.partition?.nextOffset ?? 0 }
+        inFlight -= 1
+        if inFlight == 0, case .draining(let snapshot?) = mode {
+            mode = .draining(nil)
+            snapshot.resume()
+        }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .offsetsNotAwaited { return .none }
+        #endif
+        if error != .none, write.kind == .sequential { await log.waitUntilApplied(unsettledEnd) }
+        return error
+    }
+
+    private func propose(_ write: CoordinatorWrite) -> PendingAppend {
+        inFlight += 1
+        return log.append(
+            batches(of: write.records, maxBytes: Self.writeBatchBytes),
+            timeoutMilliseconds: Self.timeoutMilliseconds
+        )
+    }
+
+    /// Records as batches, each of about `maxBytes` at most unless a single record has more.
+    private func batches(of records: [CoordinatorRecord], maxBytes: Int) -> [RecordBatch] {
+        var batches: [RecordBatch] = []
+        var rest = records[...]
+        while !rest.isEmpty {
+            var builder = RecordBatchBuilder(baseTimestamp: clock.wallMilliseconds)
+            while let record = rest.first,
+                builder.count == 0 || builder.byteCount + record.byteCount <= maxBytes
+            {
+                builder.append(
+                    key: record.key,
+                    value: record.value,
+                    headers: record.headers.map { ($0.key, $0.value) }
+                )
+                rest.removeFirst()
+            }
+            batches.append(builder.finish())
+        }
+        return batches
+    }
+
+    // MARK: Snapshots
+
+    /// - Returns: The offset from which the log says everything; `nil` if a part failed.
+    func writeSnapshot(of shard: some CoordinatorShard) async -> Int64? {
+        guard await drain() else { return nil }
+        // Not sooner: a name whose first write was in flight is known only now.
+        var keys = shard.snapshotKeys[...]
+        let start = log.end
+        while true {
+            var records: [CoordinatorRecord] = []
+            var bytes = 0
+            while bytes < Self.partBytes, let key = keys.popFirst() {
+                for record in shard.records(of: key) {
+                    bytes += record.byteCount
+                    records.append(record)
+                }
+            }
+            let part = log.append(
+                batches(of: records, maxBytes: Self.snapshotBatchBytes),
+                timeoutMilliseconds: Self.timeoutMilliseconds
+            )
+            reopen()
+            guard await part.wait().error == .none else { return nil }
+            if keys.isEmpty { break }
+            guard await drain() else { return nil }
+        }
+        CoverageMark.groupsWrittenAgain.hit()
+        return start
+    }
+
+    /// Holds new writes until ``reopen()``; false, and holding none, if earlier ones are unsettled.
+    private func drain() async -> Bool {
+        guard case .open = mode else { return false }
+        mode = .draining(nil)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .groupsNotAwaited { return true }
+        #endif
+        if inFlight > 0 { await withUnsafeContinuation { mode = .draining($0) } }
+        guard case .draining = mode else { return false }
+        guard log.end < unsettledEnd else { return true }
+        reopen()
+        return false
+    }
+
+    private func reopen() {
+        guard case .draining = mode else { return }
+        mode = .open
+        let released = held
+        held = []
+        for entry in released { entry.done.resume(returning: propose(entry.write)) }
+    }
+}

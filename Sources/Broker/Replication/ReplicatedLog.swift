@@ -1,0 +1,164 @@
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+
+/// When a log is replaced by a snapshot of its state.
+struct SnapshotPolicy: Sendable {
+    /// Records between two snapshots, at least.
+    let leastRecords: Int64
+    /// Older records that stay when the log is truncated, for tools that follow it.
+    var keptRecords: Int64 = 0
+}
+
+/// The log of a ``ReplicatedState``: follows its partition, appends to it, and truncates it.
+///
+/// A snapshot is records in the log itself. Once they are committed, the log's start moves to them:
+///
+/// | a leader ends | then |
+/// |---|---|
+/// | before the snapshot is committed | it is lost, or says nothing new |
+/// | before the log's start has moved | the next snapshot moves it |
+final class ReplicatedLog: @unchecked Sendable {
+    // Unchecked: confined to the shard's loop.
+
+    /// Records that a snapshot must save for each that it writes.
+    private static let snapshotGain: Int64 = 4
+
+    private enum Snapshotting {
+        /// Whether one is due is checked again when the log ends there.
+        case idle(until: Int64)
+        case running
+    }
+
+    private let shard: PartitionShard
+    private let policy: SnapshotPolicy
+    private weak var state: (any ReplicatedState)?
+    private(set) weak var partition: Partition?
+    private var snapshotting = Snapshotting.idle(until: 0)
+    private var waiters: [(offset: Int64, continuation: UnsafeContinuation<Void, Never>)] = []
+
+    init(shard: PartitionShard, snapshots policy: SnapshotPolicy) {
+        self.shard = shard
+        self.policy = policy
+    }
+
+    /// The offset after the last applied record.
+    var end: Int64 { partition?.log.logEndOffset.rawValue ?? 0 }
+
+    // MARK: Following
+
+    /// The partition is open, and `loader` has replayed its segments.
+    func attach(_ partition: Partition, to state: any ReplicatedState, loader: any StateLoader) {
+        self.partition = partition
+        self.state = state
+        loader.install()
+    }
+
+    func makeLoader() -> (any StateLoader)? { state?.makeLoader() }
+
+    func committed(_ batch: RecordBatch) {
+        state?.replay(CommittedBatch(batch))
+        resumeWaiters(through: end)
+    }
+
+    func leadershipChanged(to epoch: Int32?) {
+        state?.leadershipChanged(to: epoch)
+        resumeWaiters(through: .max)
+    }
+
+    func membershipChanged(to membership: Membership) { state?.membershipChanged(to: membership) }
+
+    // MARK: Writing
+
+    /// Proposes the batches now and in their order.
+    func append(
+        _ batches: [RecordBatch],
+        until point: AppendPoint = .committed,
+        timeoutMilliseconds: Int32
+    ) -> PendingAppend {
+        let pending = PendingAppend()
+        guard let partition else {
+            pending.finish([AppendResult(error: .notLeaderOrFollower)])
+            return pending
+        }
+        let items = batches.map {
+            AppendItem(partition: partition.id, groupID: partition.groupID, batch: $0)
+        }
+        shard.onLoop {
+            $0.append(
+                items,
+                until: point,
+                timeoutMilliseconds: timeoutMilliseconds,
+                done: pending.finish
+            )
+        }
+        return pending
+    }
+
+    /// Returns once the log is applied up to `offset`, or this replica has stopped leading.
+    func waitUntilApplied(_ offset: Int64) async {
+        guard end < offset, partition?.leaderEpoch != nil else { return }
+        await withUnsafeContinuation { waiters.append((offset, $0)) }
+    }
+
+    private func resumeWaiters(through offset: Int64) {
+        guard !waiters.isEmpty else { return }
+        let ready = waiters.filter { $0.offset <= offset }
+        waiters.removeAll { $0.offset <= offset }
+        for waiter in ready { waiter.continuation.resume() }
+    }
+
+    // MARK: Snapshots
+
+    /// On the leader, runs `write` in a task if the log has grown long, and then truncates it.
+    ///
+    /// - Parameters:
+    ///   - stateRecords: The size of a snapshot; seldom evaluated.
+    ///   - write: Commits a snapshot, and returns the offset from which the log says everything;
+    ///     `nil` if it failed.
+    func snapshotIfDue(
+        stateRecords: @autoclosure () -> Int,
+        write: @escaping @Sendable () async -> Int64?
+    ) {
+        guard case .idle(let until) = snapshotting, end >= until, let partition,
+            partition.leaderEpoch != nil
+        else { return }
+        let length = max(policy.leastRecords, Self.snapshotGain * Int64(stateRecords()))
+        let due = partition.log.logStartOffset.rawValue + length
+        guard end >= due else {
+            // The state may shrink meanwhile.
+            snapshotting = .idle(until: min(due, end + policy.leastRecords))
+            return
+        }
+        snapshotting = .running
+        Task.immediate(executorPreference: shard.loop) {
+            if let start = await write(), start > self.policy.keptRecords {
+                _ = await partition.deleteRecords(before: start - self.policy.keptRecords)
+            }
+            self.snapshotting = .idle(until: self.end + self.policy.leastRecords)
+        }
+    }
+}
+
+/// Batches that a ``ReplicatedLog`` has proposed.
+final class PendingAppend: @unchecked Sendable {
+    // Unchecked: confined to the shard's loop.
+
+    /// The first failure, or else the first batch's result; set at once if nothing was appended.
+    private(set) var result: AppendResult?
+    private var waiter: UnsafeContinuation<AppendResult, Never>?
+
+    @Sendable fileprivate func finish(_ results: [AppendResult]) {
+        let first =
+            results.first { $0.error != .none } ?? results.first ?? AppendResult(error: .none)
+        result = first
+        waiter?.resume(returning: first)
+    }
+
+    /// For one caller only.
+    func wait() async -> AppendResult {
+        if let result { return result }
+        return await withUnsafeContinuation { waiter = $0 }
+    }
+}

@@ -1,0 +1,66 @@
+package import ClusterMetadata
+package import KafkaProtocol
+
+/// The state of one partition of an internal topic, and the decisions on it.
+///
+/// A shard has no clock, I/O or threads: requests, times and the outcome of writes go in, and
+/// ``CoordinatorEffects`` come out. `now` and deadlines are milliseconds of a monotonic clock. Every
+/// replica replays the log; only the leader's shard is given anything else.
+package protocol CoordinatorShard: AnyObject {
+    associatedtype Reply: Sendable
+    /// Work that the shard needs done outside, such as writing transaction markers.
+    associatedtype Action: Sendable
+    typealias Effects = CoordinatorEffects<Reply, Action>
+
+    /// Takes in a committed record; `isLoading` unless this node leads.
+    ///
+    /// A new shard replays the segments on a worker thread, so this must use nothing of a loop.
+    func replay(_ record: CoordinatorRecord, from origin: RecordOrigin, isLoading: Bool)
+
+    /// Ends the transaction whose records were replayed with that producer id.
+    func replay(_ marker: TransactionMarker)
+
+    /// This node leads in that Raft term, and has replayed all that earlier leaders committed.
+    func lead(epoch: Int32, now: Int64) -> Effects
+
+    /// This node no longer leads: answers every waiting request, and keeps only what the log says.
+    func unload() -> Effects
+
+    /// A write is committed and replayed (`.none`), or failed with a produce's error code.
+    func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Int64) -> Effects
+
+    /// When to call ``expire(now:)``; `.max` for never.
+    var nextDeadline: Int64 { get }
+
+    func expire(now: Int64) -> Effects
+
+    /// The latest wall-clock time in the state, to tell whether the clock can be trusted.
+    var newestTimestamp: Int64? { get }
+
+    /// Removes what has outlived its retention; called periodically while the clock is plausible.
+    func removeExpired(image: MetadataImage, now: Int64) -> Effects
+
+    /// How many records a snapshot of the state takes.
+    var recordCount: Int { get }
+
+    /// Records that this release cannot read; the log is not truncated while it has any.
+    var unknownRecords: Int { get }
+
+    /// The names of the groups or transactional ids, sorted.
+    var snapshotKeys: [String] { get }
+
+    /// What the log says of one name, in as few records as possible.
+    func records(of key: String) -> [CoordinatorRecord]
+}
+
+/// Where a replayed record lies in the log.
+package struct RecordOrigin: Sendable, Equatable {
+    package let offset: Int64
+    /// Set if the record counts only once a commit marker of this producer follows.
+    package let transaction: ProducerIdentity?
+
+    package init(offset: Int64, transaction: ProducerIdentity? = nil) {
+        self.offset = offset
+        self.transaction = transaction
+    }
+}

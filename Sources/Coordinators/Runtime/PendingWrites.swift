@@ -1,0 +1,39 @@
+import KafkaProtocol
+
+/// A shard's writes that have no outcome yet, each with what follows from its outcome.
+final class PendingWrites<Reply: Sendable, Action: Sendable> {
+    typealias Effects = CoordinatorEffects<Reply, Action>
+    typealias Completion = (ErrorCode, inout Effects, _ now: Int64) -> Void
+
+    private var completions: [UInt64: Completion] = [:]
+    private var nextID: UInt64 = 1
+
+    /// Adds a write to `effects`, and returns its id.
+    @discardableResult
+    func add(
+        _ records: [CoordinatorRecord],
+        kind: CoordinatorWrite.Kind = .timed,
+        to effects: inout Effects,
+        then completion: @escaping Completion
+    ) -> UInt64 {
+        let id = nextID
+        nextID += 1
+        completions[id] = completion
+        effects.writes.append(CoordinatorWrite(id: id, records: records, kind: kind))
+        return id
+    }
+
+    /// Does nothing for a write that was already failed by ``failAll(with:into:)``.
+    func finish(_ id: UInt64, _ code: ErrorCode, now: Int64) -> Effects {
+        var effects = Effects()
+        completions.removeValue(forKey: id)?(code, &effects, now)
+        return effects
+    }
+
+    /// Completes all writes in their order, when leadership is lost.
+    func failAll(with code: ErrorCode, into effects: inout Effects) {
+        let failed = completions.sorted { $0.key < $1.key }
+        completions = [:]
+        for (_, completion) in failed { completion(code, &effects, 0) }
+    }
+}
