@@ -106,6 +106,28 @@ import Testing
         }
     }
 
+    /// Without a batch in the newest file, a crash came between the bounds' update and the write.
+    @Test(arguments: [false, true])
+    func `a missing file before the newest is named`(newestHasBatch: Bool) throws {
+        let harness = try log(batches: 40)
+        let missing = try last(harness).file
+        while try last(harness).file == missing { harness.write() }
+        if !newestHasBatch {
+            harness.files.change(file(missing + 1)) {
+                $0.replaceSubrange(WALBlock.size..., with: $0[WALBlock.size...].map { _ in 0 })
+            }
+        }
+        try harness.files.remove(file(missing))
+        #expect {
+            try harness.open()
+        } throws: { error in
+            guard case .damaged(file(missing), _, let remedy) = error as? WALError else {
+                return false
+            }
+            return remedy.contains("the file is missing")
+        }
+    }
+
     @Test func `a prepared file that is deleted, cut or flipped is no loss`() throws {
         let harness = try log(batches: 40)
         while !harness.files.exists(file(try last(harness).file + 1)) { harness.write() }

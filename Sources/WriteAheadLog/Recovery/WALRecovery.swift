@@ -318,9 +318,11 @@ package struct WALRecovery: ~Copyable {
             at = header.offset + WALBlock.size
             let intact = try scanner.intactBatch(at: header.offset)
             if intact == nil && isTorn(header, index) { continue }
-            let known = places[lastPlace]
             let follows = header.number == expected && header.offset == places[index].offset
-            if intact == nil || !follows { try note(damageIn: known.path, at: known.offset) }
+            if intact == nil || !follows {
+                let (path, offset) = endOfKnownBatches(before: index)
+                try note(damageIn: path, at: offset)
+            }
             guard let intact else {
                 // What lies behind was durable, so this batch was.
                 highestTerm = max(highestTerm, header.highestTerm)
@@ -333,6 +335,17 @@ package struct WALRecovery: ~Copyable {
             try take(intact, of: &scanner, index)
             at = places[index].offset
         }
+    }
+
+    /// Where to report batches that are missing before a place: in the first file that is absent on
+    /// the way there, or else behind the last batch found.
+    private func endOfKnownBatches(before index: Int) -> (path: String, offset: Int) {
+        let known = places[lastPlace]
+        let next = known.file.sequence + 1
+        guard index > lastPlace, places[lastPlace + 1].file.sequence > next else {
+            return (known.path, known.offset)
+        }
+        return (path(of: next), 0)
     }
 
     /// Whether it may be the batch a crash interrupted, here or at the start of the next file; not
@@ -369,8 +382,8 @@ package struct WALRecovery: ~Copyable {
         guard index >= lastPlace, marker.offset >= UInt64(places[index].offset),
             marker.offset < 1 << 32, WALBlock.roundedDown(Int(marker.offset)) == Int(marker.offset)
         else { throw missingEnd }
-        let last = places[lastPlace]
-        try note(damageIn: last.path, at: last.offset)
+        let (path, offset) = endOfKnownBatches(before: index)
+        try note(damageIn: path, at: offset)
         highestTerm = max(highestTerm, marker.highestTerm)
         expected = marker.nextNumber
         places[index].offset = Int(marker.offset)
@@ -398,7 +411,7 @@ package struct WALRecovery: ~Copyable {
         let endsEarly =
             expected.map { $0 < tail.nextNumber }
             ?? (damage != nil || index > 0 || tail.offset > WALBlock.size)
-        return endsEarly ? (places[lastPlace].path, places[lastPlace].offset) : nil
+        return endsEarly ? endOfKnownBatches(before: index) : nil
     }
 
     /// Whether the file is too short to show that no whole batch follows its last one.
