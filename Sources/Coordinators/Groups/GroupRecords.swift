@@ -15,6 +15,10 @@ enum GroupRecords {
     /// the name it is made of.
     static let maxNameBytes = 32_000
 
+    static func isValid(groupID: String) -> Bool {
+        !groupID.isEmpty && groupID.wireByteCount <= maxNameBytes
+    }
+
     static func offset(
         group: String,
         topic: String,
@@ -42,7 +46,8 @@ enum GroupRecords {
         )
     }
 
-    static func group(_ group: Group, assignments: [String: ByteSlice]) -> CoordinatorRecord {
+    static func group(_ group: ClassicGroup, assignments: [String: ByteSlice]) -> CoordinatorRecord
+    {
         var value = GroupMetadataValue()
         value.protocolType = group.protocolType ?? ""
         value.generation = group.generation

@@ -1,5 +1,6 @@
 import Bytes
-package import KafkaMessages
+import KafkaMessages
+import KafkaProtocol
 
 /// The states of a classic consumer group.
 ///
@@ -16,7 +17,7 @@ package enum GroupState: String, Sendable {
 }
 
 /// A member of a group.
-struct GroupMember {
+struct ClassicMember {
     let id: String
     var instanceID: String?
     var clientID: String
@@ -52,7 +53,7 @@ struct GroupMember {
 
     /// Whether it wants the same of one protocol; a consumer's metadata also has what it owned, and
     /// when.
-    func subscribes(like other: GroupMember, by name: String) -> Bool {
+    func subscribes(like other: ClassicMember, by name: String) -> Bool {
         let (own, others) = (metadata(of: name), other.metadata(of: name))
         if own == others { return true }
         guard let topics = ConsumerSubscription(own).topics,
@@ -67,41 +68,8 @@ struct GroupMember {
     }
 }
 
-/// A committed offset of a group.
-package struct CommittedOffset: Equatable, Sendable {
-    package var offset: Int64
-    package var leaderEpoch: Int32
-    package var metadata: String
-    package var commitTimestamp: Int64
-    /// Zero if it is not known: another topic may have the name by now.
-    package var topicID = KafkaUUID.zero
-    /// When it expires, if the commit named a retention time; milliseconds since 1970.
-    package var expireTimestamp: Int64?
-
-    /// Whether its own retention time is over, or without one the broker's, counted from `start`.
-    func isExpired(at now: Int64, retention: Int64, since start: Int64 = .min) -> Bool {
-        if let expireTimestamp { return now >= expireTimestamp }
-        return now - max(start, commitTimestamp) > retention
-    }
-}
-
-/// The earliest deadline of all groups of a coordinator, or a time before it: of what is put off it
-/// does not hear.
-final class EarliestDeadline {
-    private(set) var time = Int64.max
-
-    func note(_ deadline: Int64) { time = min(time, deadline) }
-
-    func reset() { time = .max }
-}
-
-/// What the members of a coordinator's groups take, in bytes.
-final class MemberMemory {
-    fileprivate(set) var bytes = 0
-}
-
 /// A group: its members, and where they are in the rebalance.
-final class Group {
+final class ClassicGroup {
     let id: String
     var state = GroupState.empty
     /// Milliseconds since 1970, because it goes into the log.
@@ -116,7 +84,7 @@ final class Group {
     var protocolName: String?
     var leader: String?
     /// In the order in which they joined.
-    private(set) var members: [GroupMember] = []
+    private(set) var members: [ClassicMember] = []
     /// Ids given out to members that have not come back with them yet, and until when.
     private(set) var pendingMembers: [(id: String, deadline: Int64)] = []
     /// When the join phase ends whether all have joined or not.
@@ -128,25 +96,26 @@ final class Group {
     var syncDeadline: Int64? { didSet { note(syncDeadline) } }
     /// The write of the assignment under way, if any.
     var assignmentWrite: UInt64?
-    var offsets: [String: [Int32: CommittedOffset]] = [:]
     private let earliest: EarliestDeadline
     private let memory: MemberMemory
+    private let wallMilliseconds: () -> Int64
 
-    init(
-        id: String,
-        wallMilliseconds: Int64,
-        _ earliest: EarliestDeadline,
-        _ memory: MemberMemory
-    ) {
+    init(id: String, _ context: GroupContext) {
         self.id = id
-        stateSince = wallMilliseconds
-        self.earliest = earliest
-        self.memory = memory
+        stateSince = context.wallMilliseconds()
+        earliest = context.earliest
+        memory = context.memory
+        wallMilliseconds = context.wallMilliseconds
     }
 
     deinit {
         for member in members { memory.bytes -= member.byteCount }
         for pending in pendingMembers { memory.bytes -= pending.id.utf8.count }
+    }
+
+    func transition(to state: GroupState) {
+        self.state = state
+        stateSince = wallMilliseconds()
     }
 
     var isEmpty: Bool { members.isEmpty }
@@ -156,26 +125,33 @@ final class Group {
 
     func index(of id: String) -> Int? { members.firstIndex { $0.id == id } }
 
-    func member(_ id: String) -> GroupMember? { members.first { $0.id == id } }
+    func member(_ id: String) -> ClassicMember? { members.first { $0.id == id } }
 
-    func member(instance: String) -> GroupMember? { members.first { $0.instanceID == instance } }
+    func member(instance: String) -> ClassicMember? { members.first { $0.instanceID == instance } }
 
-    func update(_ id: String, _ change: (inout GroupMember) -> Void) {
+    /// An instance id belongs to one member at a time (KIP-345).
+    func fence(memberID: String, instance: String?) -> ErrorCode? {
+        guard let instance else { return nil }
+        guard let owner = member(instance: instance) else { return .unknownMemberId }
+        return owner.id == memberID ? nil : .fencedInstanceId
+    }
+
+    func update(_ id: String, _ change: (inout ClassicMember) -> Void) {
         if let index = index(of: id) { update(index, change) }
     }
 
-    func updateAll(_ change: (inout GroupMember) -> Void) {
+    func updateAll(_ change: (inout ClassicMember) -> Void) {
         for index in members.indices { update(index, change) }
     }
 
-    private func update(_ index: Int, _ change: (inout GroupMember) -> Void) {
+    private func update(_ index: Int, _ change: (inout ClassicMember) -> Void) {
         let before = members[index].byteCount
         change(&members[index])
         memory.bytes += members[index].byteCount - before
         note(members[index])
     }
 
-    func add(_ member: GroupMember) {
+    func add(_ member: ClassicMember) {
         precondition(index(of: member.id) == nil, "member \(member.id) added twice")
         if leader == nil { leader = member.id }
         members.append(member)
@@ -184,7 +160,7 @@ final class Group {
     }
 
     @discardableResult
-    func remove(_ id: String) -> GroupMember? {
+    func remove(_ id: String) -> ClassicMember? {
         guard let index = index(of: id) else { return nil }
         let member = members.remove(at: index)
         memory.bytes -= member.byteCount
@@ -193,7 +169,7 @@ final class Group {
     }
 
     /// A static member comes back under a new id, in the place of the old.
-    func replace(_ old: String, with member: GroupMember) {
+    func replace(_ old: String, with member: ClassicMember) {
         guard let index = index(of: old) else { return }
         update(index) { $0 = member }
         if leader == old { leader = member.id }
@@ -234,7 +210,7 @@ final class Group {
         for member in members { note(member) }
     }
 
-    private func note(_ member: GroupMember) {
+    private func note(_ member: ClassicMember) {
         if member.isWatched { note(member.sessionDeadline) }
     }
 
@@ -245,6 +221,20 @@ final class Group {
     }
 
     var longestRebalanceTimeout: Int64 { members.map(\.rebalanceTimeout).max() ?? 0 }
+
+    /// The topics the members of a group of consumers subscribe to; `nil` when that is not known.
+    var subscribedTopics: Set<String>? {
+        if isEmpty { return [] }
+        guard protocolType == "consumer", let name = protocolName else { return nil }
+        var topics: Set<String> = []
+        for member in members {
+            guard let own = ConsumerSubscription(member.metadata(of: name)).topics else {
+                return nil
+            }
+            topics.formUnion(own)
+        }
+        return topics
+    }
 
     /// Protocols that every member knows, in the leader's order.
     var commonProtocols: [String] {

@@ -1,32 +1,32 @@
 import Bytes
-package import KafkaMessages
+import KafkaMessages
 import KafkaProtocol
 
-extension GroupCoordinatorShard {
-    // MARK: SyncGroup
+/// SyncGroup, Heartbeat, LeaveGroup and timeouts in a classic group.
+struct ClassicMembership {
+    private unowned let context: GroupContext
+    private let groups: ClassicGroups
+    private let rebalance: ClassicRebalance
 
-    package func sync(
-        _ request: SyncGroupRequest,
-        token: ReplyToken,
-        now: Int64
-    ) -> GroupEffects {
-        var effects = GroupEffects()
-        if let code = sync(request, token, now, &effects) {
-            effects.replies.append((token, .sync(Self.syncFailure(code))))
-        }
-        return effects
+    init(_ context: GroupContext, _ groups: ClassicGroups) {
+        self.context = context
+        self.groups = groups
+        rebalance = ClassicRebalance(context: context)
     }
 
-    private func sync(
+    // MARK: SyncGroup
+
+    /// Returns the error; `nil` when the request was or will be answered.
+    func sync(
         _ request: SyncGroupRequest,
         _ token: ReplyToken,
         _ now: Int64,
         _ effects: inout GroupEffects
     ) -> ErrorCode? {
         guard !request.groupId.isEmpty else { return .invalidGroupId }
-        guard let group = group(request.groupId) else { return .unknownMemberId }
+        guard let group = groups[request.groupId] else { return .unknownMemberId }
         let id = request.memberId
-        if let code = fence(group, memberID: id, instance: request.groupInstanceId) { return code }
+        if let code = group.fence(memberID: id, instance: request.groupInstanceId) { return code }
         guard group.member(id) != nil else { return .unknownMemberId }
         guard request.generationId == group.generation else { return .illegalGeneration }
         if let type = request.protocolType, type != group.protocolType {
@@ -37,7 +37,7 @@ extension GroupCoordinatorShard {
         }
         group.update(id) { $0.sessionDeadline = now + $0.sessionTimeout }
         let given = request.assignments.reduce(0) { $0 + $1.assignment.count }
-        guard hasRoom(for: given) else { return .coordinatorNotAvailable }
+        guard context.hasRoom(for: given) else { return .coordinatorNotAvailable }
         switch group.state {
         case .empty, .dead: return .unknownMemberId
         case .preparingRebalance: return .rebalanceInProgress
@@ -46,7 +46,7 @@ extension GroupCoordinatorShard {
         case .completingRebalance:
             group.update(id) { member in
                 if let old = member.awaitingSync {
-                    effects.replies.append((old, .sync(Self.syncFailure(.rebalanceInProgress))))
+                    effects.replies.append((old, .syncFailure(.rebalanceInProgress)))
                 }
                 member.awaitingSync = token
                 member.hasSynced = true
@@ -60,7 +60,7 @@ extension GroupCoordinatorShard {
 
     private func writeAssignment(
         _ given: [SyncGroupRequest.SyncGroupRequestAssignment],
-        _ group: Group,
+        _ group: ClassicGroup,
         _ effects: inout GroupEffects
     ) {
         var assignments: [String: ByteSlice] = [:]
@@ -70,21 +70,21 @@ extension GroupCoordinatorShard {
         }
         let generation = group.generation
         let record = GroupRecords.group(group, assignments: assignments)
-        let id = write([record], &effects) { [unowned self] code, effects, now in
+        let id = context.write([record], &effects) { code, effects, now in
             guard group.state == .completingRebalance, group.generation == generation else {
                 // Static members may have restarted since.
                 if code == .none && group.assignmentWrite == nil {
-                    writeReplacements(in: group, &effects)
+                    rebalance.writeReplacements(in: group, &effects)
                 }
                 return
             }
             group.assignmentWrite = nil
             guard code == .none else {
-                failSyncs(of: group, code, now, &effects)
-                prepareRebalance(group, now, &effects)
+                rebalance.failSyncs(of: group, code, now, &effects)
+                rebalance.prepareRebalance(group, now, &effects)
                 return
             }
-            transition(group, to: .stable)
+            group.transition(to: .stable)
             var waiting: [(token: ReplyToken, assignment: ByteSlice)] = []
             group.updateAll { member in
                 member.assignment = assignments[member.id] ?? ByteSlice()
@@ -101,13 +101,14 @@ extension GroupCoordinatorShard {
         group.assignmentWrite = id
     }
 
-    private func assignment(of id: String, in group: Group) -> SyncGroupResponse {
+    private func assignment(of id: String, in group: ClassicGroup) -> SyncGroupResponse {
         group.update(id) { $0.hasSynced = true }
         if group.members.allSatisfy(\.hasSynced) { group.syncDeadline = nil }
         return Self.synced(group, group.member(id)?.assignment ?? ByteSlice())
     }
 
-    private static func synced(_ group: Group, _ assignment: ByteSlice) -> SyncGroupResponse {
+    private static func synced(_ group: ClassicGroup, _ assignment: ByteSlice) -> SyncGroupResponse
+    {
         var response = SyncGroupResponse()
         response.protocolType = group.protocolType
         response.protocolName = group.protocolName
@@ -117,22 +118,10 @@ extension GroupCoordinatorShard {
 
     // MARK: Heartbeat
 
-    package func heartbeat(
-        _ request: HeartbeatRequest,
-        token: ReplyToken,
-        now: Int64
-    ) -> GroupEffects {
-        var effects = GroupEffects()
-        var response = HeartbeatResponse()
-        response.errorCode = heartbeat(request, now).rawValue
-        effects.replies.append((token, .heartbeat(response)))
-        return effects
-    }
-
-    private func heartbeat(_ request: HeartbeatRequest, _ now: Int64) -> ErrorCode {
+    func heartbeat(_ request: HeartbeatRequest, _ now: Int64) -> ErrorCode {
         guard !request.groupId.isEmpty else { return .invalidGroupId }
-        guard let group = group(request.groupId) else { return .unknownMemberId }
-        if let code = fence(group, memberID: request.memberId, instance: request.groupInstanceId) {
+        guard let group = groups[request.groupId] else { return .unknownMemberId }
+        if let code = group.fence(memberID: request.memberId, instance: request.groupInstanceId) {
             return code
         }
         guard group.member(request.memberId) != nil else { return .unknownMemberId }
@@ -147,51 +136,18 @@ extension GroupCoordinatorShard {
 
     // MARK: LeaveGroup
 
-    package func leave(
-        _ request: LeaveGroupRequest,
-        version: Int16,
-        token: ReplyToken,
-        now: Int64
-    ) -> GroupEffects {
-        var effects = GroupEffects()
-        var response = LeaveGroupResponse()
-        if request.groupId.isEmpty {
-            response.errorCode = ErrorCode.invalidGroupId.rawValue
-        } else if version < 3 {
-            response.errorCode =
-                leave(request.groupId, request.memberId, nil, now, &effects).rawValue
-        } else {
-            for member in request.members {
-                var answer = LeaveGroupResponse.MemberResponse()
-                answer.memberId = member.memberId
-                answer.groupInstanceId = member.groupInstanceId
-                answer.errorCode =
-                    leave(
-                        request.groupId,
-                        member.memberId,
-                        member.groupInstanceId,
-                        now,
-                        &effects
-                    ).rawValue
-                response.members.append(answer)
-            }
-        }
-        effects.replies.append((token, .leave(response)))
-        return effects
-    }
-
-    private func leave(
+    func leave(
         _ groupID: String,
         _ memberID: String,
         _ instance: String?,
         _ now: Int64,
         _ effects: inout GroupEffects
     ) -> ErrorCode {
-        guard let group = group(groupID) else { return .unknownMemberId }
+        guard let group = groups[groupID] else { return .unknownMemberId }
         if group.isPending(memberID) {
             group.removePending(memberID)
-            tryCompleteJoin(group, now, &effects)
-            removeIfVoid(group)
+            rebalance.tryCompleteJoin(group, now, &effects)
+            groups.removeIfVoid(group)
             return .none
         }
         var id = memberID
@@ -202,22 +158,22 @@ extension GroupCoordinatorShard {
             id = member.id
         }
         guard group.member(id) != nil else { return .unknownMemberId }
-        removeMember(id, from: group, now, &effects)
+        rebalance.removeMember(id, from: group, now, &effects)
         return .none
     }
 
     /// Nobody is there any more to be told how the rebalance ends; the member has its session to come
     /// back.
-    package func clientIsGone(
+    func clientIsGone(
         _ token: ReplyToken,
         group id: String,
         now: Int64
     ) -> GroupEffects {
         var effects = GroupEffects()
-        let waits = { (member: GroupMember) in
+        let waits = { (member: ClassicMember) in
             member.awaitingJoin == token || member.awaitingSync == token
         }
-        guard let group = group(id), let member = group.members.first(where: waits) else {
+        guard let group = groups[id], let member = group.members.first(where: waits) else {
             return effects
         }
         group.update(member.id) {
@@ -228,53 +184,44 @@ extension GroupCoordinatorShard {
         return effects
     }
 
-    func removeMember(
-        _ id: String,
-        from group: Group,
-        _ now: Int64,
-        _ effects: inout GroupEffects
-    ) {
-        guard let member = group.remove(id) else { return }
-        if let token = member.awaitingJoin {
-            effects.replies.append((token, .join(Self.joinFailure(.unknownMemberId, memberID: id))))
-        }
-        if let token = member.awaitingSync {
-            effects.replies.append((token, .sync(Self.syncFailure(.unknownMemberId))))
-        }
-        switch group.state {
-        case .stable, .completingRebalance: prepareRebalance(group, now, &effects)
-        case .preparingRebalance: tryCompleteJoin(group, now, &effects)
-        case .empty, .dead: break
-        }
+    // MARK: OffsetCommit
+
+    /// Why the member may not commit; a commit counts as a heartbeat.
+    func checkCommit(of committer: Committer, in group: ClassicGroup, now: Int64) -> ErrorCode? {
+        // A consumer that assigns its own partitions commits to a group without members.
+        if committer.epoch < 0 && group.state == .empty { return nil }
+        if committer.isAnonymousProducer { return nil }
+        let id = committer.memberID
+        if let code = group.fence(memberID: id, instance: committer.instanceID) { return code }
+        guard group.member(id) != nil else { return .unknownMemberId }
+        guard committer.epoch == group.generation else { return .illegalGeneration }
+        guard committer.source != .transaction else { return nil }
+        group.update(id) { $0.sessionDeadline = now + $0.sessionTimeout }
+        return group.state == .completingRebalance ? .rebalanceInProgress : nil
     }
 
     // MARK: Time
 
-    /// Ends what has taken too long, once ``nextDeadline`` has come.
-    package func expire(now: Int64) -> GroupEffects {
-        var effects = GroupEffects()
-        guard earliest.time <= now else { return effects }
-        earliest.reset()
-        // Most groups only have offsets.
-        for group in groups.values.filter({ !$0.isIdle }).sorted(by: { $0.id < $1.id }) {
+    /// Ends what has taken too long, and notes the deadlines that remain.
+    func expire(now: Int64, _ effects: inout GroupEffects) {
+        for group in groups.active {
             defer { group.noteDeadlines() }
             if group.removePending(dueAt: now) {
-                tryCompleteJoin(group, now, &effects)
-                removeIfVoid(group)
+                rebalance.tryCompleteJoin(group, now, &effects)
+                groups.removeIfVoid(group)
             }
             for member in group.members where member.isWatched && member.sessionDeadline <= now {
-                removeMember(member.id, from: group, now, &effects)
+                rebalance.removeMember(member.id, from: group, now, &effects)
             }
             if let deadline = group.joinDeadline, deadline <= now {
-                joinDeadlinePassed(group, now, &effects)
+                rebalance.joinDeadlinePassed(group, now, &effects)
             }
             if let deadline = group.syncDeadline, deadline <= now {
                 group.syncDeadline = nil
                 for member in group.members where !member.hasSynced {
-                    removeMember(member.id, from: group, now, &effects)
+                    rebalance.removeMember(member.id, from: group, now, &effects)
                 }
             }
         }
-        return effects
     }
 }

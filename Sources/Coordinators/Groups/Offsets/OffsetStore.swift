@@ -1,26 +1,73 @@
-package import KafkaMessages
-package import KafkaProtocol
+import Bytes
+import KafkaMessages
+import KafkaProtocol
 
-extension GroupCoordinatorShard {
-    // MARK: OffsetCommit
-
+/// The committed offsets of a shard's groups, of whatever kind. They change only by replay.
+final class OffsetStore {
     /// Of the records that one request becomes: the group's name is in each.
     private static let maxCommitBytes = 16 << 20
 
     /// Of the group's name over all its offsets: deleting the group takes a record for each.
     private static let maxRepeatedNameBytes = 32 << 20
 
+    /// An offset of that age, in a topic that is not known, is in one that was deleted.
+    private static let unknownTopicPatience: Int64 = 3_600_000
+
+    private unowned let context: GroupContext
+    /// By group, topic and partition; no level is empty.
+    private var groups: [String: [String: [Int32: CommittedOffset]]] = [:]
+    private var commitsUnderWay = CommitsUnderWay()
+
+    init(_ context: GroupContext) { self.context = context }
+
+    // MARK: The log
+
+    func replay(group: String, topic: String, partition: Int32, _ offset: CommittedOffset?) {
+        if let offset {
+            if groups[group] == nil { context.names.add(group, .offsets) }
+            groups[group, default: [:]][topic, default: [:]][partition] = offset
+            return
+        }
+        groups[group]?[topic]?[partition] = nil
+        if groups[group]?[topic]?.isEmpty == true { groups[group]?[topic] = nil }
+        guard groups[group]?.isEmpty == true else { return }
+        groups[group] = nil
+        context.names.remove(group, .offsets)
+    }
+
+    var recordCount: Int { groups.keys.reduce(0) { $0 + count(of: $1) } }
+
+    func count(of group: String) -> Int { groups[group]?.values.reduce(0) { $0 + $1.count } ?? 0 }
+
+    /// When an offset was last committed, in milliseconds since 1970.
+    var newestCommit: Int64? {
+        groups.values.lazy.flatMap(\.values).flatMap(\.values).map(\.commitTimestamp).max()
+    }
+
+    func records(of group: String) -> [CoordinatorRecord] {
+        committedOffsets(group: group).flatMap { topic, partitions in
+            partitions.map { partition, offset in
+                GroupRecords.offset(group: group, topic: topic, partition: partition, offset)
+            }
+        }
+    }
+
+    // MARK: OffsetCommit
+
+    /// Whether a commit could still land behind tombstones that are written now.
+    func hasCommitsUnderWay(of group: String) -> Bool { commitsUnderWay.hasAny(of: group) }
+
     /// Commits offsets, but for those in `refused`, for the reason given there.
-    package func commitOffsets(
+    ///
+    /// `failure` is why the committer may not commit at all.
+    func commit(
         _ request: OffsetCommitRequest,
-        version: Int16 = 8,
-        topicIDs: [String: KafkaUUID] = [:],
-        refused: [TopicPartition: ErrorCode] = [:],
-        token: ReplyToken,
-        now: Int64
+        failure: ErrorCode?,
+        topicIDs: [String: KafkaUUID],
+        refused: [TopicPartition: ErrorCode],
+        token: ReplyToken
     ) -> GroupEffects {
         var effects = GroupEffects()
-        let failure = checkCommit(request, version, now)
         guard failure == nil, let records = commitRecords(request, topicIDs, refused) else {
             let code = failure ?? .invalidCommitOffsetSize
             effects.replies.append(
@@ -28,7 +75,7 @@ extension GroupCoordinatorShard {
             )
             return effects
         }
-        let respond = { [settings] (code: ErrorCode) in
+        let respond = { [settings = context.settings] (code: ErrorCode) in
             GroupReply.offsetCommit(
                 OffsetCommitResponse(request, refused) { partition in
                     settings.allows(metadata: partition.committedMetadata ?? "")
@@ -42,7 +89,7 @@ extension GroupCoordinatorShard {
         }
         let group = request.groupId
         let commit = commitsUnderWay.begin(of: group)
-        _ = write(records, &effects) { [unowned self] code, effects, _ in
+        context.write(records, &effects) { [unowned self] code, effects, _ in
             effects.replies.append((token, respond(code)))
             for reader in commitsUnderWay.end(commit, of: group) {
                 effects.replies.append((reader, .commitsEnded))
@@ -57,17 +104,19 @@ extension GroupCoordinatorShard {
         _ topicIDs: [String: KafkaUUID],
         _ refused: [TopicPartition: ErrorCode]
     ) -> [CoordinatorRecord]? {
-        let now = wallMilliseconds()
+        let now = context.wallMilliseconds()
         let (end, overflows) = now.addingReportingOverflow(request.retentionTimeMs)
         let expiry: Int64? = request.retentionTimeMs == -1 ? nil : overflows ? .max : max(0, end)
-        let stored = group(request.groupId)?.offsets ?? [:]
+        let stored = groups[request.groupId] ?? [:]
         var records: [CoordinatorRecord] = []
         var (bytes, added) = (0, 0)
         for topic in request.topics {
             for partition in topic.partitions {
                 let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
                 let metadata = partition.committedMetadata ?? ""
-                guard refused[id] == nil, settings.allows(metadata: metadata) else { continue }
+                guard refused[id] == nil, context.settings.allows(metadata: metadata) else {
+                    continue
+                }
                 let offset = CommittedOffset(
                     offset: partition.committedOffset,
                     leaderEpoch: partition.committedLeaderEpoch,
@@ -93,39 +142,11 @@ extension GroupCoordinatorShard {
         return count * request.groupId.wireByteCount <= Self.maxRepeatedNameBytes ? records : nil
     }
 
-    private func checkCommit(
-        _ request: OffsetCommitRequest,
-        _ version: Int16,
-        _ now: Int64
-    ) -> ErrorCode? {
-        let generation = request.generationIdOrMemberEpoch
-        guard let group = group(request.groupId) else {
-            guard generation < 0 else {
-                return version >= 9 ? .groupIdNotFound : .illegalGeneration
-            }
-            // The empty id is allowed here, for consumers that assign their own partitions.
-            guard request.groupId.wireByteCount <= GroupRecords.maxNameBytes else {
-                return .invalidGroupId
-            }
-            // The group comes into being with the record.
-            return groups.count < settings.maxGroups ? nil : .coordinatorNotAvailable
-        }
-        // A consumer that assigns its own partitions commits to a group without members.
-        if generation < 0 && group.state == .empty { return nil }
-        if let code = fence(group, memberID: request.memberId, instance: request.groupInstanceId) {
-            return code
-        }
-        guard group.member(request.memberId) != nil else { return .unknownMemberId }
-        guard generation == group.generation else { return .illegalGeneration }
-        group.update(request.memberId) { $0.sessionDeadline = now + $0.sessionTimeout }
-        return group.state == .completingRebalance ? .rebalanceInProgress : nil
-    }
-
     // MARK: OffsetFetch
 
     /// Replies once the group's commits that came before have their outcome: offsets read from then
     /// on have them.
-    package func awaitCommits(of group: String, token: ReplyToken) -> GroupEffects {
+    func awaitCommits(of group: String, token: ReplyToken) -> GroupEffects {
         var effects = GroupEffects()
         if !commitsUnderWay.delay(token, of: group) {
             effects.replies.append((token, .commitsEnded))
@@ -134,42 +155,41 @@ extension GroupCoordinatorShard {
     }
 
     /// A committed offset; `nil` when there is none.
-    package func committedOffset(
+    func committedOffset(
         group id: String,
         topic: String,
         partition: Int32
     ) -> CommittedOffset? {
-        group(id)?.offsets[topic]?[partition]
+        groups[id]?[topic]?[partition]
     }
 
     /// All committed offsets of a group, sorted.
-    package func committedOffsets(
+    func committedOffsets(
         group id: String
     ) -> [(topic: String, partitions: [(partition: Int32, offset: CommittedOffset)])] {
-        guard let group = group(id) else { return [] }
-        return group.offsets.sorted { $0.key < $1.key }.map { topic, partitions in
+        (groups[id] ?? [:]).sorted { $0.key < $1.key }.map { topic, partitions in
             (topic, partitions.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
         }
     }
 
     // MARK: OffsetDelete
 
-    package func deleteOffsets(
+    /// `usage` is `nil` for a group that does not exist.
+    func delete(
         _ request: OffsetDeleteRequest,
+        usage: GroupUsage?,
         token: ReplyToken,
-        now: Int64,
-        exists: (_ topic: String, _ partition: Int32) -> Bool = { _, _ in true }
+        exists: (_ topic: String, _ partition: Int32) -> Bool
     ) -> GroupEffects {
         var effects = GroupEffects()
         var response = OffsetDeleteResponse()
-        guard let group = group(request.groupId) else {
-            response.errorCode = ErrorCode.groupIdNotFound.rawValue
-            effects.replies.append((token, .offsetDelete(response)))
-            return effects
-        }
-        let subscribed = subscribedTopics(of: group)
-        guard group.isEmpty || group.protocolType == "consumer" else {
-            response.errorCode = ErrorCode.nonEmptyGroup.rawValue
+        let subscribed: Set<String>?
+        switch usage {
+        case .idle: subscribed = []
+        case .consuming(let topics, _): subscribed = topics
+        case .otherProtocol, nil:
+            let code: ErrorCode = usage == nil ? .groupIdNotFound : .nonEmptyGroup
+            response.errorCode = code.rawValue
             effects.replies.append((token, .offsetDelete(response)))
             return effects
         }
@@ -187,14 +207,14 @@ extension GroupCoordinatorShard {
                     entry.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
                 } else if isSubscribed {
                     entry.errorCode = ErrorCode.groupSubscribedToTopic.rawValue
-                } else if group.offsets[topic.name]?[partition.partitionIndex] != nil,
+                } else if groups[request.groupId]?[topic.name]?[partition.partitionIndex] != nil,
                     deleted.insert(
                         TopicPartition(topic: topic.name, partition: partition.partitionIndex)
                     ).inserted
                 {
                     records.append(
                         GroupRecords.offset(
-                            group: group.id,
+                            group: request.groupId,
                             topic: topic.name,
                             partition: partition.partitionIndex,
                             nil
@@ -210,7 +230,7 @@ extension GroupCoordinatorShard {
             return effects
         }
         let success = response
-        _ = write(records, &effects) { code, effects, _ in
+        context.write(records, &effects) { code, effects, _ in
             var answer = success
             if code != .none {
                 answer.errorCode = code.rawValue
@@ -221,18 +241,54 @@ extension GroupCoordinatorShard {
         return effects
     }
 
-    /// The topics the members of a group of consumers subscribe to; `nil` when that is not known.
-    func subscribedTopics(of group: Group) -> Set<String>? {
-        if group.isEmpty { return [] }
-        guard group.protocolType == "consumer", let name = group.protocolName else { return nil }
-        var topics: Set<String> = []
-        for member in group.members {
-            guard let own = ConsumerSubscription(member.metadata(of: name)).topics else {
-                return nil
+    // MARK: Removal
+
+    func tombstones(
+        of group: String,
+        where isGone: (_ topic: String, CommittedOffset) -> Bool = { _, _ in true }
+    ) -> [CoordinatorRecord] {
+        committedOffsets(group: group).flatMap { topic, partitions in
+            partitions.filter { isGone(topic, $0.offset) }.map {
+                GroupRecords.offset(group: group, topic: topic, partition: $0.partition, nil)
             }
-            topics.formUnion(own)
         }
-        return topics
+    }
+
+    /// Removes the offsets of a deleted topic, but not those of another topic of the same name.
+    func topicDeleted(_ topic: String, id: KafkaUUID) -> GroupEffects {
+        var effects = GroupEffects()
+        // A commit under way may be for the next topic of the name; expiry finds what is skipped.
+        for group in groups.filter({ $0.value[topic] != nil }).keys.sorted()
+        where !hasCommitsUnderWay(of: group) {
+            let records = tombstones(of: group) { name, offset in
+                name == topic && (offset.topicID == id || offset.topicID == .zero)
+            }
+            if !records.isEmpty { context.write(records, &effects) }
+        }
+        return effects
+    }
+
+    /// Tombstones for the offsets in deleted topics, and for those that outlived their retention.
+    func expired(
+        of group: String,
+        usage: GroupUsage,
+        isKnown: (_ topic: String, _ id: KafkaUUID) -> Bool
+    ) -> [CoordinatorRecord] {
+        let (now, retention) = (context.wallMilliseconds(), context.settings.offsetsRetention)
+        return tombstones(of: group) { topic, offset in
+            if now - offset.commitTimestamp > Self.unknownTopicPatience
+                && offset.topicID != .zero && !isKnown(topic, offset.topicID)
+            {
+                return true
+            }
+            switch usage {
+            case .idle(let since):
+                return offset.isExpired(at: now, retention: retention, since: since)
+            case .consuming(let topics?, isSettled: true):
+                return !topics.contains(topic) && offset.isExpired(at: now, retention: retention)
+            case .consuming, .otherProtocol: return false
+            }
+        }
     }
 }
 
@@ -241,37 +297,5 @@ extension GroupSettings {
     fileprivate func allows(metadata: String) -> Bool {
         metadata.wireByteCount <= GroupRecords.maxNameBytes
             && metadata.wireText.utf16.count <= offsetMetadataMaxBytes
-    }
-}
-
-extension OffsetCommitResponse {
-    /// Answers the partitions in `refused` with their errors, and all others with `code`.
-    package init(
-        _ request: OffsetCommitRequest,
-        _ refused: [TopicPartition: ErrorCode],
-        else code: ErrorCode
-    ) {
-        self.init(request, refused) { _ in code }
-    }
-
-    fileprivate init(
-        _ request: OffsetCommitRequest,
-        _ refused: [TopicPartition: ErrorCode],
-        code: (OffsetCommitRequest.OffsetCommitRequestPartition) -> ErrorCode
-    ) {
-        self.init()
-        topics = request.topics.map { topic in
-            var answer = OffsetCommitResponseTopic()
-            answer.name = topic.name
-            answer.topicId = topic.topicId
-            answer.partitions = topic.partitions.map { partition in
-                let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
-                var entry = OffsetCommitResponsePartition()
-                entry.partitionIndex = partition.partitionIndex
-                entry.errorCode = (refused[id] ?? code(partition)).rawValue
-                return entry
-            }
-            return answer
-        }
     }
 }

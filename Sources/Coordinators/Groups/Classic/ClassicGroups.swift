@@ -1,0 +1,154 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+
+/// The classic groups of a shard, and what the log says of them.
+///
+/// A leader's groups run ahead of the log: only an assignment is committed before members see it.
+final class ClassicGroups {
+    private unowned let context: GroupContext
+    private var groups: [String: ClassicGroup] = [:]
+
+    init(_ context: GroupContext) { self.context = context }
+
+    subscript(id: String) -> ClassicGroup? { groups[id] }
+
+    /// The groups that have or expect members, sorted.
+    var active: [ClassicGroup] { groups.values.filter { !$0.isIdle }.sorted { $0.id < $1.id } }
+
+    func makeGroup(_ id: String) -> ClassicGroup {
+        let group = ClassicGroup(id: id, context)
+        groups[id] = group
+        context.names.add(id, .classic)
+        return group
+    }
+
+    /// Removes a group that has no members and no record.
+    func removeIfVoid(_ group: ClassicGroup) {
+        if group.isIdle && group.committed == nil { remove(group) }
+    }
+
+    private func remove(_ group: ClassicGroup) {
+        group.state = .dead
+        // Deleted twice, the name may be another group's by now.
+        guard groups[group.id] === group else { return }
+        groups[group.id] = nil
+        context.names.remove(group.id, .classic)
+    }
+
+    // MARK: The log
+
+    /// Takes in a committed record; its members only where no live group is ahead of it.
+    func replay(_ id: String, _ value: GroupMetadataValue?, isLoading: Bool) {
+        if let value {
+            let live = groups[id]
+            let group = live ?? makeGroup(id)
+            group.committed = value
+            if isLoading || live == nil { load(value, into: group) }
+        } else if let group = groups[id] {
+            group.committed = nil
+            if isLoading || group.isIdle { forgetMembership(of: group) }
+            removeIfVoid(group)
+        }
+    }
+
+    private func forgetMembership(of group: ClassicGroup) {
+        for member in group.members { group.remove(member.id) }
+        group.generation = 0
+        group.protocolType = nil
+        group.protocolName = nil
+        group.leader = nil
+        group.transition(to: .empty)
+    }
+
+    private func load(_ value: GroupMetadataValue, into group: ClassicGroup) {
+        forgetMembership(of: group)
+        group.generation = value.generation
+        group.protocolType = value.protocolType.isEmpty ? nil : value.protocolType
+        group.protocolName = value.protocol
+        for entry in value.members {
+            let member = ClassicMember(
+                id: entry.memberId,
+                instanceID: entry.groupInstanceId,
+                clientID: entry.clientId,
+                clientHost: entry.clientHost,
+                sessionTimeout: Int64(entry.sessionTimeout),
+                rebalanceTimeout: Int64(entry.rebalanceTimeout),
+                protocols: [(value.protocol ?? "", entry.subscription)],
+                assignment: entry.assignment,
+                // Its session is kept by the node that leads.
+                sessionDeadline: .max
+            )
+            if group.index(of: member.id) == nil { group.add(member) }
+        }
+        group.leader = value.leader
+        group.transition(to: value.members.isEmpty ? .empty : .stable)
+        if value.currentStateTimestamp >= 0 { group.stateSince = value.currentStateTimestamp }
+    }
+
+    var recordCount: Int { groups.values.count { $0.committed != nil } }
+
+    func records(of id: String) -> [CoordinatorRecord] {
+        groups[id]?.committed.map { [GroupRecords.group(id, $0)] } ?? []
+    }
+
+    // MARK: Leadership
+
+    /// Members get a whole session to find their new coordinator.
+    func lead(now: Int64) {
+        for group in groups.values {
+            group.updateAll { $0.sessionDeadline = now + $0.sessionTimeout }
+        }
+    }
+
+    func unload(_ effects: inout GroupEffects) {
+        for group in groups.values.sorted(by: { $0.id < $1.id }) {
+            revert(group, failingWith: .notCoordinator, &effects)
+        }
+    }
+
+    /// Fails the requests that wait in a group, and replaces it with what the log says.
+    func revert(_ group: ClassicGroup, failingWith code: ErrorCode, _ effects: inout GroupEffects) {
+        group.updateAll { member in
+            if let token = member.awaitingJoin {
+                effects.replies.append((token, .joinFailure(code, memberID: member.id)))
+            }
+            if let token = member.awaitingSync {
+                effects.replies.append((token, .syncFailure(code)))
+            }
+            member.awaitingJoin = nil
+            member.awaitingSync = nil
+        }
+        remove(group)
+        if let value = group.committed { replay(group.id, value, isLoading: true) }
+    }
+}
+
+extension ClassicGroup {
+    var usage: GroupUsage {
+        // A simple consumer's group has no state that changes: its commits keep it alive.
+        if isIdle { return .idle(since: protocolType == nil ? .min : stateSince) }
+        guard isEmpty || protocolType == "consumer" else { return .otherProtocol }
+        return .consuming(topics: subscribedTopics, isSettled: state == .stable)
+    }
+
+    var description: DescribeGroupsResponse.DescribedGroup {
+        var description = DescribeGroupsResponse.DescribedGroup()
+        description.groupId = id
+        description.groupState = state.rawValue
+        description.protocolType = protocolType ?? ""
+        let isSettled = state == .stable
+        description.protocolData = isSettled ? protocolName ?? "" : ""
+        description.members = members.map { member in
+            var entry = DescribeGroupsResponse.DescribedGroupMember()
+            entry.memberId = member.id
+            entry.groupInstanceId = member.instanceID
+            entry.clientId = member.clientID
+            entry.clientHost = member.clientHost
+            entry.memberAssignment = member.assignment
+            if isSettled { entry.memberMetadata = member.metadata(of: protocolName ?? "") }
+            return entry
+        }
+        return description
+    }
+}

@@ -1,0 +1,228 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+
+/// The state transitions of a classic group; see ``GroupState``.
+struct ClassicRebalance {
+    unowned let context: GroupContext
+
+    /// Writes down the new ids of static members before anybody is told.
+    ///
+    /// The rebalance may end at another coordinator, which would take them for others.
+    func writeReplacements(in group: ClassicGroup, _ effects: inout GroupEffects) {
+        // A whole group may restart: one write is under way at a time, for all that came meanwhile.
+        guard !group.isWritingReplacements else {
+            group.hasMoreReplacements = true
+            return
+        }
+        guard group.state != .dead, var value = group.committed else { return }
+        let ids = Dictionary(
+            group.members.compactMap { member in member.instanceID.map { ($0, member.id) } },
+            uniquingKeysWith: { first, _ in first }
+        )
+        var hasChanged = false
+        for place in value.members.indices {
+            guard let instance = value.members[place].groupInstanceId, let id = ids[instance],
+                id != value.members[place].memberId
+            else { continue }
+            if value.leader == value.members[place].memberId { value.leader = id }
+            value.members[place].memberId = id
+            hasChanged = true
+        }
+        guard hasChanged else { return }
+        group.isWritingReplacements = true
+        context.write([GroupRecords.group(group.id, value)], &effects) {
+            code,
+            effects,
+            now in
+            group.isWritingReplacements = false
+            let hasMore = group.hasMoreReplacements
+            group.hasMoreReplacements = false
+            if code != .none {
+                refuseUnwritten(in: group, code, now, &effects)
+            } else if hasMore && group.assignmentWrite == nil {
+                // An assignment that is on its way names all members.
+                writeReplacements(in: group, &effects)
+            }
+            tryCompleteJoin(group, now, &effects)
+        }
+    }
+
+    /// Members whose ids are in no log ask again without one.
+    private func refuseUnwritten(
+        in group: ClassicGroup,
+        _ code: ErrorCode,
+        _ now: Int64,
+        _ effects: inout GroupEffects
+    ) {
+        let logged = group.committed?.members ?? []
+        group.updateAll { member in
+            guard let token = member.awaitingJoin, let instance = member.instanceID,
+                logged.contains(where: {
+                    $0.groupInstanceId == instance && $0.memberId != member.id
+                })
+            else { return }
+            member.awaitingJoin = nil
+            member.sessionDeadline = now + member.sessionTimeout
+            effects.replies.append((token, .joinFailure(code, memberID: "")))
+        }
+    }
+
+    /// Tells a member of the generation that is.
+    func reply(
+        _ token: ReplyToken,
+        with group: ClassicGroup,
+        member id: String,
+        _ effects: inout GroupEffects,
+        formerLeader: String? = nil,
+        skipsAssignment: Bool = false
+    ) {
+        var response = JoinGroupResponse()
+        response.generationId = group.generation
+        response.protocolType = group.protocolType
+        response.protocolName = group.protocolName ?? ""
+        response.leader = group.leader ?? ""
+        response.memberId = id
+        response.skipAssignment = skipsAssignment
+        if let formerLeader {
+            // Before version 9 a restarted static leader would assign again: it is told that its
+            // old id leads, and fetches its old assignment.
+            response.leader = formerLeader
+        } else if group.leader == id {
+            response.members = group.members.map { member in
+                var entry = JoinGroupResponse.JoinGroupResponseMember()
+                entry.memberId = member.id
+                entry.groupInstanceId = member.instanceID
+                entry.metadata = member.metadata(of: group.protocolName ?? "")
+                return entry
+            }
+        }
+        effects.replies.append((token, .join(response)))
+    }
+
+    // MARK: The rebalance
+
+    func prepareRebalance(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
+        guard group.state != .preparingRebalance, group.state != .dead else { return }
+        failSyncs(of: group, .rebalanceInProgress, now, &effects)
+        if group.state == .completingRebalance { group.updateAll { $0.assignment = ByteSlice() } }
+        group.assignmentWrite = nil
+        group.syncDeadline = nil
+        let wasEmpty = group.state == .empty
+        group.transition(to: .preparingRebalance)
+        if wasEmpty && context.settings.initialRebalanceDelay > 0 {
+            let delay = context.settings.initialRebalanceDelay
+            group.initialDelayLeft = max(0, group.longestRebalanceTimeout - delay)
+            group.joinDeadline = now + delay
+            group.hasNewMember = false
+        } else {
+            group.initialDelayLeft = nil
+            group.joinDeadline = now + group.longestRebalanceTimeout
+        }
+        tryCompleteJoin(group, now, &effects)
+    }
+
+    func removeMember(
+        _ id: String,
+        from group: ClassicGroup,
+        _ now: Int64,
+        _ effects: inout GroupEffects
+    ) {
+        guard let member = group.remove(id) else { return }
+        if let token = member.awaitingJoin {
+            effects.replies.append((token, .joinFailure(.unknownMemberId, memberID: id)))
+        }
+        if let token = member.awaitingSync {
+            effects.replies.append((token, .syncFailure(.unknownMemberId)))
+        }
+        switch group.state {
+        case .stable, .completingRebalance: prepareRebalance(group, now, &effects)
+        case .preparingRebalance: tryCompleteJoin(group, now, &effects)
+        case .empty, .dead: break
+        }
+    }
+
+    func failSyncs(
+        of group: ClassicGroup,
+        _ code: ErrorCode,
+        _ now: Int64,
+        _ effects: inout GroupEffects
+    ) {
+        group.updateAll { member in
+            if let token = member.awaitingSync {
+                effects.replies.append((token, .syncFailure(code)))
+                // Its session may have ended while it waited for us.
+                member.sessionDeadline = now + member.sessionTimeout
+            }
+            member.awaitingSync = nil
+            member.hasSynced = false
+        }
+    }
+
+    func tryCompleteJoin(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
+        guard group.state == .preparingRebalance, group.initialDelayLeft == nil, group.hasAllJoined,
+            !group.isWritingReplacements
+        else { return }
+        completeJoin(group, now, &effects)
+    }
+
+    /// Milliseconds between two looks at a write that the group waits for.
+    private static let writePause: Int64 = 100
+
+    /// The time to join is up.
+    func joinDeadlinePassed(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
+        if group.isWritingReplacements {
+            group.joinDeadline = now + Self.writePause
+            return
+        }
+        if let left = group.initialDelayLeft {
+            // Somebody came during the delay: wait a little for more.
+            if group.hasNewMember && left > 0 {
+                let extra = min(context.settings.initialRebalanceDelay, left)
+                group.initialDelayLeft = left - extra
+                group.hasNewMember = false
+                group.joinDeadline = now + extra
+                return
+            }
+            group.initialDelayLeft = nil
+        }
+        completeJoin(group, now, &effects)
+    }
+
+    private func completeJoin(_ group: ClassicGroup, _ now: Int64, _ effects: inout GroupEffects) {
+        for member in group.members where member.awaitingJoin == nil && member.instanceID == nil {
+            group.remove(member.id)
+        }
+        if !group.isEmpty, !group.members.contains(where: { $0.awaitingJoin != nil }) {
+            // Only static members, none of them back yet: they have their session to come.
+            group.joinDeadline = now + group.longestRebalanceTimeout
+            return
+        }
+        if let leader = group.leader, group.member(leader)?.awaitingJoin == nil {
+            group.leader = group.members.first { $0.awaitingJoin != nil }?.id
+        }
+        group.joinDeadline = nil
+        group.initialDelayLeft = nil
+        group.generation = group.generation == Int32.max ? 1 : group.generation + 1
+        guard !group.isEmpty else {
+            group.protocolName = nil
+            group.leader = nil
+            group.transition(to: .empty)
+            let record = GroupRecords.group(group, assignments: [:])
+            context.write([record], &effects) { _, _, _ in }
+            return
+        }
+        group.protocolName = group.selectProtocol()
+        group.transition(to: .completingRebalance)
+        group.syncDeadline = now + group.longestRebalanceTimeout
+        var joined: [(token: ReplyToken, id: String)] = []
+        group.updateAll { member in
+            guard let token = member.awaitingJoin else { return }
+            member.awaitingJoin = nil
+            member.hasSynced = false
+            member.sessionDeadline = now + member.sessionTimeout
+            joined.append((token, member.id))
+        }
+        for (token, id) in joined { reply(token, with: group, member: id, &effects) }
+    }
+}

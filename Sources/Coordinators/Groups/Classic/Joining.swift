@@ -1,0 +1,94 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+
+/// Who sends a request to the coordinator.
+package struct GroupClient: Sendable {
+    package let clientID: String
+    package let host: String
+    package let version: Int16
+
+    package init(clientID: String, host: String, version: Int16) {
+        self.clientID = clientID
+        self.host = host
+        self.version = version
+    }
+}
+
+/// A JoinGroup on its way.
+struct Joining {
+    let request: JoinGroupRequest
+    let client: GroupClient
+    let token: ReplyToken
+    let now: Int64
+    let protocols: [(name: String, metadata: ByteSlice)]
+
+    init(_ request: JoinGroupRequest, _ client: GroupClient, token: ReplyToken, now: Int64) {
+        self.request = request
+        self.client = client
+        self.token = token
+        self.now = now
+        protocols = request.protocols.map { ($0.name, $0.metadata) }
+    }
+
+    /// Why no group of any kind could accept the request.
+    func refusal(by settings: GroupSettings) -> ErrorCode? {
+        guard GroupRecords.isValid(groupID: request.groupId) else { return .invalidGroupId }
+        guard isOfSaneSize && hasStorableNames else { return .invalidRequest }
+        let session = Int64(request.sessionTimeoutMs)
+        let isAllowed =
+            session >= settings.minSessionTimeout && session <= settings.maxSessionTimeout
+        return isAllowed ? nil : .invalidSessionTimeout
+    }
+
+    func failure(_ code: ErrorCode) -> (token: ReplyToken, reply: GroupReply) {
+        // The id that a full group had given out is void.
+        (token, .joinFailure(code, memberID: code == .groupMaxSizeReached ? "" : request.memberId))
+    }
+
+    /// Version 0 knew only the session timeout.
+    var rebalanceTimeout: Int64 {
+        request.rebalanceTimeoutMs < 0
+            ? Int64(request.sessionTimeoutMs) : Int64(request.rebalanceTimeoutMs)
+    }
+
+    /// Clients name a handful; all are compared with those of all members.
+    private static let maxProtocols = 100
+    private static let maxMetadataBytes = 1 << 20
+
+    var byteCount: Int {
+        let names = client.clientID.utf8.count + (request.groupInstanceId?.utf8.count ?? 0)
+        return names + ClassicMember.byteCount(of: protocols)
+    }
+
+    private var isOfSaneSize: Bool {
+        protocols.count <= Self.maxProtocols
+            && protocols.reduce(0) { $0 + $1.metadata.count } <= Self.maxMetadataBytes
+    }
+
+    private var hasStorableNames: Bool {
+        let limit = GroupRecords.maxNameBytes
+        return client.clientID.wireByteCount <= limit && request.protocolType.wireByteCount <= limit
+            && request.groupInstanceId?.wireByteCount ?? 0 <= limit
+            && protocols.allSatisfy { $0.name.wireByteCount <= limit }
+    }
+
+    /// Without the request around them.
+    var ownProtocols: [(name: String, metadata: ByteSlice)] {
+        protocols.map { ($0.name, $0.metadata.copied()) }
+    }
+
+    func member(_ id: String) -> ClassicMember {
+        ClassicMember(
+            id: id,
+            instanceID: request.groupInstanceId,
+            clientID: client.clientID,
+            clientHost: client.host,
+            sessionTimeout: Int64(request.sessionTimeoutMs),
+            rebalanceTimeout: rebalanceTimeout,
+            protocols: ownProtocols,
+            awaitingJoin: token,
+            sessionDeadline: now + Int64(request.sessionTimeoutMs)
+        )
+    }
+}

@@ -1,0 +1,19 @@
+/// The limits and times of the group coordinator; milliseconds where it is a time.
+package struct GroupSettings: Sendable {
+    package var initialRebalanceDelay: Int64 = 3_000
+    package var minSessionTimeout: Int64 = 6_000
+    package var maxSessionTimeout: Int64 = 1_800_000
+    package var maxGroupSize = Int(Int32.max)
+    package var offsetMetadataMaxBytes = 4_096
+    package var offsetsRetention: Int64 = 604_800_000
+    package var maxGroups = 100_000
+    /// Bytes that all members of a partition's groups may tell of themselves.
+    package var memberBytes = 64 << 20
+    /// Records of a partition of `__consumer_offsets` after which its groups are written to it once
+    /// more, at least.
+    package var snapshotRecords: Int64 = 10_000
+    /// How many older records stay in the log when it is cut, for tools that follow it.
+    package var keptRecords: Int64 = 5_000
+
+    package init() {}
+}

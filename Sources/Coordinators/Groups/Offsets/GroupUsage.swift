@@ -1,0 +1,9 @@
+/// What a group's members do with its offsets, which decides whether they may be removed.
+enum GroupUsage: Equatable {
+    /// Without members, since that wall-clock time; `.min` if only the commits' own age counts.
+    case idle(since: Int64)
+    /// `topics` is `nil` if the subscriptions cannot be read; they may change unless `isSettled`.
+    case consuming(topics: Set<String>?, isSettled: Bool)
+    /// The members are not consumers.
+    case otherProtocol
+}

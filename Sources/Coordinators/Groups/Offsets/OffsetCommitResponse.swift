@@ -1,0 +1,34 @@
+package import KafkaMessages
+package import KafkaProtocol
+
+extension OffsetCommitResponse {
+    /// Answers the partitions in `refused` with their errors, and all others with `code`.
+    package init(
+        _ request: OffsetCommitRequest,
+        _ refused: [TopicPartition: ErrorCode],
+        else code: ErrorCode
+    ) {
+        self.init(request, refused) { _ in code }
+    }
+
+    init(
+        _ request: OffsetCommitRequest,
+        _ refused: [TopicPartition: ErrorCode],
+        code: (OffsetCommitRequest.OffsetCommitRequestPartition) -> ErrorCode
+    ) {
+        self.init()
+        topics = request.topics.map { topic in
+            var answer = OffsetCommitResponseTopic()
+            answer.name = topic.name
+            answer.topicId = topic.topicId
+            answer.partitions = topic.partitions.map { partition in
+                let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                var entry = OffsetCommitResponsePartition()
+                entry.partitionIndex = partition.partitionIndex
+                entry.errorCode = (refused[id] ?? code(partition)).rawValue
+                return entry
+            }
+            return answer
+        }
+    }
+}
