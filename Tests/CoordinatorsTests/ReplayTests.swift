@@ -219,7 +219,7 @@ private final class RandomLife {
 }
 
 /// SplitMix64.
-private struct DrawnNumbers {
+struct DrawnNumbers {
     var state: UInt64
 
     mutating func below(_ bound: Int) -> Int {

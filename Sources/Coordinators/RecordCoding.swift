@@ -1,0 +1,16 @@
+import Bytes
+import KafkaMessages
+
+extension KafkaMessage {
+    /// The key or value of a coordinator's record: the version as an i16, then the message.
+    func versionPrefixed(_ version: Int16) -> ByteSlice {
+        var writer = ByteWriter(capacity: 128)
+        writer.write(version)
+        do {
+            try encode(into: &writer, version: version)
+        } catch {
+            preconditionFailure("\(Self.name) v\(version) cannot be encoded: \(error)")
+        }
+        return writer.finishContiguous()
+    }
+}

@@ -1,0 +1,86 @@
+import KafkaProtocol
+
+/// What only the leader knows of a transactional id that is open or being changed.
+final class TransactionProgress {
+    /// One step at a time per id; requests wait in every phase but `idle`.
+    enum Phase: Equatable {
+        case idle
+        case allocatingProducerID
+        case writingState
+        case writingMarkers
+        case backingOff(until: Int64)
+    }
+
+    struct HeldRequest {
+        let request: TransactionRequest
+        let token: ReplyToken
+        let deadline: Int64
+    }
+
+    private static let minBackoff: Int64 = 50
+    private static let maxBackoff: Int64 = 200
+
+    let id: String
+    var phase = Phase.idle
+    /// In order of arrival, and so of deadlines.
+    var held: [HeldRequest] = []
+    /// Set while the transaction is ongoing.
+    var timeoutDeadline = Int64.max
+    /// The partitions of a prepared transaction that lack their marker; `nil` before any is sent.
+    var unmarked: [TopicPartition]?
+    /// Since the last committed transition.
+    var failures = 0
+
+    init(id: String) { self.id = id }
+
+    /// The request that a producer id is being allocated for does not time out.
+    private var expirable: ArraySlice<HeldRequest> {
+        held.dropFirst(phase == .allocatingProducerID ? 1 : 0)
+    }
+
+    /// When the next step is due without any outside event.
+    var stepDeadline: Int64 {
+        switch phase {
+        case .idle: timeoutDeadline
+        case .backingOff(let until): until
+        case .allocatingProducerID, .writingState, .writingMarkers: .max
+        }
+    }
+
+    var nextDeadline: Int64 { min(stepDeadline, expirable.first?.deadline ?? .max) }
+
+    /// Removes the requests that were held for too long.
+    func takeExpired(now: Int64) -> [ReplyToken] {
+        let expired = expirable.prefix { $0.deadline <= now }
+        held.removeSubrange(expired.indices)
+        return expired.map(\.token)
+    }
+
+    func backOff(now: Int64) {
+        phase = .backingOff(until: now + min(Self.minBackoff << min(failures, 8), Self.maxBackoff))
+        failures += 1
+    }
+}
+
+/// Consecutive transitions of one transactional id that are written as one batch.
+///
+/// So a transaction's completion and the start of the next one take one round of replication.
+struct TransactionBatch {
+    private let committed: TransactionMetadata?
+    private(set) var states: [TransactionMetadata] = []
+    /// Sent once the batch is committed.
+    var replies: [(token: ReplyToken, reply: TransactionReply)] = []
+    /// Reported once the batch is committed.
+    var events: [TransactionEvent] = []
+
+    init(after committed: TransactionMetadata?) { self.committed = committed }
+
+    var latest: TransactionMetadata? { states.last ?? committed }
+
+    mutating func append(_ next: TransactionMetadata) {
+        if let latest, latest.producer.id != next.producer.id { events.append(.producerIDRotated) }
+        // An ongoing state lists all partitions, so it supersedes the one before.
+        if next.state == .ongoing && states.last?.state == .ongoing { states.removeLast() }
+        states.append(next)
+    }
+}
