@@ -83,6 +83,12 @@ package struct RepairPlan {
             )
         }
         guard !partition.lost.isEmpty || !partition.isEndKnown else { return }
+        if survey.hasTransactions {
+            warnings.append(
+                "\(id) has transactions: one that lost records stays incomplete, and one that lost its"
+                    + " marker may stay open or share the outcome of its producer's next one"
+            )
+        }
         if id.topic == InternalTopic.consumerOffsets.rawValue {
             let warning = "consumer groups may return to earlier committed offsets, or have none"
             if !warnings.contains(warning) { warnings.append(warning) }

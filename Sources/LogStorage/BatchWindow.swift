@@ -74,6 +74,14 @@ struct BatchWindow {
         return end - slots[place].end + slots[place].bytes.count
     }
 
+    /// The offset after the whole batches that take `byteCount` bytes from an offset on.
+    func endOfRead(from offset: Offset, byteCount: Int) -> Offset {
+        let target = end - bytes(from: offset) + byteCount
+        let rest = slots[place(of: offset.rawValue)...]
+        let after = rest.firstPlace { $0.end > target }
+        return after > rest.startIndex ? Offset(slots[after - 1].nextOffset) : offset
+    }
+
     /// The batch that holds an offset: the first that ends after it.
     private func place(of offset: Int64) -> Int {
         var (low, high) = (first, slots.count)

@@ -47,7 +47,8 @@ package struct Checkpoint: Sendable, Equatable {
     package var segments: [Segment] = []
     package var producers: [Int64: ProducerTable.Producer] = [:]
     package var forgottenThrough = ProducerTable.noneForgotten
-    /// Those that other types own; the checkpoint's own are part of `segments` and `producers`.
+    package var transactions = TransactionState()
+    /// Those that other types own; the checkpoint's own are decoded into the properties above.
     package var sections = CheckpointSections()
 
     /// Replaces the directory's checkpoint durably; all that it names must be synced.
@@ -93,7 +94,14 @@ package struct Checkpoint: Sendable, Equatable {
         guard directory.files.exists(path) else { return nil }
         let bytes = try directory.files.readAll(path, limit: maxBytes)
         do {
-            return try Checkpoint(decoding: bytes, in: directory)
+            var checkpoint = Checkpoint()
+            let section = try checkpoint.decode(bytes, in: directory, snapshotIndex: nil)
+            let home = directory.segments(ofSnapshot: checkpoint.snapshotIndex)
+            if let section {
+                let chunks = try section.files.map { try $0.read(in: home) }
+                try section.restore(into: &checkpoint, chunks: chunks)
+            }
+            return checkpoint
         } catch MalformedBytes.unsupportedVersion(let version) {
             throw LogDamage(
                 path: path,
@@ -102,7 +110,7 @@ package struct Checkpoint: Sendable, Equatable {
                     + " start that one, nothing is damaged",
                 isLaterVersion: true
             )
-        } catch {
+        } catch let error as MalformedBytes {
             throw LogDamage(
                 path: path,
                 problem: "the checkpoint is damaged (\(error))"
@@ -110,10 +118,32 @@ package struct Checkpoint: Sendable, Equatable {
         }
     }
 
-    func encoded(_ format: LogFormat) -> ByteSlice {
+    /// The files that an encoded checkpoint refers to, which are not read.
+    static func abortedFiles(
+        of bytes: ByteSlice,
+        in directory: PartitionDirectory
+    ) throws(MalformedBytes) -> [AbortedFile] {
+        var checkpoint = Checkpoint()
+        return try checkpoint.decode(bytes, in: directory, snapshotIndex: nil)?.files ?? []
+    }
+
+    /// The paths of all files that it names.
+    func paths(in directory: PartitionDirectory) -> [String] {
+        let home = directory.segments(ofSnapshot: snapshotIndex)
+        return segments.flatMap { [$0.files.logPath, $0.files.indexPath, $0.files.timeIndexPath] }
+            + transactions.aborted.files.map { $0.path(in: home) }
+    }
+
+    /// A self-contained checkpoint, as a snapshot has it, refers to no ``AbortedFile``.
+    func encoded(_ format: LogFormat, isSelfContained: Bool = false) -> ByteSlice {
         let producers = producers.sorted { $0.key < $1.key }
         var sections = sections
         sections[.generations] = Self.section(segments.map(\.generation), unless: 0)
+        sections[.transactions] = TransactionSection.encoded(
+            transactions,
+            producers: producers,
+            isSelfContained: isSelfContained
+        )
         if format != .initial {
             sections[.logAppendTimes] = Self.section(
                 producers.flatMap { $0.value.recent.map(\.logAppendTime) },
@@ -178,12 +208,24 @@ package struct Checkpoint: Sendable, Equatable {
 
     package init() {}
 
-    /// Decodes a checkpoint; one of another node becomes that of the snapshot at `snapshotIndex`.
+    /// Decodes a self-contained checkpoint.
+    ///
+    /// One of another node becomes that of the snapshot at `snapshotIndex`.
     package init(
         decoding slice: ByteSlice,
         in directory: PartitionDirectory,
         snapshotIndex: UInt64? = nil
     ) throws(MalformedBytes) {
+        let section = try decode(slice, in: directory, snapshotIndex: snapshotIndex)
+        try section?.restore(into: &self, chunks: [])
+    }
+
+    /// Fills an empty checkpoint, but for its transactions.
+    private mutating func decode(
+        _ slice: ByteSlice,
+        in directory: PartitionDirectory,
+        snapshotIndex: UInt64?
+    ) throws(MalformedBytes) -> TransactionSection? {
         guard slice.count > 4 else { throw .truncated(needed: 5, available: slice.count) }
         let body = slice.prefix(slice.count - 4)
         let stated: UInt32 = slice.loadBigEndian(at: slice.count - 4)
@@ -223,6 +265,9 @@ package struct Checkpoint: Sendable, Equatable {
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
         try validate()
+        guard let section = sections[.transactions] else { return nil }
+        sections[.transactions] = nil
+        return try TransactionSection(decoding: section)
     }
 
     /// What a log relies on without checking again; a right CRC does not vouch for it.

@@ -11,6 +11,8 @@ package struct CheckpointSections: Sendable, Equatable {
         /// An i64 per remembered batch, in the order of the producers.
         case logAppendTimes = 2
         case compaction = 3
+        /// A ``TransactionSection``.
+        case transactions = 4
     }
 
     private var contents: [UInt16: ByteSlice] = [:]

@@ -1,5 +1,5 @@
 package import Bytes
-import KafkaProtocol
+package import KafkaProtocol
 import Platform
 
 /// A read from a segment for a consumer, to be performed where blocking is allowed.
@@ -12,24 +12,31 @@ package struct ColdRead: Sendable {
     package let segment: Segment
     let epochs: LeaderEpochs
     let offset: Offset
+    /// No batch at or after this offset is returned.
+    let end: Offset
     let maxBytes: Int
     let minOneBatch: Bool
 
-    /// Checked batches, from the first that ends at or after the offset.
+    /// The records of ``read(with:)``.
+    package func perform(with buffers: ReadBuffers? = nil) throws -> ByteRope {
+        try read(with: buffers).records
+    }
+
+    /// Checked batches, from the first that ends at or after the offset, and the offset after them.
     ///
     /// They are in a buffer where one is free; otherwise they are a region of the file, whose pages
     /// the check has read, so that sending them does not block. Gap batches are left out, unless
-    /// nothing else follows in the segment. The read ends before a damaged batch.
+    /// nothing else follows in the segment before `end`. The read ends before a damaged batch.
     ///
     /// - Throws: ``SegmentDamage`` or `FileError`, when not even the first batch can be read.
-    package func perform(with buffers: ReadBuffers? = nil) throws -> ByteRope {
+    package func read(with buffers: ReadBuffers?) throws -> (records: ByteRope, end: Offset) {
         let limit = min(maxBytes, ReadBuffers.bytes)
         if let buffer = buffers?.take() {
             var reader = try SegmentReader(segment, from: offset, epochs: epochs, access: .direct)
             try reader.fill(buffer, count: limit + Self.slackBytes)
             if let found = try collect(&reader, limit: limit, withinBuffer: true) {
                 let isWhole = found.runs.count == 1 && found.count >= Self.copiedBytes
-                return ByteRope(isWhole ? found.runs[0] : found.copied())
+                return (ByteRope(isWhole ? found.runs[0] : found.copied()), found.nextOffset)
             }
         }
         var reader = try SegmentReader(
@@ -39,15 +46,15 @@ package struct ColdRead: Sendable {
             chunkBytes: min(limit + Self.slackBytes, 256 << 10)
         )
         guard let found = try collect(&reader, limit: limit, withinBuffer: false) else {
-            return ByteRope()
+            return (ByteRope(), offset)
         }
         // A rewrite or retention may have removed the file since the batches were read.
         guard found.count >= Self.copiedBytes, found.end - found.start == found.count,
             let file = try? segment.files.leaseLog()
-        else { return ByteRope(found.copied()) }
+        else { return (ByteRope(found.copied()), found.nextOffset) }
         var rope = ByteRope()
         rope.append(ByteRope.FileRegion(file: file, offset: found.start, count: found.count))
-        return rope
+        return (rope, found.nextOffset)
     }
 
     /// `nil` when the first batch must lie within the reader's buffer, and does not.
@@ -61,8 +68,9 @@ package struct ColdRead: Sendable {
             while !withinBuffer || found.count == 0 || reader.hasBuffered(RecordBatch.headerBytes),
                 let header = try reader.peek()
             {
-                let endsSegment = header.nextOffset == segment.nextOffset
-                let isServed = !header.isGap || found.count == 0 && endsSegment
+                guard header.isGap || header.nextOffset <= end else { break }
+                let isLast = header.nextOffset >= min(segment.nextOffset, end)
+                let isServed = !header.isGap || found.count == 0 && isLast
                 let fits = found.count + header.byteCount <= limit
                 guard !isServed || fits || found.count == 0 && mustTake(header) else { break }
                 guard !withinBuffer || reader.hasBuffered(header.byteCount) else {
@@ -72,6 +80,7 @@ package struct ColdRead: Sendable {
                 let position = reader.position
                 let batch = try reader.take(header)
                 if isServed { found.append(batch, at: position) }
+                if isLast { break }
             }
         } catch {
             guard found.count > 0 else { throw error }

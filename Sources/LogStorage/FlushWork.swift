@@ -7,6 +7,8 @@ package struct FlushWork: Sendable {
     let directory: ClaimedDirectory
     /// The state to vouch for, with the segments as they are before this flush.
     let checkpoint: Checkpoint
+    /// The aborted transactions of the last checkpoint, whose files exist.
+    let storedAborted: AbortedIndex
     var batches: [RecordBatch] = []
     /// Whether the batches begin a new segment, whatever the newest could still take.
     var sealsNewest = false
@@ -30,6 +32,10 @@ package struct FlushWork: Sendable {
 
     package var byteCount: Int { batches.reduce(0) { $0 + $1.bytes.count } }
 
+    private var home: SegmentDirectory {
+        directory.place.segments(ofSnapshot: checkpoint.snapshotIndex)
+    }
+
     /// Writes the batches, and the checkpoint under its temporary name.
     ///
     /// After an error the segments are as they were at the last checkpoint.
@@ -41,13 +47,14 @@ package struct FlushWork: Sendable {
         }
         #endif
         let writer = SegmentWriter(
-            in: directory.place.segments(ofSnapshot: checkpoint.snapshotIndex),
+            in: home,
             configuration: configuration,
             scope: scope,
             created: now
         )
         do {
             let end = try write(with: writer)
+            try checkpoint.transactions.aborted.writeFiles(in: home, beyond: storedAborted, scope)
             var written = checkpoint
             written.segments = SegmentManifest.appending(writer.segments, to: checkpoint.segments)
             try written.stage(in: directory.place, format: format, reusingFile: !syncsAlone, scope)
@@ -87,6 +94,11 @@ package struct FlushWork: Sendable {
 
     /// Removes the retired files that `checkpoint`, which is durable, does not name.
     func removeRetired(beside checkpoint: Checkpoint) -> (left: [SegmentFiles], error: FileError?) {
+        let first = checkpoint.transactions.aborted.chunks.first?.file.lastMarker ?? Offset(.max)
+        for file in storedAborted.files where file.lastMarker < first {
+            // What stays is a leftover, which the next start removes.
+            try? directory.files.remove(file.path(in: home))
+        }
         guard !retired.isEmpty else { return ([], nil) }
         let named = Set(checkpoint.segments.map { ObjectIdentifier($0.files) })
         var left: [SegmentFiles] = []

@@ -23,11 +23,7 @@ package struct Leftovers: Sendable {
         isOwn: Bool = true
     ) throws(FileError) {
         let (top, files) = (directory.path, directory.files)
-        var named = Set(
-            checkpoint.segments.flatMap {
-                [$0.files.logPath, $0.files.indexPath, $0.files.timeIndexPath]
-            }
-        )
+        var named = Set(checkpoint.paths(in: directory))
         // The next flush writes its checkpoint there.
         if directory.hasCheckpoint { named.insert(top + "/" + Checkpoint.temporaryName) }
         let home = directory.segments(ofSnapshot: checkpoint.snapshotIndex).path
@@ -47,7 +43,7 @@ package struct Leftovers: Sendable {
                     } else {
                         unknown.append(path)
                     }
-                } else if Self.isWorkFile(name) {
+                } else if Self.isWorkFile(name) || AbortedFile.isName(name) {
                     obsolete.append(path)
                 } else if Self.suffixes.contains(where: { name.hasSuffix("." + $0) }) {
                     unknown.append(path)
@@ -63,7 +59,7 @@ package struct Leftovers: Sendable {
 
     /// Whether a log writes files of this name.
     static func isLogFile(_ name: String) -> Bool {
-        segment(named: name) != nil || isWorkFile(name)
+        segment(named: name) != nil || isWorkFile(name) || AbortedFile.isName(name)
     }
 
     /// A file that is about to be renamed, or the directory of a snapshot.

@@ -197,6 +197,7 @@ package final class LogSnapshotIntake: @unchecked Sendable {
         }
         skip(to: transfer.layout.byteCount)
         try transfer.writer.finish()
+        try checkpoint.transactions.aborted.writeFiles(in: home)
         checkpoint.membership = membership
         checkpoint.segments = transfer.kept + transfer.writer.segments
         stage = .complete(checkpoint, transfer.format)

@@ -10,22 +10,27 @@ package struct PartitionFileCheck: Sendable {
         package var restoredIdentity: String?
         /// The path of the checkpoint, if it is damaged or missing; the next flush can write it.
         package var damagedCheckpoint: String?
+        /// The paths of files of aborted transactions that were damaged or missing, and are written
+        /// again.
+        package var restoredAborted: [String] = []
     }
 
     private let directory: ClaimedDirectory
-    private let segmentDirectory: String?
+    private let home: SegmentDirectory
+    private let aborted: AbortedIndex
 
     /// `nil` for a log that has no checkpoint yet.
     package init?(_ log: PartitionLog) {
         guard !log.membership.isEmpty || !log.segments.isEmpty else { return nil }
         directory = log.directory
-        segmentDirectory = log.segments.first?.files.directory.path
+        home = log.directory.place.segments(ofSnapshot: log.checkpoint.snapshotIndex)
+        aborted = log.checkpoint.transactions.aborted
     }
 
     /// Also makes directories again that were deleted, so that flushes and repairs can write.
     package func perform() throws(FileError) -> Findings {
         let files = directory.files
-        for path in [directory.path, segmentDirectory ?? directory.path] where !files.exists(path) {
+        for path in [directory.path, home.path] where !files.exists(path) {
             try files.createDirectory(path)
         }
         var findings = Findings()
@@ -37,8 +42,14 @@ package struct PartitionFileCheck: Sendable {
         }
         let path = directory.path + "/" + Checkpoint.fileName
         let bytes = try read(path, limit: Checkpoint.maxBytes)
-        if (try? Checkpoint(decoding: bytes, in: directory.place)) == nil {
-            findings.damagedCheckpoint = path
+        let named = (try? Checkpoint.abortedFiles(of: bytes, in: directory.place)).map(Set.init)
+        if named == nil { findings.damagedCheckpoint = path }
+        // A flush that was under way may have removed some.
+        for chunk in aborted.chunks where named?.contains(chunk.file) != false {
+            let (path, expected) = (chunk.file.path(in: home), AbortedFile.encoded(chunk.entries))
+            guard try read(path, limit: expected.count) != expected else { continue }
+            try files.replaceAtomically(path, with: expected)
+            findings.restoredAborted.append(path)
         }
         return findings
     }

@@ -14,7 +14,7 @@ package final class PartitionLog: @unchecked Sendable {
     /// The offset after the last committed record: the high watermark.
     package private(set) var logEndOffset: Offset
     package private(set) var epochs: LeaderEpochs
-    package var producers: ProducerTable
+    package var producers = ProducerTable()
     /// The last Raft entry taken in, and its term.
     package private(set) var appliedRaftIndex: UInt64
     package private(set) var appliedTerm: LeaderEpoch
@@ -27,7 +27,10 @@ package final class PartitionLog: @unchecked Sendable {
     package private(set) var flushedOffset: Offset
     /// What features keep in the checkpoint; a change is saved by the next flush.
     package var sections: CheckpointSections {
-        didSet { if sections != oldValue { needsCheckpoint = true } }
+        didSet {
+            if sections != oldValue { needsCheckpoint = true }
+            pruneAborted()
+        }
     }
 
     private enum Lifecycle {
@@ -57,7 +60,7 @@ package final class PartitionLog: @unchecked Sendable {
     package let leftovers: Leftovers
     private var tail = BatchWindow()
     /// The last checkpoint that was written.
-    private var checkpoint: Checkpoint
+    private(set) var checkpoint: Checkpoint
 
     // MARK: Opening
 
@@ -96,10 +99,6 @@ package final class PartitionLog: @unchecked Sendable {
         logEndOffset = checkpoint.logEndOffset
         flushedOffset = checkpoint.logEndOffset
         epochs = checkpoint.epochs
-        producers = ProducerTable(
-            producers: checkpoint.producers,
-            forgottenThrough: checkpoint.forgottenThrough
-        )
         appliedRaftIndex = checkpoint.raftIndex
         appliedTerm = checkpoint.raftTerm
         flushedRaftIndex = checkpoint.raftIndex
@@ -107,6 +106,8 @@ package final class PartitionLog: @unchecked Sendable {
         manifest = SegmentManifest(checkpoint.segments)
         lastGeneration = checkpoint.segments.map(\.generation).max() ?? 0
         for damage in found.damage { _ = manifest.record(damage) }
+        producers.restore(from: checkpoint)
+        pruneAborted()
     }
 
     // MARK: Committed batches
@@ -151,7 +152,15 @@ package final class PartitionLog: @unchecked Sendable {
         guard offset > logStartOffset, offset <= logEndOffset else { return }
         logStartOffset = offset
         epochs.truncate(before: offset)
+        pruneAborted()
         needsCheckpoint = true
+    }
+
+    private func pruneAborted() {
+        guard producers.transactions.isUsed else { return }
+        producers.transactions.aborted.remove(before: logStartOffset)
+        let compacted = CompactionState(sections).tombstonesDroppedBefore
+        producers.transactions.aborted.removeCompacted(before: compacted)
     }
 
     package var unflushedBytes: Int { tail.unflushedBytes }
@@ -189,12 +198,18 @@ package final class PartitionLog: @unchecked Sendable {
     package var segments: [Segment] { manifest.segments }
 
     /// Whole batches from the first that ends at or after `offset`, up to `maxBytes`, at least one
-    /// if asked.
-    package func read(from offset: Offset, maxBytes: Int, minOneBatch: Bool) -> ReadResult {
+    /// if asked; none at or after `end`, where a batch begins.
+    package func read(
+        from offset: Offset,
+        before end: Offset? = nil,
+        maxBytes: Int,
+        minOneBatch: Bool
+    ) -> ReadResult {
         guard offset >= logStartOffset, offset <= logEndOffset else { return .offsetOutOfRange }
-        if offset == logEndOffset { return .bytes(ByteRope()) }
+        if offset >= end ?? logEndOffset { return .bytes(ByteRope()) }
         if let first = tail.firstOffset, offset >= first {
-            return .bytes(tail.read(from: offset, maxBytes: maxBytes, minOneBatch: minOneBatch))
+            let limit = min(maxBytes, end.map { bytesInMemory(from: offset, before: $0) } ?? .max)
+            return .bytes(tail.read(from: offset, maxBytes: limit, minOneBatch: minOneBatch))
         }
         guard let segment = manifest.segment(reaching: offset) else { return .offsetOutOfRange }
         CoverageMark.coldRead.hit()
@@ -203,14 +218,22 @@ package final class PartitionLog: @unchecked Sendable {
                 segment: segment,
                 epochs: epochs,
                 offset: offset,
+                end: end ?? logEndOffset,
                 maxBytes: maxBytes,
                 minOneBatch: minOneBatch
             )
         )
     }
 
-    /// Bytes of the batches from the one that holds `offset` to the log's end, if they are in memory.
-    package func bytesInMemory(from offset: Offset) -> Int { tail.bytes(from: offset) }
+    /// Bytes of the batches from the one that holds `offset` to `end`, as far as they are in memory.
+    package func bytesInMemory(from offset: Offset, before end: Offset? = nil) -> Int {
+        max(0, tail.bytes(from: offset) - (end.map(tail.bytes(from:)) ?? 0))
+    }
+
+    /// The offset after a read of `byteCount` bytes from memory.
+    package func endOfRead(from offset: Offset, byteCount: Int) -> Offset {
+        tail.endOfRead(from: offset, byteCount: byteCount)
+    }
 
     /// Where a client's log parts from this one (KIP-595); `nil` when it does not.
     package func divergence(
@@ -297,11 +320,12 @@ package final class PartitionLog: @unchecked Sendable {
         checkpoint.logEndOffset = logEndOffset
         checkpoint.epochs = epochs
         checkpoint.segments = segments
-        checkpoint.producers = producers.producers
-        checkpoint.forgottenThrough = producers.forgottenThrough
+        producers.store(in: &checkpoint)
         checkpoint.sections = sections
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .producersForgotten { checkpoint.producers = [:] }
+        if PlantedMistake.inForce == .producersForgotten {
+            checkpoint.producers = checkpoint.producers.filter { $0.value.transactionStart != nil }
+        }
         #endif
         retention.segmentGrowth.observe(logEndOffset, at: now)
         var work = begin(checkpoint, format, now: now)
@@ -339,6 +363,7 @@ package final class PartitionLog: @unchecked Sendable {
         return FlushWork(
             directory: directory,
             checkpoint: checkpoint,
+            storedAborted: self.checkpoint.transactions.aborted,
             end: end,
             retired: manifest.retired,
             configuration: configuration,
@@ -493,10 +518,7 @@ package final class PartitionLog: @unchecked Sendable {
         flushedOffset = checkpoint.logEndOffset
         epochs = checkpoint.epochs
         epochs.truncate(before: logStartOffset)
-        producers = ProducerTable(
-            producers: checkpoint.producers,
-            forgottenThrough: checkpoint.forgottenThrough
-        )
+        producers.restore(from: checkpoint)
         appliedRaftIndex = checkpoint.raftIndex
         appliedTerm = checkpoint.raftTerm
         flushedRaftIndex = checkpoint.raftIndex

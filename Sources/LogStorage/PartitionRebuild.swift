@@ -14,7 +14,7 @@ package final class PartitionRebuild {
     private let home: SegmentDirectory
     private let now: Int64
     private var checkpoint: Checkpoint
-    private var producers: ProducerTable
+    private var producers = ProducerTable()
     /// Writes what follows the surveyed segments.
     private let tail: SegmentWriter
 
@@ -25,10 +25,7 @@ package final class PartitionRebuild {
         checkpoint = survey.checkpoint
         staged = PartitionDirectory(path: survey.directory.path, files: staging)
         home = staged.segments(ofSnapshot: survey.checkpoint.snapshotIndex)
-        producers = ProducerTable(
-            producers: survey.checkpoint.producers,
-            forgottenThrough: survey.checkpoint.forgottenThrough
-        )
+        producers.restore(from: survey.checkpoint)
         tail = SegmentWriter(in: home, configuration: LogConfiguration(), created: now)
         try staging.createDirectory(home.path)
     }
@@ -113,8 +110,12 @@ package final class PartitionRebuild {
             checkpoint.segments.removeLast()
         }
         checkpoint.segments += tail.segments
-        checkpoint.producers = producers.producers
-        checkpoint.forgottenThrough = producers.forgottenThrough
+        producers.store(in: &checkpoint)
+        let stored = survey.checkpointState == .intact ? survey.checkpoint : Checkpoint()
+        try checkpoint.transactions.aborted.writeFiles(
+            in: home,
+            beyond: stored.transactions.aborted
+        )
         (checkpoint.raftIndex, checkpoint.raftTerm) = (raftIndex, raftTerm)
         try checkpoint.write(to: staged, format: .initial)
         if try survey.directory.storedTopicID() != topicID {
@@ -122,7 +123,33 @@ package final class PartitionRebuild {
         }
     }
 
+    /// Covers lost offsets.
+    ///
+    /// Abort markers among them are written again: without its marker, an aborted transaction would
+    /// hide the producer's later ones from a consumer.
     private func writeGap(from start: Offset, to end: Offset, _ writer: SegmentWriter) throws {
+        guard start < end else { return }
+        var next = start
+        for aborted in producers.transactions.aborted.overlapping(start..<end)
+        where aborted.markerOffset < end {
+            let offset = aborted.markerOffset
+            let producer = ProducerIdentity(id: aborted.producerID, epoch: 0)
+            let marker = TransactionMarker(
+                producer: producer,
+                outcome: .abort,
+                coordinatorEpoch: -1
+            )
+            .batch(timestamp: RecordBatch.noTimestamp)
+            marker.assign(baseOffset: offset, leaderEpoch: checkpoint.epochs.epoch(at: offset))
+            try writeGapBatches(from: next, to: offset, writer)
+            try writer.append(marker)
+            next = marker.nextOffset
+        }
+        try writeGapBatches(from: next, to: end, writer)
+    }
+
+    private func writeGapBatches(from start: Offset, to end: Offset, _ writer: SegmentWriter) throws
+    {
         var next = start
         while next < end {
             let upTo = next + min(end.rawValue - next.rawValue, RecordBatch.longestGap)

@@ -70,6 +70,7 @@ package struct PartitionSurvey {
     package var logEndOffset: Offset { checkpoint.logEndOffset }
     /// False unless the checkpoint is intact.
     package var wasCompacted: Bool { checkpoint.sections[.compaction] != nil }
+    package var hasTransactions: Bool { checkpoint.transactions.isUsed }
     /// 0 unless the checkpoint is intact.
     package var raftIndex: UInt64 { checkpoint.raftIndex }
 
@@ -116,11 +117,8 @@ package struct PartitionSurvey {
     private mutating func verify() throws(FileError) {
         let home = directory.segments(ofSnapshot: checkpoint.snapshotIndex).path
         var named: Set = [directory.identityPath, directory.checkpointPath, home]
-        for segment in checkpoint.segments {
-            segments.append(try verified(segment))
-            let files = segment.files
-            named.formUnion([files.logPath, files.indexPath, files.timeIndexPath])
-        }
+        named.formUnion(checkpoint.paths(in: directory))
+        for segment in checkpoint.segments { segments.append(try verified(segment)) }
         var all = try paths(in: directory.path)
         if home != directory.path { all += try paths(in: home) }
         unnamedFiles = all.filter { !named.contains($0) }
@@ -173,8 +171,7 @@ package struct PartitionSurvey {
             let files = try choose(among: candidates) { generations[$0] != nil }
             try addSegment(files, &producers)
         }
-        checkpoint.producers = producers.producers
-        checkpoint.forgottenThrough = producers.forgottenThrough
+        producers.store(in: &checkpoint)
     }
 
     /// One of the generations of a base offset, which come oldest first.

@@ -1,7 +1,8 @@
 package import KafkaProtocol
 import Platform
 
-/// What the partition knows of idempotent producers: the last five batches of each (KIP-98).
+/// What the partition knows of idempotent producers: the last five batches of each, and their
+/// transactions (KIP-98).
 ///
 /// Two layers: what is committed, which every replica has, and what the leader has appended and not
 /// yet seen committed. A batch is checked against both, and moves from the second to the first.
@@ -19,12 +20,27 @@ package struct ProducerTable: Sendable, Equatable {
         }
     }
 
+    package struct Marker: Sendable, Equatable {
+        package let offset: Offset
+        package let coordinatorEpoch: Int32
+    }
+
+    /// Differs once a marker of the producer was appended, or leadership has changed.
+    package struct TransactionStamp: Sendable, Equatable {
+        fileprivate let leadership: Int
+        /// The last marker's offset, or a negative number.
+        fileprivate let marker: Int64
+    }
+
     package struct Producer: Sendable, Equatable {
         package var epoch: Int16
         /// Oldest first, five at the most.
         package var recent: [Batch] = []
         /// Milliseconds since 1970 of the last batch.
         package var lastActive: Int64
+        /// The first offset of its open transaction.
+        package var transactionStart: Offset?
+        package var lastMarker: Marker?
 
         package init(epoch: Int16, recent: [Batch] = [], lastActive: Int64) {
             self.epoch = epoch
@@ -35,7 +51,12 @@ package struct ProducerTable: Sendable, Equatable {
 
     private struct Staged: Sendable, Equatable {
         var epoch: Int16
-        var batches: [Batch]
+        var batches: [Batch] = []
+        /// The base offset of the last append, which may be a marker.
+        var lastOffset = Offset.zero
+        /// As both layers together have them.
+        var isInTransaction: Bool
+        var lastMarker: Marker?
         /// Milliseconds since 1970 of the last append, by the leader's clock.
         var lastActive: Int64 = 0
     }
@@ -49,6 +70,8 @@ package struct ProducerTable: Sendable, Equatable {
         case rejected(ErrorCode)
         /// The producer may have outlived an earlier topic: the batch is taken if it comes again.
         case sendAgain
+        /// The batch would begin a transaction beyond a limit, which the text names.
+        case overLimit(String)
     }
 
     package static let batchesKept = 5
@@ -61,7 +84,13 @@ package struct ProducerTable: Sendable, Equatable {
     /// for every new producer.
     package private(set) var forgottenThrough: Int64 = noneForgotten
     package static let noneForgotten: Int64 = -1
+    package internal(set) var transactions = TransactionState()
     private var staged: [Int64: Staged] = [:]
+    /// How many transactions begin in staged batches.
+    private var stagedTransactions = 0
+    private var leadership = 0
+    /// Keeps a stamp from repeating when a marker is forgotten with its producer.
+    private var forgottenMarkers: Int64 = 0
     /// The lowest batch of each unknown producer that was refused for now: what was sent behind it
     /// must not overtake it.
     private var refused: [Int64: (epoch: Int16, sequence: Int32)] = [:]
@@ -76,7 +105,7 @@ package struct ProducerTable: Sendable, Equatable {
 
     package static func == (a: ProducerTable, b: ProducerTable) -> Bool {
         a.producers == b.producers && a.staged == b.staged
-            && a.forgottenThrough == b.forgottenThrough
+            && a.forgottenThrough == b.forgottenThrough && a.transactions == b.transactions
     }
 
     init(producers: [Int64: Producer], forgottenThrough: Int64) {
@@ -84,16 +113,113 @@ package struct ProducerTable: Sendable, Equatable {
         self.forgottenThrough = forgottenThrough
     }
 
-    /// Whether a batch is the producer's next, or one it sent before.
+    /// Replaces everything by what a checkpoint holds.
+    mutating func restore(from checkpoint: Checkpoint) {
+        dropStaged()
+        producers = checkpoint.producers
+        forgottenThrough = checkpoint.forgottenThrough
+        transactions = checkpoint.transactions
+    }
+
+    func store(in checkpoint: inout Checkpoint) {
+        checkpoint.producers = producers
+        checkpoint.forgottenThrough = forgottenThrough
+        checkpoint.transactions = transactions
+    }
+
+    // MARK: The leader's view
+
+    package func epoch(of producerID: Int64) -> Int16? {
+        staged[producerID]?.epoch ?? producers[producerID]?.epoch
+    }
+
+    /// Whether the producer has an open transaction, in exactly that epoch.
+    package func hasOpenTransaction(_ producer: ProducerIdentity) -> Bool {
+        epoch(of: producer.id) == producer.epoch && isInTransaction(producer.id)
+    }
+
+    package func transactionStamp(of producerID: Int64) -> TransactionStamp {
+        let marker = lastMarker(of: producerID)?.offset.rawValue ?? -1 - forgottenMarkers
+        return TransactionStamp(leadership: leadership, marker: marker)
+    }
+
+    private func isInTransaction(_ id: Int64) -> Bool {
+        staged[id]?.isInTransaction ?? (producers[id]?.transactionStart != nil)
+    }
+
+    private func lastMarker(of id: Int64) -> Marker? {
+        staged[id]?.lastMarker ?? producers[id]?.lastMarker
+    }
+
+    // MARK: Checks
+
+    /// Whether a batch or a marker may be appended, or was before.
     ///
     /// `now` is in milliseconds since 1970. Producers below `firstNewProducerID` may have written to
-    /// an earlier topic of the same name.
+    /// an earlier topic of the same name. `bumpsEpoch` is true in the protocol in which every
+    /// transaction has an epoch of its own (KIP-890).
     package mutating func check(
         _ batch: RecordBatch,
         now: Int64,
-        firstNewProducerID: Int64 = 0
+        firstNewProducerID: Int64 = 0,
+        bumpsEpoch: Bool = false
     ) -> Verdict {
         guard batch.hasProducer else { return .new }
+        guard batch.isTransactional else {
+            let verdict = checkSequence(batch, now: now, firstNewProducerID: firstNewProducerID)
+            guard verdict == .new, !transactions.open.isEmpty || stagedTransactions > 0,
+                isInTransaction(batch.producerID)
+            else { return verdict }
+            return .rejected(.invalidTxnState)
+        }
+        if batch.isControl { return checkMarker(batch, bumpsEpoch: bumpsEpoch) }
+        let known = epoch(of: batch.producerID)
+        if let known, batch.producerEpoch < known { return .rejected(.invalidProducerEpoch) }
+        if batch.hasSequence {
+            if bumpsEpoch, known == nil, batch.baseSequence != 0 {
+                return .rejected(.outOfOrderSequenceNumber)
+            }
+            let verdict = checkSequence(batch, now: now, firstNewProducerID: firstNewProducerID)
+            guard verdict == .new else { return verdict }
+        }
+        return isInTransaction(batch.producerID) ? .new : checkLimits()
+    }
+
+    /// A marker that is sent again is appended again: it ends nothing (KAFKA-19999).
+    private func checkMarker(_ batch: RecordBatch, bumpsEpoch: Bool) -> Verdict {
+        guard let marker = TransactionMarker(batch) else { return .rejected(.invalidRecord) }
+        let (id, markerEpoch) = (marker.producer.id, marker.producer.epoch)
+        guard let known = epoch(of: id) else { return .new }
+        // Such a marker has raised the epoch, so a transaction in that epoch is the next one.
+        let isLate = bumpsEpoch && markerEpoch == known && known < .max && isInTransaction(id)
+        if markerEpoch < known || isLate { return .rejected(.invalidProducerEpoch) }
+        if let last = lastMarker(of: id), marker.coordinatorEpoch < last.coordinatorEpoch {
+            return .rejected(.transactionCoordinatorFenced)
+        }
+        return .new
+    }
+
+    private func checkLimits() -> Verdict {
+        let open = transactions.open.count + stagedTransactions
+        if open >= TransactionState.maxOpen {
+            return .overLimit(
+                "the partition has \(open) open transactions, which is the limit; try again when"
+                    + " some have ended"
+            )
+        }
+        // Every open transaction must still be able to abort.
+        guard transactions.aborted.count + open >= TransactionState.maxAborted else { return .new }
+        return .overLimit(
+            "the partition has reached its limit of \(TransactionState.maxAborted) aborted"
+                + " transactions; delete its oldest records or shorten the topic's retention"
+        )
+    }
+
+    private mutating func checkSequence(
+        _ batch: RecordBatch,
+        now: Int64,
+        firstNewProducerID: Int64
+    ) -> Verdict {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .duplicateTaken { return .new }
         #endif
@@ -124,8 +250,9 @@ package struct ProducerTable: Sendable, Equatable {
         if let known = recent.first(where: { Self.same($0, batch) }) {
             return .duplicate(known.baseOffset, logAppendTime: known.logAppendTime)
         }
-        guard let last = pending?.batches.last ?? recent.last else { return .new }
-        return batch.baseSequence == RecordBatch.sequence(last.lastSequence, plus: 1)
+        // Without a batch, the epoch is known from a marker.
+        let last = (pending?.batches.last ?? recent.last)?.lastSequence ?? -1
+        return batch.baseSequence == RecordBatch.sequence(last, plus: 1)
             ? .new : .rejected(.outOfOrderSequenceNumber)
     }
 
@@ -155,7 +282,7 @@ package struct ProducerTable: Sendable, Equatable {
     /// A batch was refused that its producer will send again.
     package mutating func refuse(_ batch: RecordBatch) {
         let id = batch.producerID
-        guard batch.hasProducer, producers[id] == nil, staged[id] == nil else { return }
+        guard batch.hasProducer, batch.hasSequence, epoch(of: id) == nil else { return }
         noteRefusal(of: batch)
     }
 
@@ -170,16 +297,35 @@ package struct ProducerTable: Sendable, Equatable {
         refused[id] = (batch.producerEpoch, batch.baseSequence)
     }
 
+    // MARK: Appends
+
     /// The leader has appended a batch, whose offset is assigned.
     package mutating func stage(_ batch: RecordBatch, now: Int64) {
         guard batch.hasProducer else { return }
         refused[batch.producerID] = nil
         strangers[batch.producerID] = nil
-        var entry = staged[batch.producerID] ?? Staged(epoch: batch.producerEpoch, batches: [])
+        // An accepted batch that is not transactional has no open transaction before it.
+        var entry =
+            staged[batch.producerID]
+            ?? Staged(
+                epoch: batch.producerEpoch,
+                isInTransaction: batch.isTransactional && isInTransaction(batch.producerID)
+            )
         if batch.producerEpoch > entry.epoch {
-            entry = Staged(epoch: batch.producerEpoch, batches: [])
+            (entry.epoch, entry.batches) = (batch.producerEpoch, [])
         }
-        entry.batches.append(Self.summary(batch))
+        if batch.hasSequence { entry.batches.append(Self.summary(batch)) }
+        if let marker = TransactionMarker(batch) {
+            entry.isInTransaction = false
+            entry.lastMarker = Marker(
+                offset: batch.baseOffset,
+                coordinatorEpoch: marker.coordinatorEpoch
+            )
+        } else if batch.beginsTransaction, !entry.isInTransaction {
+            entry.isInTransaction = true
+            stagedTransactions += 1
+        }
+        entry.lastOffset = batch.baseOffset
         entry.lastActive = now
         staged[batch.producerID] = entry
     }
@@ -198,44 +344,72 @@ package struct ProducerTable: Sendable, Equatable {
             staged[batch.producerID]?.lastActive ?? (heard > .min ? heard : batch.maxTimestamp)
         if var entry = staged[batch.producerID] {
             entry.batches.removeAll { $0.baseOffset <= batch.baseOffset }
-            staged[batch.producerID] = entry.batches.isEmpty ? nil : entry
+            staged[batch.producerID] = entry.lastOffset <= batch.baseOffset ? nil : entry
         }
         var producer =
             producers[batch.producerID]
             ?? Producer(epoch: batch.producerEpoch, lastActive: active)
         if producer.epoch != batch.producerEpoch {
-            producer = Producer(epoch: batch.producerEpoch, lastActive: active)
+            (producer.epoch, producer.recent, producer.lastActive) = (
+                batch.producerEpoch, [], active
+            )
         }
         producer.lastActive = max(producer.lastActive, active)
-        if producer.recent.count == Self.batchesKept { producer.recent.removeFirst() }
-        producer.recent.append(Self.summary(batch))
+        if batch.hasSequence {
+            if producer.recent.count == Self.batchesKept { producer.recent.removeFirst() }
+            producer.recent.append(Self.summary(batch))
+        }
+        if batch.isTransactional { commitTransactional(batch, of: &producer, at: active) }
         producers[batch.producerID] = producer
         if producers.count > Self.maxProducers { dropLeastActive() }
     }
 
+    private mutating func commitTransactional(
+        _ batch: RecordBatch,
+        of producer: inout Producer,
+        at time: Int64
+    ) {
+        let offset = batch.baseOffset
+        if let marker = TransactionMarker(batch) {
+            transactions.end(marker, at: offset, start: producer.transactionStart)
+            producer.transactionStart = nil
+            producer.lastMarker = Marker(offset: offset, coordinatorEpoch: marker.coordinatorEpoch)
+        } else if batch.beginsTransaction, producer.transactionStart == nil {
+            transactions.begin(
+                .init(producerID: batch.producerID, firstOffset: offset, since: time)
+            )
+            producer.transactionStart = offset
+            stagedTransactions = max(0, stagedTransactions - 1)
+        }
+    }
+
     /// Leadership is lost: what was appended and not committed may never be.
     package mutating func dropStaged() {
+        leadership += 1
+        stagedTransactions = 0
         staged = [:]
         refused = [:]
         strangers = [:]
     }
 
-    /// Forgets producers not heard of since `moment`, in milliseconds since 1970.
+    /// Forgets producers not heard of since `moment`, in milliseconds since 1970, unless they have
+    /// an open transaction.
     package mutating func expire(before moment: Int64) {
         for (id, producer) in producers
-        where producer.lastActive < moment && staged[id] == nil {
+        where producer.lastActive < moment && producer.transactionStart == nil && staged[id] == nil
+        {
             forget(id)
         }
     }
 
     private mutating func forget(_ id: Int64) {
-        producers[id] = nil
+        if producers.removeValue(forKey: id)?.lastMarker != nil { forgottenMarkers += 1 }
         forgottenThrough = max(forgottenThrough, id)
     }
 
     private mutating func dropLeastActive() {
         // A tenth at once, so that it is rare.
-        let order = producers.sorted {
+        let order = producers.filter { $0.value.transactionStart == nil }.sorted {
             ($0.value.lastActive, $0.key) < ($1.value.lastActive, $1.key)
         }
         for (id, _) in order.prefix(Self.maxProducers / 10) { forget(id) }
@@ -249,4 +423,12 @@ package struct ProducerTable: Sendable, Equatable {
             logAppendTime: batch.usesLogAppendTime ? batch.maxTimestamp : RecordBatch.noTimestamp
         )
     }
+}
+
+extension RecordBatch {
+    /// Markers and the batches that coordinators write have none.
+    fileprivate var hasSequence: Bool { baseSequence >= 0 }
+
+    /// Not a batch that compaction has emptied: its marker may be gone.
+    fileprivate var beginsTransaction: Bool { isTransactional && !isControl && !isGap }
 }

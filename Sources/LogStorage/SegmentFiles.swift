@@ -11,6 +11,12 @@ package struct SegmentDirectory: Sendable {
     package func segment(at baseOffset: Offset, generation: UInt32 = 0) -> SegmentFiles {
         SegmentFiles(in: self, baseOffset: baseOffset, generation: generation)
     }
+
+    /// The path, without a suffix, of a file that is named after an offset.
+    func stem(of offset: Offset) -> String {
+        let digits = String(offset.rawValue)
+        return path + "/" + String(repeating: "0", count: 20 - digits.count) + digits
+    }
 }
 
 /// The three files of a segment, opened for reading through the node's ``OpenFileCache``.
@@ -45,9 +51,7 @@ package final class SegmentFiles: Sendable {
     deinit { close() }
 
     private var stem: String {
-        let digits = String(baseOffset.rawValue)
-        let name = String(repeating: "0", count: 20 - digits.count) + digits
-        return directory.path + "/" + name + (generation == 0 ? "" : ".\(generation)")
+        directory.stem(of: baseOffset) + (generation == 0 ? "" : ".\(generation)")
     }
 
     package var logPath: String { stem + ".log" }

@@ -33,7 +33,7 @@ struct SnapshotLayout {
     }
 
     static func header(_ checkpoint: Checkpoint, format: LogFormat) -> ByteSlice {
-        let encoded = checkpoint.encoded(format)
+        let encoded = checkpoint.encoded(format, isSelfContained: true)
         var out = ByteWriter(capacity: prefixBytes + encoded.count)
         out.write(magic)
         out.write(UInt16(format == .initial ? 1 : 2))

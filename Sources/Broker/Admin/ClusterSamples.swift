@@ -19,6 +19,9 @@ final class ClusterSamples: Sendable {
         /// By topic and partition.
         var proposals: [(id: TopicPartition, count: Int)] = []
         var lags: [(id: TopicPartition, nanoseconds: Int64)] = []
+        /// Only partitions that have such a transaction.
+        var transactionAges: [(id: TopicPartition, seconds: Double)] = []
+        var aborted: [(id: TopicPartition, count: Int)] = []
     }
 
     private let values = Mutex(Values())
@@ -88,6 +91,30 @@ final class ClusterSamples: Sendable {
                 .init([$0.id.topic, "\($0.id.partition)"], Double($0.nanoseconds) / 1e9)
             }
         }
+        registerTransactions(in: registry)
+    }
+
+    private func registerTransactions(in registry: MetricsRegistry) {
+        registry.collected(
+            "chronik_partition_oldest_transaction_age_seconds",
+            "Age of the oldest open transaction, per replica of this node that has one.",
+            kind: .gauge,
+            labels: ["topic", "partition"]
+        ) { [self] in
+            values.withLock { $0.transactionAges }.map {
+                .init([$0.id.topic, "\($0.id.partition)"], $0.seconds)
+            }
+        }
+        registry.collected(
+            "chronik_partition_aborted_transactions",
+            "Aborted transactions in the log, per replica of this node that has any.",
+            kind: .gauge,
+            labels: ["topic", "partition"]
+        ) { [self] in
+            values.withLock { $0.aborted }.map {
+                .init([$0.id.topic, "\($0.id.partition)"], Double($0.count))
+            }
+        }
     }
 }
 
@@ -125,6 +152,15 @@ extension NodeAdmin {
         values.awake = sorted.count { $0.value.isAwake }
         values.proposals = sorted.map { ($0.key, $0.value.proposals) }
         values.lags = look(at: sorted, now)
+        let wall = Double(clock.wallMilliseconds)
+        for (id, reading) in sorted {
+            if let since = reading.oldestTransaction {
+                values.transactionAges.append((id, max(0, wall - Double(since)) / 1_000))
+            }
+            if reading.abortedTransactions > 0 {
+                values.aborted.append((id, reading.abortedTransactions))
+            }
+        }
         return values
     }
 

@@ -13,6 +13,9 @@ struct PartitionReading: Sendable {
     let epoch: Int32
     let logStartOffset: Int64
     let highWatermark: Int64
+    /// Milliseconds since 1970 at which the oldest open transaction began.
+    let oldestTransaction: Int64?
+    let abortedTransactions: Int
     let proposals: Int
     /// Whether its group talks: after a while without anything to do it falls silent.
     let isAwake: Bool
@@ -42,6 +45,9 @@ extension PartitionReading {
         epoch = partition.hasFailed ? -1 : Int32(truncatingIfNeeded: info.term.rawValue)
         logStartOffset = partition.log.logStartOffset.rawValue
         highWatermark = partition.log.logEndOffset.rawValue
+        let transactions = partition.log.producers.transactions
+        oldestTransaction = transactions.open.first?.since
+        abortedTransactions = transactions.aborted.count
         proposals = replica.proposals
         isAwake = !info.isQuiescent && !replica.isAlone
         replication =

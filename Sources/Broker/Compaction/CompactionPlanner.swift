@@ -90,10 +90,11 @@ final class CompactionPlanner {
         return (try? partition.replica.propose(payload)) != nil
     }
 
-    /// Without transactions the last stable offset is the log's end, which is no further limit.
+    /// Only what is known to be committed may displace an older value.
     private func firstUncleanableOffset(of partition: Partition) -> Offset {
         let active = partition.log.segments.last?.baseOffset ?? .zero
-        return max(active, partition.cleanerProgress.closedThrough)
+        let closed = max(active, partition.cleanerProgress.closedThrough)
+        return min(closed, partition.log.firstUnstableOffset)
     }
 
     /// Closes the active segment when it is due, also if nothing more is produced.

@@ -83,8 +83,9 @@ struct FetchReader {
         guard rack != nil else { return }
         // Who asks again where there was nothing yet has not been sent in vain.
         let referred = results.indices.filter {
-            results[$0].outcome.preferredReplica != nil
-                && plan.partitions[$0].fetchOffset < results[$0].outcome.highWatermark
+            let outcome = results[$0].outcome
+            let end = plan.isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
+            return outcome.preferredReplica != nil && plan.partitions[$0].fetchOffset < end
         }
         guard !referred.isEmpty else { return }
         let now = client.loop.clock.monotonicNanoseconds
@@ -218,7 +219,8 @@ struct FetchReader {
             currentLeaderEpoch: partition.currentLeaderEpoch,
             lastFetchedEpoch: partition.lastFetchedEpoch,
             mayFollow: mayFollow,
-            rack: servedHere.contains(place) ? nil : rack
+            rack: servedHere.contains(place) ? nil : rack,
+            isReadCommitted: plan.isReadCommitted
         )
     }
 

@@ -31,7 +31,7 @@ struct ListOffsetsHandler: RequestHandler {
                 let found =
                     count > 1
                     ? OffsetLookup(error: .invalidRequest)
-                    : await look(up: partition, in: known, version: context.apiVersion)
+                    : await look(up: partition, in: known, of: request, version: context.apiVersion)
                 var entry = ListOffsetsResponse.ListOffsetsPartitionResponse()
                 entry.partitionIndex = partition.partitionIndex
                 entry.errorCode = found.error.rawValue
@@ -52,8 +52,13 @@ struct ListOffsetsHandler: RequestHandler {
     private func look(
         up asked: ListOffsetsRequest.ListOffsetsPartition,
         in topic: MetadataImage.Topic?,
+        of request: ListOffsetsRequest,
         version: Int16
     ) async -> OffsetLookup {
+        // Kafka's error for an isolation level that it does not know.
+        guard (0...1).contains(request.isolationLevel) else {
+            return OffsetLookup(error: .unknownServerError)
+        }
         guard let query = OffsetQuery(timestamp: asked.timestamp, version: version) else {
             return OffsetLookup(error: .unsupportedVersion)
         }
@@ -64,7 +69,8 @@ struct ListOffsetsHandler: RequestHandler {
             of: TopicPartition(topic: topic.name, partition: partition.index),
             group: partition.groupID,
             query,
-            clientEpoch: asked.currentLeaderEpoch
+            clientEpoch: asked.currentLeaderEpoch,
+            isReadCommitted: request.isolationLevel == 1 && request.replicaId == -1
         )
     }
 }

@@ -35,6 +35,7 @@ enum SupportedAPIs {
         API(DescribeQuorumHandler.init(broker:)),
         API(UpdateFeaturesHandler.init(broker:)),
         API(DescribeClusterHandler.init(broker:)),
+        API(DescribeProducersHandler.init(broker:)),
         API(DescribeLogDirsHandler.init(broker:)),
         API(DescribeTopicPartitionsHandler.init(broker:)),
     ]

@@ -80,6 +80,7 @@ final class Partition: @unchecked Sendable {
         _ batch: RecordBatch,
         maxBytes: Int = .max,
         firstNewProducerID: Int64 = 0,
+        bumpsEpoch: Bool = false,
         until point: AppendPoint = .committed,
         to wait: ProduceWait,
         slot: Int
@@ -87,7 +88,12 @@ final class Partition: @unchecked Sendable {
         let isDemanding = demand > 0 && point == .committed
         do {
             if isDemanding { try checkInSync(batch) }
-            try append(batch, maxBytes: maxBytes, firstNewProducerID: firstNewProducerID) {
+            try append(
+                batch,
+                maxBytes: maxBytes,
+                firstNewProducerID: firstNewProducerID,
+                bumpsEpoch: bumpsEpoch
+            ) {
                 result,
                 lastOffset,
                 index in
@@ -139,6 +145,7 @@ final class Partition: @unchecked Sendable {
         _ batch: RecordBatch,
         maxBytes: Int,
         firstNewProducerID: Int64,
+        bumpsEpoch: Bool,
         appended: (AppendResult, _ lastOffset: Int64, LogIndex?) -> Void,
         duplicate: (AppendResult) -> Void
     ) throws(AppendProblem) {
@@ -156,7 +163,12 @@ final class Partition: @unchecked Sendable {
             )
         }
         let now = clock.wallMilliseconds
-        switch log.producers.check(batch, now: now, firstNewProducerID: firstNewProducerID) {
+        switch log.producers.check(
+            batch,
+            now: now,
+            firstNewProducerID: firstNewProducerID,
+            bumpsEpoch: bumpsEpoch
+        ) {
         case .new: break
         case .duplicate(let offset, let time):
             CoverageMark.duplicateAnswered.hit()
@@ -176,6 +188,9 @@ final class Partition: @unchecked Sendable {
                 .notEnoughReplicas,
                 "the topic was created anew and does not know this producer; send the batch again"
             )
+        case .overLimit(let message):
+            log.producers.refuse(batch)
+            throw AppendProblem(.policyViolation, message)
         case .rejected(let code):
             CoverageMark.sequenceRefused.hit()
             throw AppendProblem(code)

@@ -44,7 +44,8 @@ extension PartitionShard {
                 partition.log.requireCheckpoint()
                 requestFlush(partition)
             }
-            for case let path? in [findings.restoredIdentity, findings.damagedCheckpoint] {
+            let described = [findings.restoredIdentity, findings.damagedCheckpoint]
+            for path in described.compactMap({ $0 }) + findings.restoredAborted {
                 CoverageMark.partitionFileRestored.hit(partition.groupID)
                 environment.repairMetrics.filesRestored.increment()
                 environment.log.warning(

@@ -38,7 +38,8 @@ extension PartitionShard {
         of id: TopicPartition,
         group: UInt64,
         _ query: OffsetQuery,
-        clientEpoch: Int32
+        clientEpoch: Int32,
+        isReadCommitted: Bool = false
     ) async -> OffsetLookup {
         guard let partition = partition(id, of: group) else {
             return OffsetLookup(error: .notLeaderOrFollower)
@@ -47,6 +48,7 @@ extension PartitionShard {
             return OffsetLookup(error: error)
         }
         let log = partition.log
+        func end() -> Offset { isReadCommitted ? log.lastStableOffset : log.logEndOffset }
         func result(_ offset: Offset, timestamp: Int64 = -1) -> OffsetLookup {
             let epoch =
                 offset < log.logEndOffset
@@ -63,14 +65,17 @@ extension PartitionShard {
             do {
                 let found: TimeLookup.Found?
                 switch query {
-                case .latest: return result(log.logEndOffset)
+                case .latest:
+                    var latest = result(end())
+                    latest.leaderEpoch = partition.leaderEpoch ?? -1
+                    return latest
                 case .earliest: return result(start)
                 case .tiered: found = nil
                 case .largestTimestamp: found = try await findNewest(in: log)
                 case .time(let timestamp): found = try await find(timestamp, in: log)
                 }
                 for segment in log.segments { checkIndexes(of: segment, in: partition) }
-                guard let found else { return OffsetLookup(error: .none) }
+                guard let found, found.offset < end() else { return OffsetLookup(error: .none) }
                 if found.offset >= log.logStartOffset {
                     return result(found.offset, timestamp: found.timestamp)
                 }
@@ -129,6 +134,12 @@ extension PartitionShard {
             logEnd: partition.log.logEndOffset
         )
         return (.none, found.epoch.rawValue, found.end.rawValue)
+    }
+
+    /// The committed state of a partition's producers; `nil` without a working replica.
+    func producers(of id: TopicPartition, group: UInt64) -> [Int64: ProducerTable.Producer]? {
+        guard let partition = partition(id, of: group), !partition.hasFailed else { return nil }
+        return partition.log.producers.producers
     }
 
     func deleteRecords(

@@ -17,15 +17,20 @@ struct ReadItem: Sendable {
     var mayFollow = false
     /// Where the consumer is, if it would rather read from a replica there.
     var rack: String?
+    /// Reads end at the last stable offset, and name the aborted transactions.
+    var isReadCommitted = false
 }
 
 /// What a read found.
 struct ReadOutcome: Sendable {
     var error: ErrorCode
     var highWatermark: Int64 = -1
+    var lastStableOffset: Int64 = -1
     var logStartOffset: Int64 = -1
     var diverging: (epoch: Int32, endOffset: Int64)?
     var records = ByteRope()
+    /// Those that overlap the records of a `read_committed` read.
+    var aborted: [AbortedTransaction] = []
     /// There is no use in waiting for more, as it ended at a limit; nor are segments read twice for it.
     var isFinal = false
     /// Who leads instead, where the client came to the wrong node.
@@ -144,6 +149,7 @@ extension PartitionShard {
         }
         var outcome = ReadOutcome(error: .none)
         outcome.highWatermark = partition.log.logEndOffset.rawValue
+        outcome.lastStableOffset = partition.log.lastStableOffset.rawValue
         outcome.logStartOffset = partition.log.logStartOffset.rawValue
         let range = outcome.logStartOffset...outcome.highWatermark
         if let rack = item.rack, range.contains(item.offset),
@@ -171,24 +177,31 @@ extension PartitionShard {
                 return ReadOutcome(error: .notLeaderOrFollower)
             }
             outcome.highWatermark = partition.log.logEndOffset.rawValue
+            outcome.lastStableOffset = partition.log.lastStableOffset.rawValue
+            outcome.logStartOffset = partition.log.logStartOffset.rawValue
         }
+        let end = item.isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
         if isEpochUnknown || item.offset < outcome.logStartOffset
             || item.offset > outcome.highWatermark
         {
             outcome.error = partition.outOfRange
-        } else if item.offset < outcome.highWatermark,
+        } else if item.offset < end,
             let cold = readFromMemory(partition, item, mode, charge, into: &outcome)
         {
             // Counted ahead, or all reads that wait for the disk would find the same memory free.
             let expected = ConnectionLimits.socketQueueBytes
             charge?.add(bytes: expected)
+            // As of the segment that is read: compaction or retention may remove entries meanwhile.
+            let aborted = item.isReadCommitted ? partition.log.producers.transactions.aborted : nil
             let buffers = environment.readBuffers
             let found = await environment.coldReader(of: item.groupID).run {
-                Result { try cold.perform(with: buffers) }
+                Result { try cold.read(with: buffers) }
             }
             checkIndexes(of: cold.segment, in: partition)
             switch found {
-            case .success(let rope): (outcome.records, outcome.isFinal) = (rope, true)
+            case .success(let read):
+                (outcome.records, outcome.isFinal) = (read.records, true)
+                outcome.aborted = aborted?.overlapping(Offset(item.offset)..<read.end) ?? []
             case .failure(let error) where partition.log.isOfReplacedSegment(error):
                 charge?.add(bytes: -expected)
                 return await read(item, mode, charge)
@@ -211,7 +224,9 @@ extension PartitionShard {
         into outcome: inout ReadOutcome
     ) -> ColdRead? {
         let offset = Offset(item.offset)
-        let inMemory = partition.log.bytesInMemory(from: offset)
+        let log = partition.log
+        let end = item.isReadCommitted ? Offset(outcome.lastStableOffset) : nil
+        let inMemory = log.bytesInMemory(from: offset, before: end)
         var limit = min(item.maxBytes, charge?.pool.share ?? .max)
         var mustReturnOne = false
         switch mode {
@@ -223,10 +238,14 @@ extension PartitionShard {
         }
         if charge?.pool.isFull == true { outcome.omission = .noMemory }
         guard outcome.omission == nil else { return nil }
-        switch partition.log.read(from: offset, maxBytes: limit, minOneBatch: mustReturnOne) {
+        switch log.read(from: offset, before: end, maxBytes: limit, minOneBatch: mustReturnOne) {
         case .bytes(let rope):
             outcome.records = rope
             outcome.isFinal = inMemory > rope.count
+            if item.isReadCommitted, log.producers.transactions.aborted.count > 0 {
+                let read = offset..<log.endOfRead(from: offset, byteCount: rope.count)
+                outcome.aborted = log.producers.transactions.aborted.overlapping(read)
+            }
             charge?.add(bytes: rope.residentBytes)
         case .offsetOutOfRange: outcome.error = partition.outOfRange
         case .cold(let cold):

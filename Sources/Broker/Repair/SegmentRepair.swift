@@ -52,6 +52,13 @@ actor SegmentRepair: LoopActor {
             do {
                 try await repair(takingOver: nil)
             } catch Stop.cleanedDifferently(let marks) {
+                // That peer still has aborted records which this log no longer lists as such.
+                guard marks.cleanedThrough >= log.producers.transactions.aborted.compactedBefore
+                else {
+                    return .noGoodCopy(
+                        log.damage(of: segment).first?.offsets.lowerBound ?? segment.baseOffset
+                    )
+                }
                 try await repair(takingOver: marks)
                 CoverageMark.repairWidened.hit()
             }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import LogStorage
 import Platform
 import Synchronization
 
@@ -53,7 +54,7 @@ actor FetchSessions: LoopActor {
     private struct Entry {
         var partition: FetchPlan.Partition
         /// What the client was last told; `nil` before it was told anything.
-        var told: (highWatermark: Int64, logStartOffset: Int64)?
+        var told: (highWatermark: Int64, lastStableOffset: Int64, logStartOffset: Int64)?
     }
 
     private struct Session {
@@ -212,15 +213,15 @@ actor FetchSessions: LoopActor {
         for (place, partition) in plan.partitions.enumerated() {
             let outcome = results[place].outcome
             let key = Self.key(partition)
+            let offsets = (outcome.highWatermark, outcome.lastStableOffset, outcome.logStartOffset)
             if plan.isIncremental && !outcome.records.isEmpty { served.insert(key) }
             if plan.isIncremental, outcome.records.isEmpty, !outcome.mustBeTold,
                 let told = session?.entries[key]?.told,
-                told == (outcome.highWatermark, outcome.logStartOffset)
+                told == offsets
             {
                 continue
             }
-            session?.entries[key]?.told =
-                outcome.error == .none ? (outcome.highWatermark, outcome.logStartOffset) : nil
+            session?.entries[key]?.told = outcome.error == .none ? offsets : nil
             if outcome.isOfUnknownPartition {
                 unknown.append(place)
             } else {
@@ -249,12 +250,21 @@ actor FetchSessions: LoopActor {
         data.partitionIndex = partition.index
         data.errorCode = outcome.error.rawValue
         data.highWatermark = outcome.highWatermark
-        data.lastStableOffset = outcome.highWatermark
+        data.lastStableOffset = outcome.lastStableOffset
         data.logStartOffset = outcome.logStartOffset
         data.records = outcome.records
         // Null where Kafka does not look for aborted transactions.
         let hasList = outcome.isOfUnknownPartition || plan.isReadCommitted && !outcome.mustBeTold
-        if !hasList { data.abortedTransactions = nil }
+        if !hasList {
+            data.abortedTransactions = nil
+        } else if !outcome.records.isEmpty {
+            data.abortedTransactions = outcome.aborted.map { aborted in
+                var entry = FetchResponse.AbortedTransaction()
+                entry.producerId = aborted.producerID
+                entry.firstOffset = aborted.firstOffset.rawValue
+                return entry
+            }
+        }
         if let diverging = outcome.diverging {
             data.divergingEpoch.epoch = diverging.epoch
             data.divergingEpoch.endOffset = diverging.endOffset

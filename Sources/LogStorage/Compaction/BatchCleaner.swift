@@ -6,6 +6,8 @@ import Platform
 package struct CleaningCounts: Sendable, Equatable {
     package var supersededRecords = 0
     package var droppedTombstones = 0
+    package var abortedRecords = 0
+    package var droppedMarkers = 0
     /// Of the newly compacted part; they are kept.
     package var keylessRecords = 0
     /// Of the newly compacted part; they are kept.
@@ -14,31 +16,40 @@ package struct CleaningCounts: Sendable, Equatable {
 
 /// Decides, batch by batch, which records survive a pass.
 ///
-/// A record goes if the map knows a later one of its key, or if it is a tombstone below
-/// `dropBefore`. Everything else stays: records without a key, control batches, and batches that
-/// cannot be read. Such a batch may hold a value of any key, so no tombstone after it is dropped.
+/// A record goes if the map knows a later one of its key, if it is a tombstone below `dropBefore`,
+/// or if it is aborted and below `upTo`. A marker goes below `dropBefore` once no record of its
+/// transaction is left. Everything else stays: records without a key, and batches that cannot be
+/// read. Such a batch may hold a value of any key, so no tombstone after it is dropped.
 /// Batches must come in the order of their offsets, first to ``map(_:in:)``.
 final class BatchCleaner: @unchecked Sendable {
     // Unchecked: used by one step of its pass at a time.
     private let keys: KeyMap
     private let decoder = RecordDecoder()
     private let producers: [Int64: ProducerTable.Producer]
+    private let upTo: Offset
     private var dropBefore: Offset
+    private var aborted: AbortedBatches
+    /// As of the last batch given to ``changes(_:)``, which runs ahead of ``clean(_:)``.
+    private(set) var checked = TransactionTracker()
+    /// To be set to what ``checked`` was before the first batch of a rewrite.
+    var cleaned = TransactionTracker()
     private(set) var counts = CleaningCounts()
     /// Bytes of records looked at so far, uncompressed: the measure of processor time.
     private(set) var decodedBytes = 0
     /// Bytes of the batches that ``clean(_:)`` has returned.
     private(set) var keptBytes = 0
 
-    init(keys: KeyMap, dropBefore: Offset, producers: [Int64: ProducerTable.Producer]) {
+    init(keys: KeyMap, upTo: Offset, dropBefore: Offset, producers: ProducerTable) {
         self.keys = keys
+        self.upTo = upTo
         self.dropBefore = dropBefore
-        self.producers = producers
+        self.producers = producers.producers
+        aborted = AbortedBatches(producers.transactions.aborted)
     }
 
     /// Adds the keys of the records in `range`; returns the offset of the first that does not fit.
     func map(_ batch: RecordBatch, in range: Range<Offset>) -> Offset? {
-        guard holdsData(batch) else { return nil }
+        guard holdsData(batch), !aborted.contains(batch) else { return nil }
         guard let records = records(of: batch) else {
             counts.unreadableBatches += 1
             return nil
@@ -59,11 +70,38 @@ final class BatchCleaner: @unchecked Sendable {
 
     /// Whether ``clean(_:)`` would remove a record.
     func changes(_ batch: RecordBatch) -> Bool {
-        recordsToClean(of: batch)?.firstOffset { fate(of: $0) != .kept } != nil
+        if let marker = TransactionMarker(batch) {
+            return !checked.end(marker) && batch.baseOffset < dropBefore
+        }
+        if isDroppedAsAborted(batch) { return true }
+        let records = recordsToClean(of: batch)
+        let isChanged = records?.firstOffset { fate(of: $0) != .kept } != nil
+        if batch.isTransactional, holdsData(batch),
+            !isChanged || records?.firstOffset(where: { fate(of: $0) == .kept }) != nil
+        {
+            checked.noteSurvivor(in: batch)
+        }
+        return isChanged
     }
 
     /// What is left of the batch; `nil` if its offsets become a gap.
     func clean(_ batch: RecordBatch) -> RecordBatch? {
+        guard let left = thin(batch), !left.isGap || isLastOfProducer(left) else { return nil }
+        if holdsData(left) { cleaned.noteSurvivor(in: left) }
+        keptBytes += left.bytes.count
+        return left
+    }
+
+    private func thin(_ batch: RecordBatch) -> RecordBatch? {
+        if let marker = TransactionMarker(batch) {
+            if cleaned.end(marker) || batch.baseOffset >= dropBefore { return batch }
+            counts.droppedMarkers += 1
+            return nil
+        }
+        if isDroppedAsAborted(batch) {
+            counts.abortedRecords += Int(batch.recordCount)
+            return isLastOfProducer(batch) ? records(of: batch)?.removing { _ in true } : nil
+        }
         var (superseded, dropped) = (0, 0)
         let thinned = recordsToClean(of: batch)?.removing { record in
             switch fate(of: record) {
@@ -75,10 +113,11 @@ final class BatchCleaner: @unchecked Sendable {
         }
         counts.supersededRecords += superseded
         counts.droppedTombstones += dropped
-        let left = thinned ?? batch
-        guard !left.isGap || isLastOfProducer(left) else { return nil }
-        keptBytes += left.bytes.count
-        return left
+        return thinned ?? batch
+    }
+
+    private func isDroppedAsAborted(_ batch: RecordBatch) -> Bool {
+        holdsData(batch) && batch.baseOffset < upTo && aborted.contains(batch)
     }
 
     private enum Fate { case kept, superseded, expiredTombstone }

@@ -36,9 +36,17 @@ package struct CleaningPass<Host: CleaningHost> {
     private let host: Host
     private let began: CompactionState
     private let cleaner: BatchCleaner
+    /// Whether every transaction that begins below `upTo` had ended when the pass was made.
+    ///
+    /// After a restart, a decision can be ahead of the markers that are applied again.
+    private let isStable: Bool
+    /// Below this offset markers may go, so every batch must be checked.
+    private let markersDroppableBefore: Offset
     /// Neighbours that change or are small, waiting to be rewritten together.
     private var group: [Segment] = []
     private var groupChanges = false
+    /// The transactions as of the group's first batch.
+    private var groupStart = TransactionTracker()
     /// The segments that this pass has left clean.
     private var clean: [ObjectIdentifier: SegmentFiles] = [:]
 
@@ -46,10 +54,13 @@ package struct CleaningPass<Host: CleaningHost> {
         self.log = log
         self.host = host
         began = CompactionState(log.sections)
+        isStable = log.firstUnstableOffset >= began.upTo
+        markersDroppableBefore = log.producers.transactions.isUsed ? began.droppableBefore : .zero
         cleaner = BatchCleaner(
             keys: KeyMap(limit: keyMapBytes),
+            upTo: began.upTo,
             dropBefore: began.droppableBefore,
-            producers: log.producers.producers
+            producers: log.producers
         )
     }
 
@@ -57,7 +68,7 @@ package struct CleaningPass<Host: CleaningHost> {
     ///   until then stays.
     package mutating func run() async throws -> CleaningCounts {
         if log.flushedOffset < began.upTo { await host.flush() }
-        guard log.flushedOffset >= began.upTo else { throw CleaningInterrupted() }
+        guard log.flushedOffset >= began.upTo, isStable else { throw CleaningInterrupted() }
         let mapped = try await mapKeys()
         let end = mapped > began.cleanedThrough ? mapped : began.droppableBefore
         for segment in log.segments where segment.baseOffset < end {
@@ -115,8 +126,17 @@ package struct CleaningPass<Host: CleaningHost> {
     }
 
     private mutating func visit(_ segment: Segment) async throws {
+        let start = cleaner.checked
         let change = try await scan([segment]) { [cleaner] batch in
-            cleaner.changes(batch) ? batch.baseOffset : nil
+            cleaner.changes(batch) ? batch.nextOffset : nil
+        }
+        let end = markersDroppableBefore
+        if let change, change < segment.nextOffset, segment.nextOffset < end {
+            // The markers of later segments depend on what survives in the rest of this one.
+            _ = try await scan([segment], from: change) { [cleaner] batch in
+                if batch.isTransactional { _ = cleaner.changes(batch) }
+                return nil
+            }
         }
         let isSmall = segment.size < min(log.configuration.segmentBytes / 2, Self.largeSegmentBytes)
         guard change != nil || isSmall else {
@@ -124,6 +144,7 @@ package struct CleaningPass<Host: CleaningHost> {
             return try await finishGroup()
         }
         if !mayJoinGroup(segment) { try await finishGroup() }
+        if group.isEmpty { groupStart = start }
         group.append(segment)
         if change != nil { groupChanges = true }
     }
@@ -144,6 +165,7 @@ package struct CleaningPass<Host: CleaningHost> {
         (group, groupChanges) = ([], false)
         guard let first = segments.first, let last = segments.last else { return }
         guard changes || segments.count > 1 else { return markClean(first) }
+        cleaner.cleaned = groupStart
         try await rewrite(first.baseOffset..<last.nextOffset)
     }
 
