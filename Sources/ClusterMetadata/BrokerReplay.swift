@@ -36,10 +36,11 @@ extension MetadataImage {
             modifyBroker(id, broker.epoch) { $0.mayBeReplaced = true }
         case .removeBroker(let id, let epoch):
             brokers.removeAll { $0.id == id && $0.epoch == epoch }
+            if broker(id) == nil { entityConfigs.removeBroker(id) }
         case .brokerSnapshot(let broker): put(broker)
         case .topic, .partition, .partitionState, .topicConfig, .brokerConfig, .removeTopic,
             .producerIDs, .leaderships, .assignment, .counters, .removedTopics, .snapshot,
-            .featureLevel:
+            .featureLevel, .entityConfig:
             preconditionFailure("\(record) is not of a broker")
         }
     }

@@ -38,6 +38,14 @@ extension MetadataController {
                     validateOnly: validateOnly
                 )
             }
+        case .alterEntityConfigs(let entity, let changes, let validateOnly):
+            one { (controller) throws(MetadataProblem) in
+                try controller.alterConfigs(
+                    of: entity,
+                    changes.map { ($0.key, $0.change) },
+                    validateOnly: validateOnly
+                )
+            }
         case .reportMembers(let reports):
             each(reports) { (controller, report) throws(MetadataProblem) in
                 try controller.groupHasMembers(report)

@@ -1,3 +1,4 @@
+import KafkaMessages
 import KafkaProtocol
 
 /// What requests change in configurations.
@@ -60,29 +61,126 @@ extension MetadataController {
         return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
     }
 
-    /// Kafka answers a bad key or value of a broker with `INVALID_REQUEST`, unlike a topic's.
+    /// Changes the defaults of all brokers.
     package mutating func alterBrokerConfigs(
         _ changes: [(key: String, change: ConfigChange)],
         validateOnly: Bool
     ) throws(MetadataProblem) -> Decision<Void> {
         var configs = decided.brokerConfigs
+        let changed = try apply(changes, to: &configs, badValue: .invalidRequest, Self.brokerKey)
+        try checkCompactionLags(topic: [:], broker: configs, or: .invalidRequest)
+        let records = changed.map { MetadataRecord.brokerConfig(key: $0, value: configs[$0]) }
+        return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
+    }
+
+    package mutating func alterConfigs(
+        of entity: ConfigEntity,
+        _ changes: [(key: String, change: ConfigChange)],
+        validateOnly: Bool
+    ) throws(MetadataProblem) -> Decision<Void> {
+        if let refusal = entity.refusal(at: decided.featureLevel) { throw refusal }
+        let records: [MetadataRecord]
+        switch entity {
+        case .broker(let id): records = try configRecords(ofBroker: id, changes)
+        case .group(let id): records = try configRecords(ofGroup: id, changes)
+        }
+        return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
+    }
+
+    private func configRecords(
+        ofBroker id: Int32,
+        _ changes: [(key: String, change: ConfigChange)]
+    ) throws(MetadataProblem) -> [MetadataRecord] {
+        guard decided.broker(id) != nil else {
+            throw .init(.invalidRequest, "there is no broker \(id)")
+        }
+        var configs = decided.configs(of: .broker(id))
+        let changed = try apply(changes, to: &configs, badValue: .invalidRequest, Self.brokerKey)
+        var defaults = decided.brokerConfigs
         var records: [MetadataRecord] = []
+        for name in changed {
+            let key = try Self.brokerKey(name)
+            // The only broker of a cluster has always accepted these keys.
+            guard key.hasEffect || configs[name] == nil || decided.brokers.count == 1 else {
+                throw .init(.invalidRequest, "\(name) cannot be set. \(key.documentation)")
+            }
+            records.append(.entityConfig(.broker(id), key: name, value: configs[name]))
+            if decided.defaultsOwnedByOnlyBroker.contains(name) {
+                defaults[name] = nil
+                records.append(.brokerConfig(key: name, value: nil))
+            }
+        }
+        let merged = configs.merging(defaults) { own, _ in own }
+        try checkCompactionLags(topic: [:], broker: merged, or: .invalidRequest)
+        return records
+    }
+
+    private func configRecords(
+        ofGroup id: String,
+        _ changes: [(key: String, change: ConfigChange)]
+    ) throws(MetadataProblem) -> [MetadataRecord] {
+        let maxBytes = GroupConfigurationKey.maxGroupIDBytes
+        guard (1...maxBytes).contains(id.wireByteCount) else {
+            throw .init(
+                .invalidRequest,
+                "the id of a group with a configuration has 1 to \(maxBytes) bytes"
+            )
+        }
+        var configs = decided.configs(of: .group(id))
+        let isNew = configs.isEmpty
+        let changed = try apply(changes, to: &configs, badValue: .invalidConfig, Self.groupKey)
+        guard !changed.isEmpty else { return [] }
+        try GroupConfigurationKey.check(configs, staticBroker: settings.brokerConfigs)
+        guard !isNew || decided.entityConfigs.groups.count < GroupConfigurationKey.maxGroups else {
+            throw .init(
+                .policyViolation,
+                "at most \(GroupConfigurationKey.maxGroups) groups have a configuration; delete"
+                    + " the values of a group that is no longer used"
+            )
+        }
+        return changed.map { .entityConfig(.group(id), key: $0, value: configs[$0]) }
+    }
+
+    /// Returns the keys whose values changed.
+    private func apply(
+        _ changes: [(key: String, change: ConfigChange)],
+        to configs: inout [String: String],
+        badValue code: ErrorCode,
+        _ definition: (String) throws(MetadataProblem) -> ConfigurationKey
+    ) throws(MetadataProblem) -> [String] {
+        var keys: [String] = []
         for (key, change) in changes {
             let old = configs[key]
             if change == .delete && old == nil { continue }
-            guard let known = TopicConfigurationKey.all.first(where: { $0.brokerKey == key }) else {
-                throw .init(
-                    .invalidRequest,
-                    "\(key.quotedInput) is unknown or cannot be changed while the broker runs"
-                )
-            }
-            let value = try changed(known, change, old: old, badValue: .invalidRequest)
+            let value = try changed(try definition(key), change, old: old, badValue: code)
             guard value != old else { continue }
             configs[key] = value
-            records.append(.brokerConfig(key: key, value: value))
+            keys.append(key)
         }
-        try checkCompactionLags(topic: [:], broker: configs, or: .invalidRequest)
-        return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
+        return keys
+    }
+
+    /// Kafka answers a bad key or value of a broker with `INVALID_REQUEST`, unlike a topic's.
+    private static func brokerKey(_ name: String) throws(MetadataProblem) -> ConfigurationKey {
+        guard let key = BrokerConfigurationKeys.all.first(where: { $0.brokerKey == name }) else {
+            throw .init(
+                .invalidRequest,
+                "\(name.quotedInput) is unknown or cannot be changed while the broker runs"
+            )
+        }
+        return key
+    }
+
+    private static func groupKey(_ name: String) throws(MetadataProblem) -> ConfigurationKey {
+        let keys = GroupConfigurationKey.all.map(\.definition)
+        guard let key = keys.first(where: { $0.name == name }) else {
+            throw .init(
+                .invalidConfig,
+                "unknown group configuration \(name.quotedInput); expected one of"
+                    + " \(keys.map(\.name).joined(separator: ", "))"
+            )
+        }
+        return key
     }
 
     private static func topicKey(_ name: String) throws(MetadataProblem) -> TopicConfigurationKey {

@@ -5,9 +5,12 @@ package enum ConfigurationSource: Int8, Sendable {
     case dynamicDefaultBroker = 3
     case staticBroker = 4
     case builtIn = 5
+    case logger = 6
+    case group = 8
 }
 
-/// Lays a topic's overrides, the broker's settings and the defaults over one another.
+/// Resolves a key in Kafka's order: the topic's or group's value, the broker's own dynamic value,
+/// the dynamic default of all brokers, the node's setting, the built-in default.
 package struct ConfigurationLookup {
     package struct Layer: Equatable {
         package let name: String
@@ -21,22 +24,36 @@ package struct ConfigurationLookup {
         }
     }
 
-    private let topic: [String: String]
+    private let overrides: [String: String]
+    private var overrideSource = ConfigurationSource.topic
+    private var ownBroker: [String: String] = [:]
     private let dynamicBroker: [String: String]
-    private let dynamicSource: ConfigurationSource
     private let staticBroker: [String: String]
 
-    /// `dynamicSource` is what the brokers' dynamic values are called.
+    /// Without the values of any single broker.
     package init(
         topic: [String: String],
         dynamicBroker: [String: String],
-        dynamicSource: ConfigurationSource = .dynamicDefaultBroker,
         staticBroker: [String: String]
     ) {
-        self.topic = topic
+        overrides = topic
         self.dynamicBroker = dynamicBroker
-        self.dynamicSource = dynamicSource
         self.staticBroker = staticBroker
+    }
+
+    package init(
+        topic: [String: String],
+        on broker: Int32,
+        in image: MetadataImage,
+        staticBroker: [String: String]
+    ) {
+        self.init(topic: topic, dynamicBroker: image.brokerConfigs, staticBroker: staticBroker)
+        ownBroker = image.configs(of: .broker(broker))
+    }
+
+    package init(group: [String: String], staticBroker: [String: String]) {
+        self.init(topic: group, dynamicBroker: [:], staticBroker: staticBroker)
+        overrideSource = .group
     }
 
     /// Every layer that sets the key, the one that counts first; never empty.
@@ -68,9 +85,11 @@ package struct ConfigurationLookup {
         of key: TopicConfigurationKey,
         _ body: (_ name: String, _ value: String, ConfigurationSource) -> Bool
     ) {
-        if let value = topic[key.name], !body(key.name, value, .topic) { return }
+        if let value = overrides[key.name], !body(key.name, value, overrideSource) { return }
         if let brokerKey = key.brokerKey {
-            if let value = dynamicBroker[brokerKey], !body(brokerKey, value, dynamicSource) {
+            if let value = ownBroker[brokerKey], !body(brokerKey, value, .dynamicBroker) { return }
+            if let value = dynamicBroker[brokerKey], !body(brokerKey, value, .dynamicDefaultBroker)
+            {
                 return
             }
             if let value = staticBroker[brokerKey], !body(brokerKey, value, .staticBroker) {

@@ -15,6 +15,8 @@ package struct MetadataCommand: Sendable, Equatable {
         case createPartitions([PartitionGrowth], validateOnly: Bool)
         case alterTopicConfigs(topic: String, [ConfigAlteration], validateOnly: Bool)
         case alterBrokerConfigs([ConfigAlteration], validateOnly: Bool)
+        /// Needs ``FeatureLevel/level2``.
+        case alterEntityConfigs(ConfigEntity, [ConfigAlteration], validateOnly: Bool)
         case registerBroker(BrokerRegistration, clusterID: String)
         case stopBroker(id: Int32, epoch: Int64)
         case replaceBroker(id: Int32, directoryID: KafkaUUID)

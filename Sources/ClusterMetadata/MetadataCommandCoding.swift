@@ -25,6 +25,7 @@ extension MetadataCommand {
         case reportLeaderships = 11
         case reportMembers = 12
         case reassign = 13
+        case alterEntityConfigs = 14
     }
 
     private var kind: Kind {
@@ -42,6 +43,7 @@ extension MetadataCommand {
         case .reportLeaderships: .reportLeaderships
         case .reportMembers: .reportMembers
         case .reassign: .reassign
+        case .alterEntityConfigs: .alterEntityConfigs
         }
     }
 
@@ -68,6 +70,10 @@ extension MetadataCommand {
             writer.write(list: changes) { $0.write($1) }
             writer.write(flag: validateOnly)
         case .alterBrokerConfigs(let changes, let validateOnly):
+            writer.write(list: changes) { $0.write($1) }
+            writer.write(flag: validateOnly)
+        case .alterEntityConfigs(let entity, let changes, let validateOnly):
+            writer.write(entity)
             writer.write(list: changes) { $0.write($1) }
             writer.write(flag: validateOnly)
         case .registerBroker(let registration, let clusterID):
@@ -98,7 +104,7 @@ extension MetadataCommand {
         guard let kind = Kind(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
         switch kind {
         case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
-            .alterBrokerConfigs, .reassign, .reportMembers:
+            .alterBrokerConfigs, .alterEntityConfigs, .reassign, .reportMembers:
             request = try Self.readTopics(kind, &reader)
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships:
@@ -136,6 +142,12 @@ extension MetadataCommand {
             )
         case .alterBrokerConfigs:
             .alterBrokerConfigs(
+                try reader.readList(elementBytes: 3, ByteReader.readAlteration),
+                validateOnly: try reader.readFlag()
+            )
+        case .alterEntityConfigs:
+            .alterEntityConfigs(
+                try reader.readConfigEntity(),
                 try reader.readList(elementBytes: 3, ByteReader.readAlteration),
                 validateOnly: try reader.readFlag()
             )

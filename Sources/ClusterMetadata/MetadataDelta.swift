@@ -24,6 +24,7 @@ package struct MetadataDelta: Sendable {
     /// Brokers as they are now, new ones among them.
     package private(set) var brokers: [MetadataImage.Broker] = []
     package private(set) var removedBrokers: [MetadataImage.Broker] = []
+    /// The defaults of all brokers, or the values of one.
     package private(set) var brokerConfigsChanged = false
 
     package init(from old: MetadataImage, to new: MetadataImage) {
@@ -46,7 +47,9 @@ package struct MetadataDelta: Sendable {
             }
         }
         compareBrokers(old.brokers, new.brokers)
-        brokerConfigsChanged = old.brokerConfigs != new.brokerConfigs
+        brokerConfigsChanged =
+            old.brokerConfigs != new.brokerConfigs
+            || old.entityConfigs.brokers != new.entityConfigs.brokers
         createdTopics.sort { $0.name < $1.name }
         deletedTopics.sort { $0.name < $1.name }
     }

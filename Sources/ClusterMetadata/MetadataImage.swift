@@ -40,7 +40,7 @@ package struct MetadataImage: Sendable {
     /// Sorted by id.
     package internal(set) var brokers: [Broker] = []
     package private(set) var loads: [Int32: BrokerLoad] = [:]
-    package private(set) var brokerConfigs: [String: String] = [:]
+    var entityConfigs = EntityConfigs()
     /// The lowest producer id not given out.
     package private(set) var nextProducerID: Int64 = 0
     /// The lowest group id never used; 0 is the metadata group itself.
@@ -131,7 +131,10 @@ package struct MetadataImage: Sendable {
         case .topicConfig(let topicID, let key, let value):
             guard let name = topicNames[topicID] else { return }
             topics.modify(name) { $0.configs[key] = value }
-        case .brokerConfig(let key, let value): brokerConfigs[key] = value
+        case .brokerConfig(let key, let value):
+            entityConfigs.setDefault(key, to: value, at: featureLevel)
+        case .entityConfig(let entity, let key, let value):
+            entityConfigs.set(key, to: value, of: entity)
         case .removeTopic(let id): removeTopic(id)
         case .producerIDs(let next): nextProducerID = max(nextProducerID, next)
         case .broker, .brokerRegistration, .brokerState, .brokerReplacement, .removeBroker,

@@ -19,6 +19,8 @@ package enum MetadataRecord: Equatable, Sendable {
     /// A `nil` value takes the override away.
     case topicConfig(topicID: KafkaUUID, key: String, value: String?)
     case brokerConfig(key: String, value: String?)
+    /// Needs ``FeatureLevel/level2``.
+    case entityConfig(ConfigEntity, key: String, value: String?)
     case removeTopic(id: KafkaUUID)
     /// Producer ids below `next` are given out.
     case producerIDs(next: Int64)

@@ -22,6 +22,7 @@ extension MetadataRecord {
         case removedTopics = 17
         case snapshot = 18
         case featureLevel = 19
+        case entityConfig = 20
     }
 
     private var tag: Tag {
@@ -45,6 +46,7 @@ extension MetadataRecord {
         case .removedTopics: .removedTopics
         case .snapshot: .snapshot
         case .featureLevel: .featureLevel
+        case .entityConfig: .entityConfig
         }
     }
 
@@ -71,6 +73,10 @@ extension MetadataRecord {
             writer.write(text: key)
             writer.write(optionalText: value)
         case .brokerConfig(let key, let value):
+            writer.write(text: key)
+            writer.write(optionalText: value)
+        case .entityConfig(let entity, let key, let value):
+            writer.write(entity)
             writer.write(text: key)
             writer.write(optionalText: value)
         case .removeTopic(let id): writer.write(id)
@@ -144,6 +150,12 @@ extension MetadataRecord {
         case .leaderships, .assignment, .partitionState, .counters, .removedTopics, .snapshot:
             self = try Self.readState(tag, &reader)
         case .featureLevel: self = .featureLevel(try reader.readFeatureLevel())
+        case .entityConfig:
+            self = .entityConfig(
+                try reader.readConfigEntity(),
+                key: try reader.readText(),
+                value: try reader.readOptionalText()
+            )
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
@@ -249,6 +261,18 @@ extension MetadataRecord {
 // MARK: What records, commands and answers have in common
 
 extension ByteWriter {
+    /// Layout: 0 and a broker id, or 1 and a group id.
+    mutating func write(_ entity: ConfigEntity) {
+        switch entity {
+        case .broker(let id):
+            write(UInt8(0))
+            write(id)
+        case .group(let id):
+            write(UInt8(1))
+            write(text: id)
+        }
+    }
+
     mutating func write(_ endpoint: BrokerEndpoint) {
         write(text: endpoint.host)
         write(endpoint.port)
@@ -307,6 +331,14 @@ extension ByteReader {
         let raw: Int16 = try read()
         guard let level = FeatureLevel(rawValue: raw) else { throw .unsupportedVersion(raw) }
         return level
+    }
+
+    mutating func readConfigEntity() throws(MalformedBytes) -> ConfigEntity {
+        switch try read(UInt8.self) {
+        case 0: return .broker(try read())
+        case 1: return .group(try readText())
+        case let other: throw .unsupportedVersion(Int16(other))
+        }
     }
 
     mutating func readEndpoint() throws(MalformedBytes) -> BrokerEndpoint {

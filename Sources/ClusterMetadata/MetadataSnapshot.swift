@@ -122,9 +122,16 @@ package struct MetadataSnapshotWriter: Sendable {
     }
 
     private func clusterRecords() -> [MetadataRecord] {
+        let configs = image.entityConfigs
+        var records: [MetadataRecord] = []
+        var earlyKeys: Set<String> = []
         // The initial level has no record: release 0.1.0 could not read it.
-        var records: [MetadataRecord] =
-            image.featureLevel > .initial ? [.featureLevel(image.featureLevel)] : []
+        if image.featureLevel > .initial {
+            // Replay knows these defaults by their place before the level.
+            earlyKeys = configs.initialLevelKeys
+            records = configs.defaultRecords { earlyKeys.contains($0) }
+            records.append(.featureLevel(image.featureLevel))
+        }
         records.append(
             .counters(
                 nextGroupID: image.nextGroupID,
@@ -133,9 +140,8 @@ package struct MetadataSnapshotWriter: Sendable {
             )
         )
         records += image.brokers.map { .brokerSnapshot($0) }
-        for key in image.brokerConfigs.keys.sorted() {
-            records.append(.brokerConfig(key: key, value: image.brokerConfigs[key]))
-        }
+        records += configs.defaultRecords { !earlyKeys.contains($0) }
+        records += configs.entityRecords
         if !image.removedTopics.isEmpty { records.append(.removedTopics(image.removedTopics)) }
         return records
     }

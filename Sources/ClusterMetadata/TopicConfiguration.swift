@@ -1,9 +1,10 @@
-import KafkaProtocol
+package import KafkaProtocol
 
-/// A configuration key of a topic: its meaning, its values and its default.
-///
-/// Every topic key of Kafka 4.3 is here, under Kafka's name.
-package struct TopicConfigurationKey: Sendable {
+/// Every topic key of Kafka 4.3 is in ``ConfigurationKey/all``, under Kafka's name.
+package typealias TopicConfigurationKey = ConfigurationKey
+
+/// A configuration key: its meaning, its values and its default.
+package struct ConfigurationKey: Sendable {
     /// Which of the values that Kafka accepts are accepted here.
     enum Support: Sendable {
         case full
@@ -45,6 +46,10 @@ package struct TopicConfigurationKey: Sendable {
         }
     }
 
+    var hasEffect: Bool {
+        if case .noEffect = support { false } else { true }
+    }
+
     package static let minInSyncReplicas = "min.insync.replicas"
 
     package static func named(_ name: String) -> TopicConfigurationKey? {
@@ -75,35 +80,32 @@ package struct TopicConfigurationKey: Sendable {
         }
         switch support {
         case .since(let needed) where level < needed && value != defaultValue:
-            throw levelTooLow(for: value, needed: needed, level: level)
+            throw .init(.invalidConfig, "\(name)=\(value)", needs: needed, at: level)
         case .listing(let gated, let needed)
         where level < needed && ConfigurationValueType.elements(of: value).contains(gated):
-            throw levelTooLow(for: value, needed: needed, level: level)
+            throw .init(.invalidConfig, "\(name)=\(value)", needs: needed, at: level)
         case .refusing(let refused, let remedy)
         where ConfigurationValueType.elements(of: value).contains(refused):
             throw .init(.invalidConfig, "\(name)=\(refused) is not supported: \(remedy)")
         default: return value
         }
     }
+}
 
-    private func levelTooLow(
-        for value: String,
-        needed: FeatureLevel,
-        level: FeatureLevel
-    ) -> MetadataProblem {
-        MetadataProblem(
-            .invalidConfig,
-            "\(name)=\(value) needs level \(needed) of the feature \(FeatureLevel.featureName),"
+extension MetadataProblem {
+    /// Refuses a configuration that the cluster's feature level does not allow yet.
+    package init(_ code: ErrorCode, _ subject: String, needs: FeatureLevel, at level: FeatureLevel)
+    {
+        self.init(
+            code,
+            "\(subject) needs level \(needs) of the feature \(FeatureLevel.featureName),"
                 + " and the cluster is at \(level); upgrade every node and do not hold the"
                 + " level back with feature.level.max"
         )
     }
 }
 
-extension TopicConfigurationKey {
-    private static let noThrottle = Support.noEffect(
-        reason: "raft.snapshot.bytes.per.second limits the catch-up of all replicas"
-    )
+extension ConfigurationKey {
     private static let noTiers = Support.noEffect(reason: "there is no tiered storage")
 
     private static let positiveLong: ConfigurationValueType = .long(0...Int64.max)
@@ -181,8 +183,7 @@ extension TopicConfigurationKey {
             "follower.replication.throttled.replicas",
             .replicaList,
             "",
-            support: noThrottle,
-            "Replicas whose following is throttled."
+            "New replicas that follower.replication.throttled.rate applies to."
         ),
         .init(
             "index.interval.bytes",
@@ -202,8 +203,7 @@ extension TopicConfigurationKey {
             "leader.replication.throttled.replicas",
             .replicaList,
             "",
-            support: noThrottle,
-            "Replicas whose leading is throttled."
+            "Replicas that leader.replication.throttled.rate applies to while they lead."
         ),
         .init(
             "local.retention.bytes",

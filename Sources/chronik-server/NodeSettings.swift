@@ -104,15 +104,17 @@ enum NodeSettings {
         broker.fetchMaxBytes = configuration.fetchMaxBytes
         broker.connection.maxRequestBytes = configuration.requestMaxBytes
         broker.connection.maxInFlightRequests = configuration.connectionMaxInFlightRequests
-        broker.brokerConfigs = topicDefaults(configuration)
+        broker.brokerConfigs = givenDefaults(configuration)
         broker.reported = ReportedSettings.make(configuration, scopes: [.server])
         return broker
     }
 
-    /// Broker-wide defaults of topics that were set, by the names Kafka gives them.
-    private static func topicDefaults(_ configuration: ServerConfiguration) -> [String: String] {
+    /// The defaults of topics, and the defaults and bounds of groups, that were set, by the names Kafka gives them.
+    private static func givenDefaults(_ configuration: ServerConfiguration) -> [String: String] {
         let keys = Set(TopicConfigurationKey.all.compactMap(\.brokerKey))
-        return configuration.given.filter { keys.contains($0.key) }
+        return configuration.given.filter {
+            keys.contains($0.key) || $0.key.hasPrefix("group.consumer.")
+        }
     }
 
     private static func groups(_ configuration: ServerConfiguration) -> GroupSettings {

@@ -1,6 +1,8 @@
+import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 import Simulator
 import Testing
 
@@ -10,9 +12,11 @@ import Testing
 @Suite struct ConfigRequestTests {
     private static let topic: Int8 = 2
     private static let broker: Int8 = 4
+    private static let logger: Int8 = 8
+    private static let group: Int8 = 32
 
     /// Sets keys, or deletes those without a value.
-    private static func change(
+    static func change(
         _ values: KeyValuePairs<String, String?>,
         of type: Int8,
         _ name: String,
@@ -68,13 +72,14 @@ import Testing
         resource.configurationKeys = keys
         var request = DescribeConfigsRequest()
         request.resources = [resource]
+        request.includeSynonyms = true
         return try #require(cluster.ask(request, version: 4).results.first).configs
     }
 
     // MARK: Brokers
 
-    @Test func `one broker of several is given no configuration, and the remedy is named`() throws {
-        let cluster = try NodeCluster(seed: 45)
+    @Test func `at the initial level one broker of several is given no configuration`() throws {
+        let cluster = try NodeCluster(seed: 45) { $0.broker.maxFeatureLevel = .initial }
         let key = "log.retention.ms"
         let refused = try Self.change([key: "5"], of: Self.broker, "2", in: cluster)
         #expect(refused.errorCode == ErrorCode.invalidRequest.rawValue)
@@ -94,8 +99,35 @@ import Testing
         }
     }
 
-    @Test func `the configuration of the only broker is its own`() throws {
-        let cluster = try NodeCluster(1, seed: 46)
+    @Test func `a broker's own value goes before the default of all, on that broker`() throws {
+        let key = "message.max.bytes"
+        let cluster = try NodeCluster(seed: 54, brokerConfigs: [key: "3000"])
+        try cluster.createTopic("t", on: [[1], [2]])
+        #expect(try Self.change([key: "2000"], of: Self.broker, "", in: cluster).errorCode == 0)
+        #expect(try Self.change([key: "100"], of: Self.broker, "1", in: cluster).errorCode == 0)
+        for (type, name, key) in [(Self.broker, "1", key), (Self.topic, "t", "max.message.bytes")] {
+            let found = try #require(Self.described(type, name, keys: [key], in: cluster).first)
+            #expect(found.value == "100" && found.configSource == 2)
+            #expect(found.synonyms.map(\.value) == ["100", "2000", "3000", "1048588"])
+            #expect(found.synonyms.map(\.source) == [2, 3, 4, 5])
+        }
+        func produce(to node: Int32) throws -> ErrorCode? {
+            _ = cluster.simulation.run(for: .seconds(1))
+            let value = ByteSlice(String(repeating: ".", count: 500))
+            let request = ProduceRequest(value, to: "t", node - 1)
+            let response = try cluster.ask(request, version: 9, of: cluster.machine(node))
+            let code = response.responses.first?.partitionResponses.first?.errorCode
+            return code.flatMap { ErrorCode(rawValue: $0) }
+        }
+        #expect(try produce(to: 1) == .messageTooLarge)
+        #expect(try produce(to: 2) == ErrorCode.none)
+        #expect(try Self.replace(with: [:], of: Self.broker, "1", in: cluster) == ErrorCode.none)
+        #expect(try produce(to: 1) == ErrorCode.none)
+    }
+
+    @Test(arguments: [FeatureLevel.initial, .level2])
+    func `the configuration of the only broker is its own`(level: FeatureLevel) throws {
+        let cluster = try NodeCluster(1, seed: 46) { $0.broker.maxFeatureLevel = level }
         let key = "log.retention.ms"
         #expect(try Self.change([key: "5"], of: Self.broker, "1", in: cluster).errorCode == 0)
         let found = try Self.described(Self.broker, "1", keys: [key], in: cluster)
@@ -121,6 +153,47 @@ import Testing
             )
             #expect(answer.errorCode == 0)
         }
+    }
+
+    // MARK: Loggers and groups
+
+    /// The levels belong to the process, so only a logger that no other test reads is changed.
+    @Test func `a logger's level is set, refused or deleted as in Kafka`() throws {
+        let cluster = try NodeCluster(1, seed: 55)
+        func change(
+            _ values: KeyValuePairs<String, String?>,
+            on node: String = "1"
+        ) throws
+            -> ErrorCode?
+        {
+            let response = try Self.change(values, of: Self.logger, node, in: cluster)
+            return ErrorCode(rawValue: response.errorCode)
+        }
+        #expect(try change(["tls": "FATAL"]) == ErrorCode.none)
+        #expect(try change(["tls": "DEBUG", "kafka.server": "INFO"]) == .invalidConfig)
+        #expect(try change(["tls": "debug"]) == .invalidConfig)
+        #expect(try change(["root": nil]) == .invalidRequest)
+        #expect(try change(["tls": "WARN"], on: "2") == .invalidRequest)
+        let legacy = try Self.replace(with: ["tls": "WARN"], of: Self.logger, "1", in: cluster)
+        #expect(legacy == .invalidRequest)
+        let found = try Self.described(Self.logger, "1", keys: ["tls"], in: cluster)
+        #expect(found.map(\.value) == ["FATAL"] && found.map(\.configSource) == [6])
+        #expect(try change(["tls": nil]) == ErrorCode.none)
+        #expect(LogLevels.threshold(of: "tls") != .fatal)
+    }
+
+    @Test func `a group's configuration is described and replaced`() throws {
+        let cluster = try NodeCluster(seed: 56)
+        let key = "consumer.session.timeout.ms"
+        #expect(try Self.change([key: "50000"], of: Self.group, "g", in: cluster).errorCode == 0)
+        let unnamed = try Self.change([key: "50000"], of: Self.group, "", in: cluster)
+        #expect(unnamed.errorCode == ErrorCode.invalidRequest.rawValue)
+        let found = try Self.described(Self.group, "g", in: cluster)
+        #expect(found.map(\.value) == ["1000", "5000", "50000"])
+        #expect(found.map(\.configSource) == [5, 5, 8])
+        #expect(found.last?.synonyms.map(\.name) == [key, "group." + key])
+        #expect(try Self.replace(with: [:], of: Self.group, "g", in: cluster) == ErrorCode.none)
+        #expect(cluster.machine(1).image.configuredGroups.isEmpty)
     }
 
     // MARK: Topics
@@ -263,7 +336,8 @@ import Testing
         ]
         #expect(try Self.change(values, of: Self.broker, "", in: cluster).errorCode == 0)
         let next: KeyValuePairs<String, String?> = ["log.retention.ms": "6"]
-        #expect(try Self.replace(with: next, of: Self.broker, "1", in: cluster) == .invalidRequest)
+        #expect(try Self.replace(with: [:], of: Self.broker, "1", in: cluster) == ErrorCode.none)
+        #expect(cluster.machine(1).image.brokerConfigs.count == 2)
         #expect(try Self.replace(with: next, of: Self.broker, "", in: cluster) == ErrorCode.none)
         let image = try #require(cluster.up.first).image
         #expect(image.brokerConfigs == ["log.retention.ms": "6"])

@@ -93,6 +93,15 @@ def test_the_reference_is_the_server_s_own():
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
 # The feature's name in ApiVersions, and a topic key that is described only where it is set.
 UNLISTED = {"chronik.version", "internal.segment.bytes"}
+# The keys of groups, and the keys of brokers that exist only as dynamic values.
+UNLISTED |= {
+    "consumer.assignment.interval.ms",
+    "consumer.heartbeat.interval.ms",
+    "consumer.session.timeout.ms",
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+}
 
 
 def test_settings_that_are_named_exist(broker):

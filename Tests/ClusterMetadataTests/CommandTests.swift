@@ -36,6 +36,8 @@ import Testing
             validateOnly: false
         ),
         .alterBrokerConfigs([.init("a", .set("1"))], validateOnly: true),
+        .alterEntityConfigs(.broker(0), [.init("a", .delete)], validateOnly: true),
+        .alterEntityConfigs(.group("g"), [.init("a", .set("1"))], validateOnly: false),
         .registerBroker(Cluster.broker(2, rack: "r"), clusterID: "c"),
         .stopBroker(id: 1, epoch: 2),
         .replaceBroker(id: 1, directoryID: id),

@@ -16,6 +16,8 @@ import Testing
         .topicConfig(topicID: id, key: "retention.ms", value: nil),
         .brokerConfig(key: "log.retention.ms", value: "é"),
         .brokerConfig(key: "log.retention.ms", value: nil),
+        .entityConfig(.broker(3), key: "log.retention.ms", value: "5"),
+        .entityConfig(.group("é"), key: "consumer.session.timeout.ms", value: nil),
         .removeTopic(id: id),
         .producerIDs(next: 1_000),
         .broker(id: 1, host: "localhost", port: 65_535, rack: "r"),
@@ -88,7 +90,7 @@ import Testing
     }
 
     @Test func `a type or version this broker does not know is refused`() {
-        for head: [UInt8] in [[0, 0], [20, 0], [255, 0], [1, 1]] {
+        for head: [UInt8] in [[0, 0], [21, 0], [255, 0], [1, 1]] {
             let bytes = ByteSlice(head + [UInt8](repeating: 0, count: 40))
             #expect(
                 throws: MalformedBytes.unsupportedVersion(

@@ -18,6 +18,8 @@ final class ClusterDuties: Sendable {
     private let published: PublishedImage
     private let duties: [LeaderDuties]
     private let balance: LeadershipBalance
+    private let shards: [PartitionShard]
+    private let throttle: ReassignmentThrottle
     private let log = Logger("cluster")
 
     init(
@@ -33,6 +35,12 @@ final class ClusterDuties: Sendable {
         self.nodeID = nodeID
         self.metadata = metadata
         self.published = published
+        self.shards = shards
+        throttle = ReassignmentThrottle(
+            nodeID: nodeID,
+            config: shards[0].environment.raft,
+            published: published
+        )
         let reports = LeadershipReports(loop: loop, nodeID: nodeID, metadata: metadata)
         let duties = shards.map { shard in
             LeaderDuties(shard: shard, nodeID: nodeID, published: published) { findings in
@@ -60,6 +68,10 @@ final class ClusterDuties: Sendable {
 
     /// Takes up what this node leads, and from now on what it begins to lead.
     func begin(_ leaders: LeaderTable) async {
+        throttle.update(changed: published.current.allGroups)
+        for shard in shards {
+            shard.loop.execute { [throttle] in shard.manager.throttle = throttle }
+        }
         let duties = duties
         for place in duties { await place.follow() }
         leaders.observe(
@@ -77,6 +89,7 @@ final class ClusterDuties: Sendable {
 
     /// Takes up what has changed in the metadata.
     func changed(_ delta: MetadataDelta) async {
+        throttle.update(changed: delta.partitions.compactMap { ($0.new ?? $0.old)?.groupID })
         await balance.changed(delta)
         for placed in delta.reassigned(on: nodeID) {
             await duties(of: placed.partition.groupID).assignmentChanged(placed.partition.groupID)

@@ -50,7 +50,7 @@ struct ConfigChanges {
         }
         var alterations = try change.keys.map(Self.alteration)
         let image = broker.image
-        let resource = try ConfigResource(change.resource, in: image)
+        let resource = try ConfigResource(change.resource, on: broker.nodeID, in: image)
         if change.otherKeys == .deleted {
             alterations += Self.deletions(of: resource, except: Set(change.keys.map(\.name)))
         }
@@ -58,13 +58,36 @@ struct ConfigChanges {
         switch resource {
         case .topic(let name):
             request = .alterTopicConfigs(topic: name, alterations, validateOnly: validateOnly)
-        case .broker where image.brokers.count > 1:
-            return try Self.checkChangesNothing(alterations)
-        case .broker, .allBrokers:
-            // All brokers share one configuration, which is a broker's own where it is the only one.
+        case .allBrokers: request = .alterBrokerConfigs(alterations, validateOnly: validateOnly)
+        case .broker where image.featureLevel < .level2 && image.brokers.count == 1:
+            // At this level the defaults are the only broker's own values.
             request = .alterBrokerConfigs(alterations, validateOnly: validateOnly)
+        case .broker(let id): return try await alter(.broker(id), alterations, in: image)
+        case .group(let id): return try await alter(.group(id), alterations, in: image)
+        case .loggers:
+            guard change.otherKeys == .kept else {
+                throw .init(.invalidRequest, "change log levels with IncrementalAlterConfigs")
+            }
+            return try BrokerLoggers.apply(alterations, validateOnly: validateOnly)
         }
         try await broker.metadata.write(MetadataCommand(request)).requireDone()
+    }
+
+    private func alter(
+        _ entity: ConfigEntity,
+        _ alterations: [MetadataCommand.ConfigAlteration],
+        in image: MetadataImage
+    ) async throws(MetadataProblem) {
+        // Checked here too, as the metadata's leader may be unable to read the command.
+        if let refusal = entity.refusal(at: image.featureLevel) {
+            // Nothing is set yet, and kafka-reassign-partitions deletes throttles regardless.
+            guard alterations.contains(where: { $0.change != .delete }) else { return }
+            throw refusal
+        }
+        let command = MetadataCommand(
+            .alterEntityConfigs(entity, alterations, validateOnly: validateOnly)
+        )
+        try await broker.metadata.write(command).requireDone()
     }
 
     private static func alteration(
@@ -88,21 +111,10 @@ struct ConfigChanges {
         let names: [String] =
             switch resource {
             case .topic: TopicConfigurationKey.all.map(\.name)
-            case .broker, .allBrokers: TopicConfigurationKey.all.compactMap(\.brokerKey)
+            case .broker, .allBrokers: BrokerConfigurationKeys.all.compactMap(\.brokerKey)
+            case .group: GroupConfigurationKey.all.map(\.definition.name)
+            case .loggers: []
             }
         return names.filter { !given.contains($0) }.map { .init($0, .delete) }
-    }
-
-    /// One broker of several can be given no value, so it has none to delete either; that is asked for
-    /// all the same, by kafka-reassign-partitions after each reassignment.
-    private static func checkChangesNothing(
-        _ changes: [MetadataCommand.ConfigAlteration]
-    ) throws(MetadataProblem) {
-        guard changes.contains(where: { $0.change != .delete }) else { return }
-        throw .init(
-            .invalidRequest,
-            "a single broker has no configuration of its own; set it for all of them, with"
-                + " kafka-configs --entity-type brokers --entity-default"
-        )
     }
 }

@@ -7,6 +7,18 @@ enum ConfigResource {
     /// The defaults that all brokers share.
     case allBrokers
     case broker(Int32)
+    /// The log levels of this node.
+    case loggers
+    case group(String)
+
+    /// The resource types of the protocol.
+    enum Kind: Int8, CaseIterable {
+        case topic = 2
+        case broker = 4
+        case brokerLogger = 8
+        case clientMetrics = 16
+        case group = 32
+    }
 
     /// A resource as a request names it.
     struct Name: Hashable {
@@ -14,23 +26,35 @@ enum ConfigResource {
         let name: String
     }
 
-    private static let topicType: Int8 = 2
-    private static let brokerType: Int8 = 4
-
-    /// A broker must be registered; a topic need not exist.
-    init(_ asked: Name, in image: MetadataImage) throws(MetadataProblem) {
-        switch asked.type {
-        case Self.topicType: self = .topic(asked.name)
-        case Self.brokerType where asked.name.isEmpty: self = .allBrokers
-        case Self.brokerType:
+    /// A broker must be registered; a topic or a group need not exist.
+    init(_ asked: Name, on nodeID: Int32, in image: MetadataImage) throws(MetadataProblem) {
+        switch Kind(rawValue: asked.type) {
+        case .topic?: self = .topic(asked.name)
+        case .broker? where asked.name.isEmpty: self = .allBrokers
+        case .broker?:
             guard let id = Int32(asked.name), image.broker(id) != nil else {
                 throw .init(.invalidRequest, "there is no broker \(asked.name.quotedInput)")
             }
             self = .broker(id)
-        default:
+        case .brokerLogger?:
+            guard Int32(asked.name) == nodeID else {
+                throw .init(
+                    .invalidRequest,
+                    "this is broker \(nodeID), not \(asked.name.quotedInput); ask each broker for"
+                        + " its own loggers"
+                )
+            }
+            self = .loggers
+        case .group?:
+            guard !asked.name.isEmpty else {
+                throw .init(.invalidRequest, "groups have no default resource; name a group")
+            }
+            self = .group(asked.name)
+        case .clientMetrics?, nil:
             throw .init(
                 .invalidRequest,
-                "resources of type \(asked.type) have no configuration; topics and brokers have"
+                "resources of type \(asked.type) have no configuration; topics, brokers, loggers"
+                    + " and groups have"
             )
         }
     }

@@ -84,7 +84,8 @@ struct CreateTopicsHandler: RequestHandler {
         let overrides: [String: String] = topic.configs.reduce(into: [:]) { $0[$1.name] = $1.value }
         let lookup = ConfigurationLookup(
             topic: overrides,
-            dynamicBroker: broker.image.brokerConfigs,
+            on: broker.nodeID,
+            in: broker.image,
             staticBroker: broker.settings.brokerConfigs
         )
         return TopicConfigurationKey.listed(for: overrides).map { key in

@@ -2,7 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 
-/// DescribeConfigs: every key of a topic, or of the broker, with its source and synonyms.
+/// DescribeConfigs: every key of a topic, a broker or a group, with its source and synonyms.
 struct DescribeConfigsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...4
     let broker: BrokerServices
@@ -95,7 +95,8 @@ struct DescribeConfigsHandler: RequestHandler {
     ) -> ResourceResult {
         var result = ResourceResult()
         do {
-            let all = try keys(of: try ConfigResource(Self.name(of: resource), in: image), image)
+            let known = try ConfigResource(Self.name(of: resource), on: broker.nodeID, in: image)
+            let all = try keys(of: known, image)
             // No list asks for every key, and so does an empty one.
             let wanted = Set(resource.configurationKeys ?? [])
             result.configs = all.filter { wanted.isEmpty || wanted.contains($0.name) }
@@ -114,17 +115,48 @@ struct DescribeConfigsHandler: RequestHandler {
         switch resource {
         case .topic(let name): return try topicKeys(name, image)
         case .allBrokers:
+            let lookup = ConfigurationLookup(
+                topic: [:],
+                dynamicBroker: image.brokerConfigs,
+                staticBroker: broker.settings.brokerConfigs
+            )
             // As in Kafka, this resource has only what was set for it.
-            return topicDefaults(image, as: .dynamicDefaultBroker)
-                .filter { $0.source == .dynamicDefaultBroker }
+            return Self.brokerKeys(lookup).filter { $0.source == .dynamicDefaultBroker }
         case .broker(let id):
-            let source: ConfigurationSource =
-                image.brokers.count > 1 ? .dynamicDefaultBroker : .dynamicBroker
+            let lookup = ConfigurationLookup(
+                topic: [:],
+                on: id,
+                in: image,
+                staticBroker: broker.settings.brokerConfigs
+            )
             // The settings of another node are not known here.
             let settings = id == broker.nodeID ? ownSettings : []
-            let all = topicDefaults(image, as: source) + creationDefaults + settings
-            return all.distinct(by: \.name)
+            return (Self.brokerKeys(lookup) + creationDefaults + settings).distinct(by: \.name)
+        case .loggers: return BrokerLoggers.names.map(Self.logger)
+        case .group(let id):
+            let lookup = ConfigurationLookup(
+                group: image.configs(of: .group(id)),
+                staticBroker: broker.settings.brokerConfigs
+            )
+            return GroupConfigurationKey.all.map(\.definition).map { key in
+                let layers = lookup.layers(of: key)
+                let isDefault = layers[0].source != .group
+                return Self.described(key, as: key.name, layers, isDefault: isDefault)
+            }
         }
+    }
+
+    private static func logger(_ name: String) -> Described {
+        Described(
+            name: name,
+            value: BrokerLoggers.level(of: name),
+            source: .logger,
+            synonyms: [],
+            type: .string,
+            isReadOnly: false,
+            documentation: "The lowest level that this logger writes, until the node restarts.",
+            isDefault: false
+        )
     }
 
     private func topicKeys(
@@ -137,7 +169,8 @@ struct DescribeConfigsHandler: RequestHandler {
         }
         let lookup = ConfigurationLookup(
             topic: topic.configs,
-            dynamicBroker: image.brokerConfigs,
+            on: broker.nodeID,
+            in: image,
             staticBroker: broker.settings.brokerConfigs
         )
         return TopicConfigurationKey.listed(for: topic.configs).map { key in
@@ -146,21 +179,16 @@ struct DescribeConfigsHandler: RequestHandler {
         }
     }
 
-    /// The broker-wide defaults of topics; `source` is what dynamic values are called.
-    private func topicDefaults(
-        _ image: MetadataImage,
-        as source: ConfigurationSource
-    ) -> [Described] {
-        let lookup = ConfigurationLookup(
-            topic: [:],
-            dynamicBroker: image.brokerConfigs,
-            dynamicSource: source,
-            staticBroker: broker.settings.brokerConfigs
-        )
-        return TopicConfigurationKey.all.compactMap { key in
+    /// The keys of a broker that can change while it runs.
+    private static func brokerKeys(_ lookup: ConfigurationLookup) -> [Described] {
+        BrokerConfigurationKeys.all.compactMap { key in
             guard let name = key.brokerKey else { return nil }
             let layers = lookup.layers(of: key)
-            return Self.described(key, as: name, layers, isDefault: layers[0].source == .builtIn)
+            let isDefault = layers[0].source == .builtIn
+            if isDefault && BrokerConfigurationKeys.rates.contains(where: { $0.name == name }) {
+                return nil
+            }
+            return described(key, as: name, layers, isDefault: isDefault)
         }
     }
 

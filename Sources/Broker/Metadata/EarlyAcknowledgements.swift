@@ -74,7 +74,9 @@ extension MetadataCommand {
     /// for the majority: producer ids, registrations, terms and members, removals.
     var mayBeAcknowledgedEarly: Bool {
         switch request {
-        case .createTopics, .createPartitions, .alterTopicConfigs, .alterBrokerConfigs: true
+        case .createTopics, .createPartitions, .alterTopicConfigs, .alterBrokerConfigs,
+            .alterEntityConfigs:
+            true
         case .deleteTopics, .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships, .reportMembers, .reassign:
             false

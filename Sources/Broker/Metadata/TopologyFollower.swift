@@ -435,7 +435,8 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     ) -> EffectiveTopicConfiguration {
         ConfigurationLookup(
             topic: topic.configs,
-            dynamicBroker: image.brokerConfigs,
+            on: nodeID,
+            in: image,
             staticBroker: staticConfigs
         ).effective
     }

@@ -18,11 +18,10 @@ public struct Logger: Sendable {
 
     public enum Format: String, Sendable { case text, json }
 
-    private static let minimum = Atomic(Level.info.rawValue)
     private static let json = Atomic(false)
 
     public static func configure(level: Level, format: Format) {
-        minimum.store(level.rawValue, ordering: .relaxed)
+        LogLevels.setRoot(LogLevels.Threshold(rawValue: level.rawValue) ?? .info)
         json.store(format == .json, ordering: .relaxed)
     }
 
@@ -63,7 +62,7 @@ public struct Logger: Sendable {
         _ message: () -> String,
         _ fields: KeyValuePairs<String, String>
     ) {
-        guard level.rawValue >= Self.minimum.load(ordering: .relaxed) else { return }
+        guard LogLevels.isEnabled(level, for: label) else { return }
         LogOutput.write(line(level, message(), fields))
     }
 

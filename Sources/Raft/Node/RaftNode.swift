@@ -62,6 +62,9 @@ public struct RaftNode: ~Copyable {
     /// Appends, or news of a commit, owed to followers when the next Ready is taken.
     var owesAppends = false
 
+    /// Whether learners get entries only through `sendEntries(to:maxBytes:)`.
+    package var pacesLearners = false
+
     // MARK: Output
 
     var messages: [Message] = []

@@ -142,19 +142,39 @@ extension RaftNode {
     /// Sends one append, or the snapshot if the log does not reach back far enough.
     @discardableResult
     mutating func sendAppend(to place: Int, evenIfEmpty: Bool) -> Bool {
-        guard !progress[place].isPaused else { return false }
+        let isPaced = pacesLearners && progress[place].isLearner
+        let maxBytes = isPaced ? nil : configuration.maxMessageBytes
+        return sendAppend(to: place, evenIfEmpty: evenIfEmpty, maxBytes: maxBytes) != nil
+    }
+
+    /// Sends a paced learner its next entries: as many as fit `maxBytes`, and at least one.
+    ///
+    /// - Returns: The bytes of the entries; `nil` if there is nothing to send it now.
+    package mutating func sendEntries(to learner: ReplicaID, maxBytes: Int) -> Int? {
+        guard role == .leader, let place = progress.place(of: learner),
+            progress[place].state == .replicate
+        else { return nil }
+        let limit = min(maxBytes, configuration.maxMessageBytes)
+        return sendAppend(to: place, evenIfEmpty: false, maxBytes: limit)
+    }
+
+    /// Without `maxBytes` the append has no entries.
+    ///
+    /// - Returns: The bytes of the entries; `nil` if no message was sent.
+    private mutating func sendAppend(to place: Int, evenIfEmpty: Bool, maxBytes: Int?) -> Int? {
+        guard !progress[place].isPaused else { return nil }
         let previous = progress[place].next - 1
         let append: Message.Append
         do throws(RaftLogReadError) {
             let previousTerm = try log.term(at: previous)
             var entries: [RaftEntry] = []
-            if progress[place].takesEntries {
+            if let maxBytes, progress[place].takesEntries {
                 entries = try log.entries(
                     in: progress[place].next..<(log.lastIndex + 1),
-                    maxBytes: configuration.maxMessageBytes
+                    maxBytes: maxBytes
                 )
             }
-            if entries.isEmpty && !evenIfEmpty { return false }
+            if entries.isEmpty && !evenIfEmpty { return nil }
             append = Message.Append(
                 previousIndex: previous,
                 previousTerm: previousTerm,
@@ -162,15 +182,15 @@ extension RaftNode {
                 commit: log.commit
             )
         } catch .temporarilyUnavailable {
-            return false
+            return nil
         } catch {
-            return sendSnapshot(to: place)
+            return sendSnapshot(to: place) ? 0 : nil
         }
         let bytes = append.entries.reduce(0) { $0 + $1.byteCount }
         progress[place].sent(entries: append.entries.count, bytes: bytes)
         progress[place].sentCommit = max(progress[place].sentCommit, log.commit)
         send(.append(append), to: progress[place].id)
-        return true
+        return bytes
     }
 
     private mutating func sendSnapshot(to place: Int) -> Bool {

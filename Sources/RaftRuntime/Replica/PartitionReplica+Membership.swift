@@ -19,6 +19,7 @@ extension PartitionReplica {
         let members = membership.members
         isAlone = members.count == 1 && members[0] == id
         hasLearners = !membership.learners.isEmpty
+        node.pacesLearners = hasLearners && isThrottled
         // Nobody is left whose silence it could wait for.
         if isAlone && node.role != .leader && node.applied > .zero && memberships.count > 1 {
             campaign()

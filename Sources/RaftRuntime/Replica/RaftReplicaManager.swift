@@ -50,6 +50,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
     let sending = SnapshotSenders()
     private var receivingSnapshots: [PartitionReplica] = []
     let snapshotLimits: SnapshotLimits
+    /// Set on the loop; without one learners catch up at full speed.
+    package var throttle: (any LearnerThrottle)?
     private(set) var ticks: UInt64 = 0
     private var lastTick: Int64 = 0
     /// Whether ticks are counted: something here needs them.

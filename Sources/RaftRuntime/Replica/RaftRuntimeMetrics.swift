@@ -10,6 +10,7 @@ package final class RaftRuntimeMetrics: Sendable {
     package let elections: Counter
     package let snapshotsSent: Counter
     package let snapshotsReceived: Counter
+    package let throttledBytes: Counter
 
     /// Counts for nobody but its owner.
     package init() {
@@ -18,6 +19,7 @@ package final class RaftRuntimeMetrics: Sendable {
         elections = Counter()
         snapshotsSent = Counter()
         snapshotsReceived = Counter()
+        throttledBytes = Counter()
     }
 
     package init(in registry: MetricsRegistry, nodeID: Int32) {
@@ -42,6 +44,10 @@ package final class RaftRuntimeMetrics: Sendable {
         snapshotsReceived = registry.counter(
             "chronik_raft_snapshots_received_total",
             "Snapshots that arrived here."
+        )
+        throttledBytes = registry.counter(
+            "chronik_raft_throttled_bytes_total",
+            "Bytes sent to new replicas under a replication throttle."
         )
     }
 }

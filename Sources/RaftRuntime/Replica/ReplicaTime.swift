@@ -43,6 +43,7 @@ extension PartitionReplica {
         guard !isStopped && !hasFailed else { return }
         if !reads.isEmpty { tickReads(manager.ticks) }
         guard !node.isQuiescent else { return }
+        if hasLearners { paceLearners() }
         if node.role == .leader { tickLeader() } else { tickFollower() }
         if node.hasReady { manager.markDirty(self) }
     }

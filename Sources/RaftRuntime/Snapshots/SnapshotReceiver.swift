@@ -25,7 +25,8 @@ final class SnapshotReceiver: @unchecked Sendable {
     private var arrived: (metadata: SnapshotMetadata, sink: any SnapshotSink)?
     /// The core has taken it, and the state machine takes it over.
     private var isInstalling = false
-    private var hasPlace = false
+    /// Where its slot was taken, while it has one.
+    private var slots: SnapshotLimits?
 
     // MARK: Offers
 
@@ -53,9 +54,13 @@ final class SnapshotReceiver: @unchecked Sendable {
             transfer = nil
         }
         guard transfer == nil else { return }
-        if !hasPlace { hasPlace = manager.snapshotLimits.takeReceiving() }
-        guard hasPlace, let sink = try? replica.stateMachine.makeSnapshotSink(metadata) else {
-            release(in: manager)
+        if slots == nil {
+            let isVoter = replica.node.membership.isVoter(replica.id)
+            let wanted = isVoter ? manager.snapshotLimits : replica.learnerSnapshotSlots
+            if wanted.takeReceiving() { slots = wanted }
+        }
+        guard slots != nil, let sink = try? replica.stateMachine.makeSnapshotSink(metadata) else {
+            releaseSlot()
             return refuse(metadata, content, of: message.from, to: replica)
         }
         transfer = Transfer(
@@ -185,7 +190,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     func finished(in manager: RaftReplicaManager) {
         arrived = nil
         isInstalling = false
-        release(in: manager)
+        releaseSlot()
     }
 
     /// The core has no use for it: the log caught up, or the term is over.
@@ -204,10 +209,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         finished(in: manager)
     }
 
-    private func release(in manager: RaftReplicaManager) {
-        guard hasPlace else { return }
-        hasPlace = false
-        manager.snapshotLimits.giveReceiving()
+    private func releaseSlot() {
+        slots?.giveReceiving()
+        slots = nil
     }
 
     /// Gives up a transfer that nobody goes on with, or that the log has overtaken: others wait for

@@ -23,6 +23,10 @@ final class SnapshotSenders: @unchecked Sendable {
         let message: Message
         /// `nil` while the transfer waits its turn: content that is open keeps files from going.
         var content: (metadata: SnapshotMetadata, source: any SnapshotSource)?
+        /// Where its slot was taken, while it has content.
+        var slots: SnapshotLimits?
+        /// The throttle allows no piece yet; every tick asks again.
+        var awaitsThrottle = false
         /// A piece is being read, or waits for its time.
         var isBusy = false
         /// What the follower said it has; `nil` before its first answer.
@@ -65,13 +69,16 @@ final class SnapshotSenders: @unchecked Sendable {
 
     private func startNext(_ manager: RaftReplicaManager) {
         for transfer in transfers where !transfer.isStarted && !transfer.isEnded {
-            guard manager.snapshotLimits.takeSending() else { return }
+            let isLearner = transfer.replica.node.membership.learners.contains(transfer.peer)
+            let slots = isLearner ? transfer.replica.learnerSnapshotSlots : manager.snapshotLimits
+            guard slots.takeSending() else { continue }
             guard let content = Self.open(transfer.replica) else {
-                manager.snapshotLimits.giveSending()
+                slots.giveSending()
                 fail(transfer)
                 continue
             }
             transfer.content = content
+            transfer.slots = slots
             transfer.lastActivity = manager.ticks
             sendOffer(of: transfer)
         }
@@ -114,7 +121,7 @@ final class SnapshotSenders: @unchecked Sendable {
         transfers.removeAll { $0 === transfer }
         if transfer.isStarted {
             transfer.content = nil
-            transfer.manager.snapshotLimits.giveSending()
+            transfer.slots?.giveSending()
         }
         startNext(transfer.manager)
     }
@@ -161,10 +168,14 @@ final class SnapshotSenders: @unchecked Sendable {
 
     private func sendPiece(of transfer: Transfer, at offset: UInt64) {
         guard let content = transfer.content, !transfer.isBusy else { return }
+        let allowance = transfer.replica.allowance(for: transfer.peer)
+        transfer.awaitsThrottle = allowance == 0
+        guard !transfer.awaitsThrottle else { return }
         transfer.isBusy = true
         let manager = transfer.manager
         let left = Int(content.source.byteCount - offset)
-        let count = min(left, manager.config.snapshotChunkBytes)
+        let count = min(left, manager.config.snapshotChunkBytes, allowance ?? .max)
+        if allowance != nil { transfer.replica.charge(count, for: transfer.peer) }
         let now = manager.loop.clock.monotonicNanoseconds
         let delay = manager.snapshotLimits.delay(count, now: now)
         guard delay > 0 else {
@@ -213,6 +224,10 @@ final class SnapshotSenders: @unchecked Sendable {
                 end(transfer)
                 continue
             }
+            if transfer.awaitsThrottle, let received = transfer.received {
+                transfer.replica.snapshotAdvances(transfer.peer)
+                sendPiece(of: transfer, at: received)
+            }
             guard transfer.isStarted, !transfer.isBusy else {
                 // It waits its turn, and is not lost.
                 transfer.replica.snapshotAdvances(transfer.peer)
@@ -224,9 +239,10 @@ final class SnapshotSenders: @unchecked Sendable {
             transfer.tries += 1
             if transfer.tries > Self.maxTries {
                 fail(transfer)
-            } else if let received = transfer.received {
+            } else if let received = transfer.received, !transfer.awaitsThrottle {
                 sendPiece(of: transfer, at: received)
             } else {
+                // Repeating the offer also keeps a throttled transfer from timing out.
                 sendOffer(of: transfer)
             }
         }

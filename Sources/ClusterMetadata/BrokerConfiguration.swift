@@ -1,0 +1,36 @@
+/// The keys of a broker that can change while it runs, for one broker or as the default of all.
+package enum BrokerConfigurationKeys {
+    static let leaderRate = rate(
+        "leader.replication.throttled.rate",
+        "Bytes per second that this broker sends to new replicas of the partitions that list it in"
+            + " leader.replication.throttled.replicas."
+    )
+    static let followerRate = rate(
+        "follower.replication.throttled.rate",
+        "Bytes per second that this broker receives for its new replicas that are listed in"
+            + " follower.replication.throttled.replicas."
+    )
+
+    /// Keys that exist only as dynamic values, and are described only where they are set.
+    package static let rates = [
+        followerRate, leaderRate,
+        rate(
+            "replica.alter.log.dirs.io.max.bytes.per.second",
+            "Met by any value: a broker has one data directory, so no replica moves within it."
+        ),
+    ]
+
+    /// Every key has a ``ConfigurationKey/brokerKey``, which is its name here.
+    package static let all = TopicConfigurationKey.all.filter { $0.brokerKey != nil } + rates
+
+    private static func rate(_ name: String, _ documentation: String) -> ConfigurationKey {
+        ConfigurationKey(
+            name,
+            .long(0...Int64.max),
+            "\(Int64.max)",
+            broker: name,
+            support: .since(.level2),
+            documentation
+        )
+    }
+}

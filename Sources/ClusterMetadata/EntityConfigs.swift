@@ -1,0 +1,101 @@
+import KafkaProtocol
+
+/// A single broker or a consumer group, as the owner of a configuration.
+package enum ConfigEntity: Sendable, Hashable {
+    case broker(Int32)
+    case group(String)
+
+    /// Why it can have no configuration at this level, if so.
+    package func refusal(at level: FeatureLevel) -> MetadataProblem? {
+        guard level < .level2 else { return nil }
+        let subject =
+            switch self {
+            case .broker:
+                "a value for all brokers is set with --entity-type brokers --entity-default; one"
+                    + " for a single broker"
+            case .group: "a group's configuration"
+            }
+        return MetadataProblem(.invalidRequest, subject, needs: .level2, at: level)
+    }
+}
+
+/// The dynamic configurations of brokers and consumer groups.
+struct EntityConfigs: Sendable {
+    /// The defaults of all brokers.
+    private(set) var defaults: [String: String] = [:]
+    /// Keys of `defaults` that were set at the initial feature level.
+    ///
+    /// That level stores the values of a cluster's only broker as defaults, so such a value may have
+    /// been given under either name, and can be read and deleted under both.
+    private(set) var initialLevelKeys: Set<String> = []
+    /// No entry is empty, here and in `groups`.
+    private(set) var brokers: [Int32: [String: String]] = [:]
+    private(set) var groups = PersistentMap<String, [String: String]>()
+
+    mutating func setDefault(_ key: String, to value: String?, at level: FeatureLevel) {
+        defaults[key] = value
+        if value != nil && level == .initial {
+            initialLevelKeys.insert(key)
+        } else {
+            initialLevelKeys.remove(key)
+        }
+    }
+
+    mutating func set(_ key: String, to value: String?, of entity: ConfigEntity) {
+        func updated(_ old: [String: String]?) -> [String: String]? {
+            var configs = old ?? [:]
+            configs[key] = value
+            return configs.isEmpty ? nil : configs
+        }
+        switch entity {
+        case .broker(let id): brokers[id] = updated(brokers[id])
+        case .group(let id): groups[id] = updated(groups[id])
+        }
+    }
+
+    mutating func removeBroker(_ id: Int32) { brokers[id] = nil }
+
+    /// The records of the defaults whose keys pass the filter, sorted.
+    func defaultRecords(where isIncluded: (String) -> Bool) -> [MetadataRecord] {
+        defaults.keys.filter(isIncluded).sorted().map {
+            .brokerConfig(key: $0, value: defaults[$0])
+        }
+    }
+
+    /// The records of all brokers and groups, sorted.
+    var entityRecords: [MetadataRecord] {
+        func records(_ entity: ConfigEntity, _ configs: [String: String]?) -> [MetadataRecord] {
+            (configs ?? [:]).sorted { $0.key < $1.key }.map {
+                .entityConfig(entity, key: $0.key, value: $0.value)
+            }
+        }
+        return brokers.keys.sorted().flatMap { records(.broker($0), brokers[$0]) }
+            + groups.keys.sorted().flatMap { records(.group($0), groups[$0]) }
+    }
+}
+
+extension MetadataImage {
+    /// The dynamic defaults of all brokers.
+    package var brokerConfigs: [String: String] { entityConfigs.defaults }
+
+    /// The groups that have a configuration, sorted.
+    package var configuredGroups: [String] { entityConfigs.groups.keys.sorted() }
+
+    /// The values that were set for this broker or group alone.
+    package func configs(of entity: ConfigEntity) -> [String: String] {
+        switch entity {
+        case .group(let id): return entityConfigs.groups[id] ?? [:]
+        case .broker(let id):
+            var own = entityConfigs.brokers[id] ?? [:]
+            for key in defaultsOwnedByOnlyBroker where own[key] == nil {
+                own[key] = brokerConfigs[key]
+            }
+            return own
+        }
+    }
+
+    /// See ``EntityConfigs/initialLevelKeys``.
+    var defaultsOwnedByOnlyBroker: Set<String> {
+        brokers.count == 1 ? entityConfigs.initialLevelKeys : []
+    }
+}

@@ -1,0 +1,122 @@
+import KafkaProtocol
+
+/// What is set for one consumer group, in milliseconds; `nil` leaves the node's setting in force.
+package struct GroupConfiguration: Sendable, Equatable {
+    package var sessionTimeout: Int32?
+    package var heartbeatInterval: Int32?
+    /// The shortest time between two computations of the target assignment.
+    package var assignmentInterval: Int32?
+
+    package init(
+        sessionTimeout: Int32? = nil,
+        heartbeatInterval: Int32? = nil,
+        assignmentInterval: Int32? = nil
+    ) {
+        self.sessionTimeout = sessionTimeout
+        self.heartbeatInterval = heartbeatInterval
+        self.assignmentInterval = assignmentInterval
+    }
+}
+
+extension MetadataImage {
+    package func groupConfiguration(_ group: String) -> GroupConfiguration {
+        guard let configs = entityConfigs.groups[group] else { return GroupConfiguration() }
+        func value(_ key: GroupConfigurationKey) -> Int32? {
+            configs[key.definition.name].flatMap { Int32($0) }
+        }
+        return GroupConfiguration(
+            sessionTimeout: value(.sessionTimeout),
+            heartbeatInterval: value(.heartbeatInterval),
+            assignmentInterval: value(.assignmentInterval)
+        )
+    }
+}
+
+/// A configuration key of a consumer group, which two settings of the node bound.
+package struct GroupConfigurationKey: Sendable {
+    /// A snapshot of the metadata is one batch, so the count and the ids of groups are limited.
+    package static let maxGroups = 10_000
+    package static let maxGroupIDBytes = 255
+
+    package let definition: ConfigurationKey
+    private let suffix: String
+    private let defaultBounds: ClosedRange<Int64>
+
+    private init(
+        _ suffix: String,
+        atLeast minimum: Int64,
+        _ defaultValue: String,
+        bounds: ClosedRange<Int64>,
+        _ documentation: String
+    ) {
+        self.suffix = suffix
+        defaultBounds = bounds
+        definition = ConfigurationKey(
+            "consumer.\(suffix)",
+            .int(minimum...Int64(Int32.max)),
+            defaultValue,
+            broker: "group.consumer.\(suffix)",
+            documentation
+        )
+    }
+
+    static let assignmentInterval = Self(
+        "assignment.interval.ms",
+        atLeast: 0,
+        "1000",
+        bounds: 0...15_000,
+        "The shortest time between two computations of the group's assignment."
+    )
+    static let heartbeatInterval = Self(
+        "heartbeat.interval.ms",
+        atLeast: 1,
+        "5000",
+        bounds: 5_000...15_000,
+        "The heartbeat interval that the group's members are given."
+    )
+    static let sessionTimeout = Self(
+        "session.timeout.ms",
+        atLeast: 1,
+        "45000",
+        bounds: 45_000...60_000,
+        "The time without a heartbeat after which a member is removed."
+    )
+
+    package static let all = [assignmentInterval, heartbeatInterval, sessionTimeout]
+
+    /// Checks a group's values against the node's settings and against each other.
+    static func check(
+        _ configs: [String: String],
+        staticBroker: [String: String]
+    ) throws(MetadataProblem) {
+        for key in all {
+            guard let value = configs[key.definition.name].flatMap({ Int64($0) }) else { continue }
+            try key.checkBounds(of: value, staticBroker: staticBroker)
+        }
+        let lookup = ConfigurationLookup(group: configs, staticBroker: staticBroker)
+        guard let session = Int64(lookup.value(of: sessionTimeout.definition)),
+            let heartbeat = Int64(lookup.value(of: heartbeatInterval.definition)),
+            session <= heartbeat
+        else { return }
+        throw .init(
+            .invalidConfig,
+            "\(sessionTimeout.definition.name) is \(session); expected more than"
+                + " \(heartbeatInterval.definition.name), \(heartbeat)"
+        )
+    }
+
+    private func checkBounds(
+        of value: Int64,
+        staticBroker: [String: String]
+    ) throws(MetadataProblem) {
+        let (minName, maxName) = ("group.consumer.min.\(suffix)", "group.consumer.max.\(suffix)")
+        let minimum = staticBroker[minName].flatMap { Int64($0) } ?? defaultBounds.lowerBound
+        let maximum = staticBroker[maxName].flatMap { Int64($0) } ?? defaultBounds.upperBound
+        guard value < minimum || value > maximum else { return }
+        throw .init(
+            .invalidConfig,
+            "\(definition.name) is \(value); expected \(minimum) (\(minName)) to \(maximum)"
+                + " (\(maxName))"
+        )
+    }
+}

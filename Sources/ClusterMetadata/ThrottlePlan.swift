@@ -1,0 +1,113 @@
+/// Which transfers to new replicas are throttled, and at what rates, as one broker sees them.
+///
+/// Kafka's followers fetch, and limit their own intake. Here leaders send, so the leaders that send
+/// to a broker each take an equal share of its rate.
+package struct ThrottlePlan: Sendable, Equatable {
+    /// The limits that apply to a partition's new replicas.
+    package struct Limits: Sendable, Equatable {
+        /// Whether what this broker sends as leader counts against ``ThrottlePlan/leaderRate``.
+        package let isLeaderThrottled: Bool
+        /// The new replicas whose intake counts against their ``ThrottlePlan/followerRates``.
+        package let followers: [Int32]
+    }
+
+    /// By Raft group; a partition is listed if any of its replicas is throttled.
+    package private(set) var partitions: [UInt64: Limits] = [:]
+    /// Bytes per second.
+    package private(set) var leaderRate: Int64?
+    /// This broker's share of each follower's rate, in bytes per second.
+    package private(set) var followerRates: [Int32: Int64] = [:]
+
+    package init() {}
+
+    /// Plans the moves that are under way.
+    ///
+    /// - Parameters:
+    ///   - groups: The Raft groups that have ``ReplicaAssignment/incoming`` replicas.
+    ///   - broker: The broker that follows the plan.
+    ///   - image: The current metadata.
+    package init(moving groups: some Sequence<UInt64>, on broker: Int32, in image: MetadataImage) {
+        let leaderRates = image.rates(BrokerConfigurationKeys.leaderRate)
+        let wholeRates = image.rates(BrokerConfigurationKeys.followerRate)
+        guard !leaderRates.isEmpty || !wholeRates.isEmpty else { return }
+        leaderRate = leaderRates[broker]
+        var lists: [String: (leaders: ReplicaList, followers: ReplicaList)] = [:]
+        var senders: [Int32: Set<Int32>] = [:]
+        for group in groups {
+            guard let place = image.groups[group], let topic = image.topic(place.topic),
+                let partition = image.partition(place)
+            else { continue }
+            let listed =
+                lists[topic.name] ?? (
+                    leaders: ReplicaList(topic.configs["leader.replication.throttled.replicas"]),
+                    followers: ReplicaList(
+                        topic.configs["follower.replication.throttled.replicas"]
+                    )
+                )
+            lists[topic.name] = listed
+            let leaders = partition.replicas.filter {
+                leaderRates[$0] != nil && listed.leaders.contains(partition.index, on: $0)
+            }
+            let followers = partition.assignment.incoming.filter {
+                wholeRates[$0] != nil && listed.followers.contains(partition.index, on: $0)
+            }
+            guard !leaders.isEmpty || !followers.isEmpty else { continue }
+            partitions[group] = Limits(
+                isLeaderThrottled: leaders.contains(broker),
+                followers: followers
+            )
+            for follower in followers {
+                senders[follower, default: []].insert(partition.leadership.leader)
+            }
+        }
+        for (follower, leaders) in senders {
+            guard let rate = wholeRates[follower] else { continue }
+            // This broker may lead before the metadata says so.
+            followerRates[follower] = max(min(rate, 1), rate / Int64(leaders.union([broker]).count))
+        }
+    }
+}
+
+/// A value of `leader.` or `follower.replication.throttled.replicas`.
+private enum ReplicaList {
+    case all
+    case listed(Set<Replica>)
+
+    struct Replica: Hashable {
+        let partition: Int32
+        let broker: Int32
+    }
+
+    init(_ text: String?) {
+        let elements = ConfigurationValueType.elements(of: text ?? "")
+        let replicas = elements.compactMap { element -> Replica? in
+            let numbers = element.split(separator: ":").compactMap { Int32($0) }
+            return numbers.count == 2 ? Replica(partition: numbers[0], broker: numbers[1]) : nil
+        }
+        self = elements.contains("*") ? .all : .listed(Set(replicas))
+    }
+
+    func contains(_ partition: Int32, on broker: Int32) -> Bool {
+        switch self {
+        case .all: true
+        case .listed(let replicas): replicas.contains(Replica(partition: partition, broker: broker))
+        }
+    }
+}
+
+extension ReplicaAssignment {
+    /// The replicas that start, or start again, without data.
+    package var incoming: [Int32] { adding + renewing + rejoining }
+}
+
+extension MetadataImage {
+    /// The rates of the brokers that have one.
+    fileprivate func rates(_ key: ConfigurationKey) -> [Int32: Int64] {
+        var rates: [Int32: Int64] = [:]
+        for broker in brokers {
+            let text = entityConfigs.brokers[broker.id]?[key.name] ?? brokerConfigs[key.name]
+            if let rate = text.flatMap({ Int64($0) }), rate < .max { rates[broker.id] = rate }
+        }
+        return rates
+    }
+}

@@ -1,0 +1,110 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+import RaftRuntime
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// Reassignments under the throttles of `kafka-reassign-partitions.sh`, in virtual time.
+@Suite struct ThrottledReassignmentTests {
+    enum Side: String, CaseIterable { case leader, follower }
+    enum Transfer: CaseIterable { case entries, snapshot }
+
+    private static let topic = DamagedCluster.topic
+    private static let bytes = 200_000
+
+    /// The partition has `bytes` on the nodes 1 and 2.
+    private let cluster: NodeCluster
+
+    init() throws {
+        cluster = try NodeCluster(seed: 61)
+        try cluster.createTopic(Self.topic, on: [[1, 2]])
+        for _ in 0..<20 {
+            let value = ByteSlice(String(repeating: ".", count: Self.bytes / 20))
+            let leader = try #require(cluster.machine(1).partition(Self.topic)).leadership.leader
+            let request = ProduceRequest(value, to: Self.topic, 0)
+            let response = try cluster.ask(request, version: 9, of: cluster.machine(leader))
+            try #require(response.responses.first?.partitionResponses.first?.errorCode == 0)
+        }
+    }
+
+    private var now: Int64 { cluster.simulation.clock.monotonicNanoseconds }
+
+    private func throttle(_ side: Side, rate: Int?) throws {
+        let replicas = side == .leader ? "0:1,0:2" : "0:3"
+        let listed = try ConfigRequestTests.change(
+            ["\(side).replication.throttled.replicas": rate == nil ? nil : replicas],
+            of: 2,
+            Self.topic,
+            in: cluster
+        )
+        try #require(listed.errorCode == 0)
+        for broker in 1...3 {
+            let answer = try ConfigRequestTests.change(
+                ["\(side).replication.throttled.rate": rate.map { "\($0)" }],
+                of: 4,
+                "\(broker)",
+                in: cluster
+            )
+            try #require(answer.errorCode == 0)
+        }
+    }
+
+    private func prepare(_ transfer: Transfer) throws {
+        guard transfer == .snapshot else { return }
+        for machine in cluster.up { try cluster.flush(machine) }
+    }
+
+    private func total(_ counter: KeyPath<RaftRuntimeMetrics, Counter>) -> Int {
+        cluster.up.compactMap { $0.node?.admin.shards[0].environment.raftMetrics }
+            .reduce(0) { $0 + Int($1[keyPath: counter].current) }
+    }
+
+    @Test(arguments: Side.allCases, Transfer.allCases)
+    func `a new replica catches up at the rate`(side: Side, transfer: Transfer) throws {
+        try prepare(transfer)
+        try throttle(side, rate: Self.bytes / 5)
+        let began = now
+        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        try cluster.waitPlaced(Self.topic, on: [1, 2, 3])
+        #expect((Int64.seconds(4)...Int64.seconds(8)).contains(now - began))
+        #expect(total(\.throttledBytes) >= Self.bytes * 9 / 10)
+        #expect(try cluster.content(of: Self.topic, on: cluster.machine(3)).count == 20)
+    }
+
+    /// The wait is longer than the timeouts of both ends of a snapshot.
+    @Test(arguments: Transfer.allCases)
+    func `a rate of 0 holds a move but no produce, until it is deleted`(transfer: Transfer) throws {
+        try prepare(transfer)
+        for side in Side.allCases { try throttle(side, rate: 0) }
+        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        let load = NodeLoad(cluster, Self.topic, pause: .milliseconds(500))
+        _ = cluster.simulation.run(for: .seconds(17))
+        #expect(load.acknowledged.count >= 30 && load.errors.isEmpty)
+        #expect(cluster.machine(1).partition(Self.topic)?.assignment.adding == [3])
+        #expect(total(\.throttledBytes) == 0 && total(\.snapshotsSent) <= 1)
+        for side in Side.allCases { try throttle(side, rate: nil) }
+        try cluster.waitPlaced(Self.topic, on: [1, 2, 3], seconds: 3)
+        try load.finish()
+        let content = try cluster.content(of: Self.topic, on: cluster.machine(3))
+        #expect(Array(content.dropFirst(20)) == load.acknowledged)
+    }
+
+    @Test func `the next leader keeps the throttle`() throws {
+        try throttle(.follower, rate: 0)
+        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        _ = cluster.simulation.run(for: .seconds(1))
+        for id: Int32 in [1, 2] { cluster.machine(id).kill() }
+        for id: Int32 in [1, 2] { cluster.machine(id).start() }
+        for id: Int32 in [1, 2] { try cluster.machine(id).waitReady() }
+        _ = cluster.simulation.run(for: .seconds(5))
+        #expect(cluster.machine(1).partition(Self.topic)?.assignment.adding == [3])
+        try throttle(.follower, rate: 100 * Self.bytes)
+        try cluster.waitPlaced(Self.topic, on: [1, 2, 3], seconds: 5)
+    }
+}
