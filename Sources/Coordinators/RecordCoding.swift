@@ -3,9 +3,11 @@ import KafkaMessages
 
 extension KafkaMessage {
     /// The key or value of a coordinator's record: the version as an i16, then the message.
-    func versionPrefixed(_ version: Int16) -> ByteSlice {
+    ///
+    /// The keys of consumer groups begin with their `keyType` instead.
+    func versionPrefixed(_ version: Int16, keyType: Int16? = nil) -> ByteSlice {
         var writer = ByteWriter(capacity: 128)
-        writer.write(version)
+        writer.write(keyType ?? version)
         do {
             try encode(into: &writer, version: version)
         } catch {

@@ -28,7 +28,7 @@ struct GroupDriver: CoordinatorDriver {
         )
     }
 
-    func perform(_ action: Never, for leader: CoordinatorLeader<Self>) async {}
+    func perform(_ query: PatternQuery, for leader: CoordinatorLeader<Self>) async {}
 
     func clientDisconnected(
         _ token: ReplyToken,

@@ -115,18 +115,18 @@ struct ListGroupsHandler: RequestHandler {
         var response = ListGroupsResponse()
         let states = Set(request.statesFilter.map(Self.stateName))
         let types = Set(request.typesFilter.map { $0.lowercased() })
-        guard types.isEmpty || types.contains("classic") else { return response }
         guard let groups = await broker.groups.readAll({ $0.list() }) else {
             response.errorCode = ErrorCode.coordinatorLoadInProgress.rawValue
             return response
         }
         for group in groups.joined()
         where states.isEmpty || states.contains(group.state.rawValue.lowercased()) {
+            guard types.isEmpty || types.contains(group.type.rawValue) else { continue }
             var entry = ListGroupsResponse.ListedGroup()
             entry.groupId = group.id
             entry.protocolType = group.protocolType
             entry.groupState = group.state.rawValue
-            entry.groupType = "classic"
+            entry.groupType = group.type.rawValue
             response.groups.append(entry)
         }
         response.groups.sort { $0.groupId < $1.groupId }
@@ -178,7 +178,7 @@ struct DescribeGroupsHandler: RequestHandler {
         }
         if version >= 6 && group.groupState == GroupState.dead.rawValue {
             group.errorCode = ErrorCode.groupIdNotFound.rawValue
-            group.errorMessage = "the group does not exist"
+            group.errorMessage = "no classic group has this id"
         }
         return group
     }

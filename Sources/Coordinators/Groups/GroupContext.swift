@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 
@@ -5,26 +6,32 @@ import KafkaProtocol
 ///
 /// The parts refer to it without owning it, because the completions of its writes capture them.
 final class GroupContext {
-    typealias Writes = PendingWrites<GroupReply, GroupCoordinatorShard.Action>
+    typealias Writes = PendingWrites<GroupReply, PatternQuery>
 
     let settings: GroupSettings
     /// Milliseconds since 1970.
     let wallMilliseconds: () -> Int64
     /// A new random text each time.
     let memberSuffix: () -> String
+    /// The node's current metadata; not for replay.
+    let image: () -> MetadataImage
     let earliest = EarliestDeadline()
     let memory = MemberMemory()
     let writes = Writes()
+    let decisions: DecisionQueue
     var names = GroupNames()
 
     init(
         settings: GroupSettings,
         wallMilliseconds: @escaping () -> Int64,
-        memberSuffix: @escaping () -> String
+        memberSuffix: @escaping () -> String,
+        image: @escaping () -> MetadataImage
     ) {
         self.settings = settings
         self.wallMilliseconds = wallMilliseconds
         self.memberSuffix = memberSuffix
+        self.image = image
+        decisions = DecisionQueue(writes)
     }
 
     /// The whole must fit into a string of the log, however long the prefix.
@@ -54,7 +61,7 @@ final class GroupContext {
     }
 }
 
-/// The ids of a shard's groups. A group exists while any part of the shard holds state for it.
+/// The ids of a shard's groups; a group exists while any part of the shard holds state for it.
 struct GroupNames {
     enum Holder: UInt8 {
         case offsets, classic, consumer

@@ -9,12 +9,13 @@ package import KafkaProtocol
 /// reply that promises something is given only after the write that it depends on.
 package final class GroupCoordinatorShard: CoordinatorShard {
     package typealias Reply = GroupReply
-    package typealias Action = Never
+    package typealias Action = PatternQuery
 
     private let context: GroupContext
     let offsets: OffsetStore
     private let classicGroups: ClassicGroups
     private let classic: ClassicMembership
+    private let consumerGroups: ConsumerGroups
     package private(set) var unknownRecords = 0
 
     /// Makes a coordinator without groups.
@@ -22,20 +23,24 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     /// - Parameters:
     ///   - settings: limits and times.
     ///   - wallMilliseconds: the time of day, in milliseconds since 1970.
+    ///   - image: the node's current metadata, for the topics and configurations of groups.
     ///   - memberSuffix: gives a new random text each time, for member ids.
     package init(
         settings: GroupSettings,
         wallMilliseconds: @escaping () -> Int64,
+        image: @escaping () -> MetadataImage = { MetadataImage() },
         memberSuffix: @escaping () -> String
     ) {
         context = GroupContext(
             settings: settings,
             wallMilliseconds: wallMilliseconds,
-            memberSuffix: memberSuffix
+            memberSuffix: memberSuffix,
+            image: image
         )
         offsets = OffsetStore(context)
         classicGroups = ClassicGroups(context)
         classic = ClassicMembership(context, classicGroups)
+        consumerGroups = ConsumerGroups(context, classicGroups: classicGroups)
     }
 
     // MARK: The log
@@ -45,6 +50,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         case .offset(let group, let topic, let partition, let offset):
             offsets.replay(group: group, topic: topic, partition: partition, offset)
         case .group(let id, let value): classicGroups.replay(id, value, isLoading: isLoading)
+        case .consumer(let id, let change): consumerGroups.replay(change, of: id)
         case .unknown, nil: unknownRecords += 1
         }
     }
@@ -65,27 +71,34 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         }
     }
 
-    package var recordCount: Int { offsets.recordCount + classicGroups.recordCount }
+    package var recordCount: Int {
+        offsets.recordCount + classicGroups.recordCount + consumerGroups.recordCount
+    }
 
     package var newestTimestamp: Int64? { offsets.newestCommit }
 
     package var snapshotKeys: [String] { context.names.sorted }
 
     package func records(of id: String) -> [CoordinatorRecord] {
-        classicGroups.records(of: id) + offsets.records(of: id)
+        let consumer = consumerGroups[id]?.snapshot.map { $0.record(group: id) } ?? []
+        return classicGroups.records(of: id) + consumer + offsets.records(of: id)
     }
 
     // MARK: Leadership and time
 
     package func lead(epoch: Int32, now: Int64) -> GroupEffects {
-        classicGroups.lead(now: now)
-        return GroupEffects()
+        var effects = GroupEffects()
+        classicGroups.lead(now: now, &effects)
+        consumerGroups.lead(now: now, &effects)
+        return effects
     }
 
     package func unload() -> GroupEffects {
         var effects = GroupEffects()
+        context.decisions.failWaiting(with: .notCoordinator, &effects)
         classicGroups.unload(&effects)
         context.writes.failAll(with: .notCoordinator, into: &effects)
+        consumerGroups.unload()
         context.earliest.reset()
         return effects
     }
@@ -97,10 +110,65 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         guard context.earliest.time <= now else { return effects }
         context.earliest.reset()
         classic.expire(now: now, &effects)
+        consumerGroups.expire(now: now, &effects)
         return effects
     }
 
+    /// Makes a decision on a group in its turn; a refusal is the caller's answer.
+    private func decide(
+        on id: String,
+        for caller: Caller?,
+        now: Int64,
+        _ decision: @escaping (inout GroupEffects, _ now: Int64) throws(GroupRefusal) -> Void
+    ) -> GroupEffects {
+        var effects = GroupEffects()
+        context.decisions.submit(on: id, for: caller, now: now, &effects) { effects, now in
+            do throws(GroupRefusal) {
+                try decision(&effects, now)
+            } catch {
+                caller?.fail(error.code, &effects)
+            }
+        }
+        return effects
+    }
+
+    // MARK: The consumer protocol
+
+    package func consumerHeartbeat(
+        _ request: ConsumerGroupHeartbeatRequest,
+        _ client: GroupClient,
+        token: ReplyToken,
+        now: Int64
+    ) -> GroupEffects {
+        let caller = Caller(token: token) { .consumerHeartbeat(.init($0)) }
+        let heartbeat = ConsumerHeartbeat(
+            request: request,
+            client: client,
+            caller: caller,
+            groups: consumerGroups
+        )
+        return decide(on: request.groupId, for: caller, now: now) { effects, now in
+            heartbeat.run(&effects, now: now)
+        }
+    }
+
+    /// The result of a ``PatternQuery``: per pattern the sorted names that it matches.
+    package func patternsResolved(
+        _ matches: [String: [String]],
+        of id: String,
+        now: Int64
+    ) -> GroupEffects {
+        decide(on: id, for: nil, now: now) { [unowned self] effects, now in
+            consumerGroups.resolved(matches, of: id, now: now, &effects)
+        }
+    }
+
     // MARK: The classic protocol
+
+    /// Serves a classic request, if its group is a consumer group.
+    private func adapter(for id: String, _ caller: Caller) -> ClassicAdapter? {
+        consumerGroups[id] == nil ? nil : ClassicAdapter(groups: consumerGroups, caller: caller)
+    }
 
     package func join(
         _ request: JoinGroupRequest,
@@ -108,21 +176,46 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
-        var effects = GroupEffects()
-        let joining = Joining(request, client, token: token, now: now)
-        let code =
-            joining.refusal(by: context.settings)
-            ?? ClassicJoin(context, classicGroups).join(joining, &effects)
-        if let code { effects.replies.append(joining.failure(code)) }
-        return effects
+        let id = request.groupId
+        let caller = Caller(token: token) { code in
+            // The id that a full group had given out is void.
+            .joinFailure(code, memberID: code == .groupMaxSizeReached ? "" : request.memberId)
+        }
+        let joinClassicGroup: DecisionQueue.Decision = { [unowned self] effects, now in
+            let joining = Joining(request, client, token: token, now: now)
+            if let code = ClassicJoin(context, classicGroups).join(joining, &effects) {
+                caller.fail(code, &effects)
+            }
+        }
+        return decide(on: id, for: caller, now: now) {
+            [unowned self] (effects, now) throws(GroupRefusal) in
+            let joining = Joining(request, client, token: token, now: now)
+            if let code = joining.refusal(by: context.settings) { throw GroupRefusal(code) }
+            guard let group = consumerGroups[id] else { return joinClassicGroup(&effects, now) }
+            guard group.members.isEmpty else {
+                return try ClassicAdapter(groups: consumerGroups, caller: caller)
+                    .join(joining, &effects)
+            }
+            guard request.memberId.isEmpty else { throw GroupRefusal(.unknownMemberId) }
+            consumerGroups.migration.removeEmpty(
+                group,
+                for: caller,
+                &effects,
+                then: joinClassicGroup
+            )
+        }
     }
 
     package func sync(_ request: SyncGroupRequest, token: ReplyToken, now: Int64) -> GroupEffects {
-        var effects = GroupEffects()
-        if let code = classic.sync(request, token, now, &effects) {
-            effects.replies.append((token, .syncFailure(code)))
+        let caller = Caller(token: token, failure: GroupReply.syncFailure)
+        return decide(on: request.groupId, for: caller, now: now) {
+            [unowned self] (effects, now) throws(GroupRefusal) in
+            if let adapter = adapter(for: request.groupId, caller) {
+                try adapter.sync(request, now: now, &effects)
+            } else if let code = classic.sync(request, token, now, &effects) {
+                throw GroupRefusal(code)
+            }
         }
-        return effects
     }
 
     package func heartbeat(
@@ -130,11 +223,15 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
-        var effects = GroupEffects()
-        var response = HeartbeatResponse()
-        response.errorCode = classic.heartbeat(request, now).rawValue
-        effects.replies.append((token, .heartbeat(response)))
-        return effects
+        let caller = Caller(token: token, failure: GroupReply.heartbeatResult)
+        return decide(on: request.groupId, for: caller, now: now) {
+            [unowned self] (effects, now) throws(GroupRefusal) in
+            if let adapter = adapter(for: request.groupId, caller) {
+                try adapter.heartbeat(request, now: now, &effects)
+            } else {
+                effects.replies.append((token, .heartbeatResult(classic.heartbeat(request, now))))
+            }
+        }
     }
 
     package func leave(
@@ -143,12 +240,16 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
-        var effects = GroupEffects()
-        let response = LeaveGroupResponse(request, version: version) { member, instance in
-            classic.leave(request.groupId, member, instance, now, &effects)
+        let caller = Caller(token: token, failure: GroupReply.leaveFailure)
+        return decide(on: request.groupId, for: caller, now: now) { [unowned self] effects, now in
+            if let adapter = adapter(for: request.groupId, caller) {
+                return adapter.leave(request, version: version, now: now, &effects)
+            }
+            let response = LeaveGroupResponse(request, version: version) { member, instance in
+                classic.leave(request.groupId, member, instance, now, &effects)
+            }
+            effects.replies.append((token, .leave(response)))
         }
-        effects.replies.append((token, .leave(response)))
-        return effects
     }
 
     /// The connection of a waiting JoinGroup or SyncGroup has closed.
@@ -158,8 +259,18 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     // MARK: Offsets
 
+    private func queries(of id: String) -> ConsumerGroupQueries? {
+        consumerGroups[id].map(ConsumerGroupQueries.init)
+    }
+
+    /// Why a member may not fetch offsets; only consumer groups check that.
+    package func checkFetch(group: String, member: String, epoch: Int32) -> ErrorCode? {
+        queries(of: group)?.checkFetch(member: member, epoch: epoch)
+    }
+
     /// Why the committer may not commit to its group.
     func checkCommit(of committer: Committer, now: Int64) -> ErrorCode? {
+        if let group = queries(of: committer.group) { return group.checkCommit(of: committer) }
         if let group = classicGroups[committer.group] {
             return classic.checkCommit(of: committer, in: group, now: now)
         }
@@ -177,7 +288,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     /// `nil` if the group does not exist.
     private func usage(of id: String) -> GroupUsage? {
-        classicGroups[id]?.usage ?? (context.names.contains(id) ? .idle(since: .min) : nil)
+        queries(of: id)?.usage ?? classicGroups[id]?.usage
+            ?? (context.names.contains(id) ? .idle(since: .min) : nil)
     }
 
     /// Commits offsets, but for those in `refused`, for the reason given there.
@@ -248,20 +360,30 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     /// Deletes an empty group with its offsets.
     package func delete(_ id: String, token: ReplyToken, now: Int64) -> GroupEffects {
-        var effects = GroupEffects()
-        let usage = usage(of: id)
-        guard case .idle = usage, !offsets.hasCommitsUnderWay(of: id) else {
-            let code: ErrorCode = usage == nil ? .groupIdNotFound : .nonEmptyGroup
-            effects.replies.append((token, .delete(code.rawValue)))
-            return effects
+        let caller = Caller(token: token) { .delete($0.rawValue) }
+        return decide(on: id, for: caller, now: now) {
+            [unowned self] (effects, _) throws(GroupRefusal) in
+            guard let usage = usage(of: id) else { throw GroupRefusal(.groupIdNotFound) }
+            guard case .idle = usage, !offsets.hasCommitsUnderWay(of: id) else {
+                throw GroupRefusal(.nonEmptyGroup)
+            }
+            remove(id, with: offsets.tombstones(of: id), &effects) { code, effects, _ in
+                effects.replies.append((token, .delete(code.rawValue)))
+            }
         }
-        context.write(offsets.tombstones(of: id) + [GroupRecords.groupRemoved(id)], &effects) {
-            code,
-            effects,
-            _ in
-            effects.replies.append((token, .delete(code.rawValue)))
+    }
+
+    private func remove(
+        _ id: String,
+        with offsets: [CoordinatorRecord],
+        _ effects: inout GroupEffects,
+        then completion: @escaping GroupContext.Writes.Completion = { _, _, _ in }
+    ) {
+        if let group = consumerGroups[id] {
+            context.decisions.write(offsets + group.tombstones, of: id, &effects, then: completion)
+        } else {
+            context.write(offsets + [GroupRecords.groupRemoved(id)], &effects, then: completion)
         }
-        return effects
     }
 
     package func removeExpired(image: MetadataImage, now: Int64) -> GroupEffects {
@@ -274,29 +396,45 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     ) -> GroupEffects {
         var effects = GroupEffects()
         for id in context.names.sorted where !offsets.hasCommitsUnderWay(of: id) {
-            guard let usage = usage(of: id) else { continue }
-            var records = offsets.expired(of: id, usage: usage, isKnown: isKnown)
+            guard !context.decisions.isWriting(id), let usage = usage(of: id) else { continue }
+            let records = offsets.expired(of: id, usage: usage, isKnown: isKnown)
             if case .idle = usage, records.count == offsets.count(of: id) {
-                records.append(GroupRecords.groupRemoved(id))
+                remove(id, with: records, &effects)
+            } else if !records.isEmpty {
+                context.write(records, &effects)
             }
-            if !records.isEmpty { context.write(records, &effects) }
         }
         return effects
     }
 
     // MARK: Descriptions
 
-    package func list() -> [(id: String, protocolType: String, state: GroupState)] {
+    package func list() -> [(id: String, type: GroupType, protocolType: String, state: GroupState)]
+    {
         context.names.sorted.map { id in
-            (id, classicGroups[id]?.protocolType ?? "", classicGroups[id]?.state ?? .empty)
+            if let group = consumerGroups[id] {
+                return (id, .consumer, ConsumerProtocol.type, group.state)
+            }
+            let group = classicGroups[id]
+            return (id, .classic, group?.protocolType ?? "", GroupState(group?.state ?? .empty))
         }
     }
 
+    /// A classic group; as in Kafka, a consumer group is dead to this request.
     package func describe(_ id: String) -> DescribeGroupsResponse.DescribedGroup {
         if let group = classicGroups[id] { return group.description }
+        let hasOnlyOffsets = context.names.contains(id) && consumerGroups[id] == nil
         var description = DescribeGroupsResponse.DescribedGroup()
         description.groupId = id
-        description.groupState = (context.names.contains(id) ? GroupState.empty : .dead).rawValue
+        description.groupState = (hasOnlyOffsets ? GroupState.empty : .dead).rawValue
         return description
+    }
+
+    /// `nil` if no consumer group has the id.
+    package func describeConsumerGroup(
+        _ id: String
+    ) -> ConsumerGroupDescribeResponse.DescribedGroup? {
+        queries(of: id)?
+            .description(image: context.image(), assignors: context.settings.consumer.assignors)
     }
 }

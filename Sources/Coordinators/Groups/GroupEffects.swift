@@ -1,6 +1,6 @@
 package import KafkaMessages
 
-package typealias GroupEffects = CoordinatorEffects<GroupReply, Never>
+package typealias GroupEffects = CoordinatorEffects<GroupReply, PatternQuery>
 
 /// A reply of the group coordinator.
 package enum GroupReply: Sendable, Equatable {
@@ -8,6 +8,7 @@ package enum GroupReply: Sendable, Equatable {
     case sync(SyncGroupResponse)
     case heartbeat(HeartbeatResponse)
     case leave(LeaveGroupResponse)
+    case consumerHeartbeat(ConsumerGroupHeartbeatResponse)
     case offsetCommit(OffsetCommitResponse)
     case offsetDelete(OffsetDeleteResponse)
     /// The error code of one group's deletion.

@@ -7,6 +7,7 @@ enum GroupRecords {
     enum Decoded {
         case offset(group: String, topic: String, partition: Int32, CommittedOffset?)
         case group(id: String, GroupMetadataValue?)
+        case consumer(group: String, ConsumerChange)
         /// Of a kind this version does not know.
         case unknown
     }
@@ -37,10 +38,10 @@ enum GroupRecords {
             value.commitTimestamp = offset.commitTimestamp
             value.expireTimestamp = offset.expireTimestamp ?? -1
             // Only version 1 has an expiry; requests that set one have no leader epoch.
-            return encode(value, version: offset.expireTimestamp == nil ? 3 : 1)
+            return value.versionPrefixed(offset.expireTimestamp == nil ? 3 : 1)
         }
         return CoordinatorRecord(
-            key: encode(key, version: 1),
+            key: key.versionPrefixed(1),
             value: value,
             headers: offset.map { topicIDHeader($0.topicID) } ?? []
         )
@@ -70,7 +71,7 @@ enum GroupRecords {
     }
 
     static func group(_ id: String, _ value: GroupMetadataValue) -> CoordinatorRecord {
-        CoordinatorRecord(key: groupKey(id), value: encode(value, version: 3))
+        CoordinatorRecord(key: groupKey(id), value: value.versionPrefixed(3))
     }
 
     static func groupRemoved(_ id: String) -> CoordinatorRecord {
@@ -80,18 +81,7 @@ enum GroupRecords {
     private static func groupKey(_ id: String) -> ByteSlice {
         var key = GroupMetadataKey()
         key.group = id
-        return encode(key, version: 2)
-    }
-
-    private static func encode<M: KafkaMessage>(_ message: M, version: Int16) -> ByteSlice {
-        var writer = ByteWriter(capacity: 128)
-        writer.write(version)
-        do {
-            try message.encode(into: &writer, version: version)
-        } catch {
-            preconditionFailure("\(M.name) v\(version) cannot be encoded: \(error)")
-        }
-        return writer.finishContiguous()
+        return key.versionPrefixed(2)
     }
 
     static func decode(_ record: CoordinatorRecord) throws(MalformedBytes) -> Decoded {
@@ -110,7 +100,10 @@ enum GroupRecords {
         case 2:
             let key = try GroupMetadataKey(from: &reader, version: 2)
             return .group(id: key.group, try record.value.map(decodeGroup))
-        default: return .unknown
+        case let number:
+            guard let type = ConsumerChange.KeyType(rawValue: number) else { return .unknown }
+            let (group, change) = try ConsumerChange.decode(type, key: &reader, value: record.value)
+            return .consumer(group: group, change)
         }
     }
 

@@ -9,6 +9,7 @@ package struct GroupSettings: Sendable {
     package var maxGroups = 100_000
     /// Bytes that all members of a partition's groups may tell of themselves.
     package var memberBytes = 64 << 20
+    package var consumer = ConsumerGroupSettings()
     /// Records of a partition of `__consumer_offsets` after which its groups are written to it once
     /// more, at least.
     package var snapshotRecords: Int64 = 10_000

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
@@ -14,6 +15,9 @@ final class Coordinator {
     var wall: Int64 { 1_700_000_000_000 + now }
     /// Writes are committed as soon as they are asked for; otherwise by ``commit(code:)``.
     var commitsAtOnce = true
+    var image = MetadataImage()
+    /// Resolved by ``resolvePatterns()``.
+    var patternQueries: [PatternQuery] = []
     private(set) var log: [CoordinatorRecord] = []
     private(set) var isLeading = true
     private(set) var underWay: [CoordinatorWrite] = []
@@ -32,9 +36,12 @@ final class Coordinator {
         shard = makeShard()
     }
 
-    private func makeShard() -> GroupCoordinatorShard {
-        GroupCoordinatorShard(settings: settings, wallMilliseconds: { [unowned self] in wall }) {
-            [unowned self] in
+    func makeShard() -> GroupCoordinatorShard {
+        GroupCoordinatorShard(
+            settings: settings,
+            wallMilliseconds: { [unowned self] in wall },
+            image: { [unowned self] in image }
+        ) { [unowned self] in
             defer { nextSuffix += 1 }
             return "\(nextSuffix)"
         }
@@ -58,11 +65,14 @@ final class Coordinator {
             unanswered.remove(token)
         }
         underWay += effects.writes
+        patternQueries += effects.actions
         if commitsAtOnce { commit() }
     }
 
     /// Writes under way reach the log and are applied, all of them before the first is reported.
-    func commit() {
+    ///
+    /// With another `code` they are reported as failed all the same, as after a timeout.
+    func commit(reporting code: ErrorCode = .none) {
         let writes = underWay
         underWay = []
         for record in writes.flatMap(\.records) {
@@ -73,7 +83,7 @@ final class Coordinator {
                 isLoading: !isLeading
             )
         }
-        for write in writes { take(shard.appendFinished(write.id, .none, now: now)) }
+        for write in writes { take(shard.appendFinished(write.id, code, now: now)) }
     }
 
     func fail(_ code: ErrorCode) {

@@ -2,20 +2,6 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 
-/// The states of a classic consumer group.
-///
-///     Empty ── join ──► PreparingRebalance ── all joined, or time is up ──► CompletingRebalance
-///       ▲                 ▲          │ nobody is left                          │ leader's sync
-///       └─────────────────┼──────────┘                                        ▼ is committed
-///                         └── join, leave, expiry ────────────────────────── Stable
-package enum GroupState: String, Sendable {
-    case empty = "Empty"
-    case preparingRebalance = "PreparingRebalance"
-    case completingRebalance = "CompletingRebalance"
-    case stable = "Stable"
-    case dead = "Dead"
-}
-
 /// A member of a group.
 struct ClassicMember {
     let id: String
@@ -56,8 +42,8 @@ struct ClassicMember {
     func subscribes(like other: ClassicMember, by name: String) -> Bool {
         let (own, others) = (metadata(of: name), other.metadata(of: name))
         if own == others { return true }
-        guard let topics = ConsumerSubscription(own).topics,
-            let otherTopics = ConsumerSubscription(others).topics
+        guard let topics = ConsumerProtocol.subscription(own)?.topics,
+            let otherTopics = ConsumerProtocol.subscription(others)?.topics
         else { return false }
         return Set(topics) == Set(otherTopics)
     }
@@ -70,8 +56,18 @@ struct ClassicMember {
 
 /// A group: its members, and where they are in the rebalance.
 final class ClassicGroup {
+    /// Where a group is in its rebalance.
+    ///
+    ///     Empty ── join ──► PreparingRebalance ── all joined, or time is up ──► CompletingRebalance
+    ///       ▲                 ▲          │ nobody is left                          │ leader's sync
+    ///       └─────────────────┼──────────┘                                        ▼ is committed
+    ///                         └── join, leave, expiry ────────────────────────── Stable
+    enum State {
+        case empty, preparingRebalance, completingRebalance, stable, dead
+    }
+
     let id: String
-    var state = GroupState.empty
+    var state = State.empty
     /// Milliseconds since 1970, because it goes into the log.
     var stateSince: Int64
     /// What the log says of the group; members and generation run ahead of it.
@@ -113,7 +109,7 @@ final class ClassicGroup {
         for pending in pendingMembers { memory.bytes -= pending.id.utf8.count }
     }
 
-    func transition(to state: GroupState) {
+    func transition(to state: State) {
         self.state = state
         stateSince = wallMilliseconds()
     }
@@ -225,10 +221,10 @@ final class ClassicGroup {
     /// The topics the members of a group of consumers subscribe to; `nil` when that is not known.
     var subscribedTopics: Set<String>? {
         if isEmpty { return [] }
-        guard protocolType == "consumer", let name = protocolName else { return nil }
+        guard protocolType == ConsumerProtocol.type, let name = protocolName else { return nil }
         var topics: Set<String> = []
         for member in members {
-            guard let own = ConsumerSubscription(member.metadata(of: name)).topics else {
+            guard let own = ConsumerProtocol.subscription(member.metadata(of: name))?.topics else {
                 return nil
             }
             topics.formUnion(own)

@@ -28,6 +28,11 @@ final class ClassicGroups {
         if group.isIdle && group.committed == nil { remove(group) }
     }
 
+    /// Removes a group that the log has deleted, whatever members it has.
+    func removeIfDeleted(_ id: String) {
+        if let group = groups[id], group.committed == nil { remove(group) }
+    }
+
     private func remove(_ group: ClassicGroup) {
         group.state = .dead
         // Deleted twice, the name may be another group's by now.
@@ -94,11 +99,18 @@ final class ClassicGroups {
 
     // MARK: Leadership
 
-    /// Members get a whole session to find their new coordinator.
-    func lead(now: Int64) {
-        for group in groups.values {
-            group.updateAll { $0.sessionDeadline = now + $0.sessionTimeout }
-        }
+    func lead(now: Int64, _ effects: inout GroupEffects) {
+        for group in active { resume(group.id, now: now, &effects) }
+    }
+
+    /// Takes over a group as the log has it: members get a whole session to find their coordinator.
+    func resume(_ id: String, now: Int64, _ effects: inout GroupEffects) {
+        guard let group = groups[id] else { return }
+        group.updateAll { $0.sessionDeadline = now + $0.sessionTimeout }
+        // Only a group that was converted from the consumer protocol has members and no leader.
+        guard group.leader == nil, let first = group.members.first else { return }
+        group.leader = first.id
+        ClassicRebalance(context: context).prepareRebalance(group, now, &effects)
     }
 
     func unload(_ effects: inout GroupEffects) {
@@ -128,14 +140,14 @@ extension ClassicGroup {
     var usage: GroupUsage {
         // A simple consumer's group has no state that changes: its commits keep it alive.
         if isIdle { return .idle(since: protocolType == nil ? .min : stateSince) }
-        guard isEmpty || protocolType == "consumer" else { return .otherProtocol }
+        guard isEmpty || protocolType == ConsumerProtocol.type else { return .otherProtocol }
         return .consuming(topics: subscribedTopics, isSettled: state == .stable)
     }
 
     var description: DescribeGroupsResponse.DescribedGroup {
         var description = DescribeGroupsResponse.DescribedGroup()
         description.groupId = id
-        description.groupState = state.rawValue
+        description.groupState = GroupState(state).rawValue
         description.protocolType = protocolType ?? ""
         let isSettled = state == .stable
         description.protocolData = isSettled ? protocolName ?? "" : ""

@@ -204,7 +204,8 @@ struct ClassicMembership {
 
     /// Ends what has taken too long, and notes the deadlines that remain.
     func expire(now: Int64, _ effects: inout GroupEffects) {
-        for group in groups.active {
+        // A group that is being converted must write nothing; its sessions restart if that fails.
+        for group in groups.active where !context.decisions.isWriting(group.id) {
             defer { group.noteDeadlines() }
             if group.removePending(dueAt: now) {
                 rebalance.tryCompleteJoin(group, now, &effects)

@@ -2,7 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 
-/// The state transitions of a classic group; see ``GroupState``.
+/// The state transitions of a classic group; see ``ClassicGroup/State``.
 struct ClassicRebalance {
     unowned let context: GroupContext
 

@@ -11,6 +11,18 @@ extension GroupReply {
         return .join(response)
     }
 
+    static func heartbeatResult(_ code: ErrorCode) -> GroupReply {
+        var response = HeartbeatResponse()
+        response.errorCode = code.rawValue
+        return .heartbeat(response)
+    }
+
+    static func leaveFailure(_ code: ErrorCode) -> GroupReply {
+        var response = LeaveGroupResponse()
+        response.errorCode = code.rawValue
+        return .leave(response)
+    }
+
     static func syncFailure(_ code: ErrorCode) -> GroupReply {
         var response = SyncGroupResponse()
         response.errorCode = code.rawValue

@@ -41,11 +41,6 @@ struct Joining {
         return isAllowed ? nil : .invalidSessionTimeout
     }
 
-    func failure(_ code: ErrorCode) -> (token: ReplyToken, reply: GroupReply) {
-        // The id that a full group had given out is void.
-        (token, .joinFailure(code, memberID: code == .groupMaxSizeReached ? "" : request.memberId))
-    }
-
     /// Version 0 knew only the session timeout.
     var rebalanceTimeout: Int64 {
         request.rebalanceTimeoutMs < 0

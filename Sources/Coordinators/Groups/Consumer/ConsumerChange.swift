@@ -1,0 +1,180 @@
+import Bytes
+import KafkaMessages
+
+/// One record of a consumer group; a `nil` value is a tombstone.
+///
+/// In the log, in Kafka's formats, a key is its type and then the message, and a value is its version
+/// and then the message.
+enum ConsumerChange {
+    case epoch(ConsumerGroupMetadataValue?)
+    case subscription(member: String, MemberSubscription?)
+    case targetEpoch(ConsumerGroupTargetAssignmentMetadataValue?)
+    case target(member: String, PartitionSet?)
+    case assignment(member: String, MemberAssignment?)
+    case pattern(String, ConsumerGroupRegularExpressionValue?)
+
+    enum KeyType: Int16 {
+        case epoch = 3
+        case subscription = 5
+        case targetEpoch, target, assignment
+        case pattern = 16
+    }
+
+    func record(group: String) -> CoordinatorRecord {
+        CoordinatorRecord(key: key(group: group), value: value)
+    }
+
+    func tombstone(group: String) -> CoordinatorRecord {
+        CoordinatorRecord(key: key(group: group), value: nil)
+    }
+
+    private func key(group: String) -> ByteSlice {
+        switch self {
+        case .epoch: Self.key(.epoch, ConsumerGroupMetadataKey()) { $0.groupId = group }
+        case .subscription(let member, _):
+            Self.key(.subscription, ConsumerGroupMemberMetadataKey()) {
+                ($0.groupId, $0.memberId) = (group, member)
+            }
+        case .targetEpoch:
+            Self.key(.targetEpoch, ConsumerGroupTargetAssignmentMetadataKey()) {
+                $0.groupId = group
+            }
+        case .target(let member, _):
+            Self.key(.target, ConsumerGroupTargetAssignmentMemberKey()) {
+                ($0.groupId, $0.memberId) = (group, member)
+            }
+        case .assignment(let member, _):
+            Self.key(.assignment, ConsumerGroupCurrentMemberAssignmentKey()) {
+                ($0.groupId, $0.memberId) = (group, member)
+            }
+        case .pattern(let text, _):
+            Self.key(.pattern, ConsumerGroupRegularExpressionKey()) {
+                ($0.groupId, $0.regularExpression) = (group, text)
+            }
+        }
+    }
+
+    private static func key<Key: KafkaMessage>(
+        _ type: KeyType,
+        _ blank: Key,
+        _ fill: (inout Key) -> Void
+    ) -> ByteSlice {
+        var key = blank
+        fill(&key)
+        return key.versionPrefixed(0, keyType: type.rawValue)
+    }
+
+    private var value: ByteSlice? {
+        switch self {
+        case .epoch(let value): value?.versionPrefixed(0)
+        case .subscription(_, let value): value?.versionPrefixed(0)
+        case .targetEpoch(let value): value?.versionPrefixed(0)
+        case .target(_, let value): value.map(Self.message(target:))?.versionPrefixed(0)
+        case .assignment(_, let value): value?.message.versionPrefixed(0)
+        case .pattern(_, let value): value?.versionPrefixed(0)
+        }
+    }
+
+    /// Reads a record whose key, after its type, is in `key`.
+    static func decode(
+        _ type: KeyType,
+        key reader: inout ByteReader,
+        value: ByteSlice?
+    ) throws(MalformedBytes) -> (group: String, change: ConsumerChange) {
+        switch type {
+        case .epoch:
+            let key = try ConsumerGroupMetadataKey(from: &reader, version: 0)
+            return (key.groupId, .epoch(try decoded(value)))
+        case .subscription:
+            let key = try ConsumerGroupMemberMetadataKey(from: &reader, version: 0)
+            // The group keeps slices of a classic member's metadata, and must not keep the batch.
+            return (key.groupId, .subscription(member: key.memberId, try decoded(value?.copied())))
+        case .targetEpoch:
+            let key = try ConsumerGroupTargetAssignmentMetadataKey(from: &reader, version: 0)
+            return (key.groupId, .targetEpoch(try decoded(value)))
+        case .target:
+            let key = try ConsumerGroupTargetAssignmentMemberKey(from: &reader, version: 0)
+            let message: ConsumerGroupTargetAssignmentMemberValue? = try decoded(value)
+            let target = message.map { message in
+                PartitionSet(message.topicPartitions.map { ($0.topicId, $0.partitions) }) {
+                    $0 + $1
+                }
+            }
+            return (key.groupId, .target(member: key.memberId, target))
+        case .assignment:
+            let key = try ConsumerGroupCurrentMemberAssignmentKey(from: &reader, version: 0)
+            let message: ConsumerGroupCurrentMemberAssignmentValue? = try decoded(value)
+            let assignment = message.map(MemberAssignment.init(message:))
+            return (key.groupId, .assignment(member: key.memberId, assignment))
+        case .pattern:
+            let key = try ConsumerGroupRegularExpressionKey(from: &reader, version: 0)
+            return (key.groupId, .pattern(key.regularExpression, try decoded(value)))
+        }
+    }
+
+    private static func decoded<Message: KafkaMessage>(
+        _ bytes: ByteSlice?
+    ) throws(MalformedBytes) -> Message? {
+        guard let bytes else { return nil }
+        var reader = ByteReader(bytes)
+        let version = try reader.readInt16()
+        guard Message.validVersions.contains(version) else { throw .unsupportedVersion(version) }
+        return try Message(from: &reader, version: version)
+    }
+
+    private static func message(target: PartitionSet) -> ConsumerGroupTargetAssignmentMemberValue {
+        var message = ConsumerGroupTargetAssignmentMemberValue()
+        message.topicPartitions = PartitionID.all(in: target).byTopic.map { topic, indexes in
+            var entry = ConsumerGroupTargetAssignmentMemberValue.TopicPartition()
+            (entry.topicId, entry.partitions) = (topic, indexes)
+            return entry
+        }
+        return message
+    }
+}
+
+extension MemberAssignment {
+    fileprivate typealias Message = ConsumerGroupCurrentMemberAssignmentValue
+
+    fileprivate init(message: Message) {
+        func partitions(_ topics: [Message.TopicPartitions]) -> [PartitionID: Int32] {
+            var partitions: [PartitionID: Int32] = [:]
+            for topic in topics {
+                let epochs = topic.assignmentEpochs ?? []
+                for (place, index) in topic.partitions.enumerated() {
+                    partitions[PartitionID(topic: topic.topicId, index: index)] =
+                        place < epochs.count ? epochs[place] : max(0, message.memberEpoch)
+                }
+            }
+            return partitions
+        }
+        self.init(
+            epoch: message.memberEpoch,
+            previousEpoch: message.previousMemberEpoch,
+            // The state that assumes least: the member has to confirm what it revoked.
+            state: State(rawValue: message.state) ?? .unrevoked,
+            assigned: partitions(message.assignedPartitions),
+            revoking: partitions(message.partitionsPendingRevocation)
+        )
+    }
+
+    fileprivate var message: Message {
+        func topics(_ partitions: [PartitionID: Int32]) -> [Message.TopicPartitions] {
+            partitions.keys.byTopic.map { topic, indexes in
+                var entry = Message.TopicPartitions()
+                (entry.topicId, entry.partitions) = (topic, indexes)
+                entry.assignmentEpochs = indexes.compactMap {
+                    partitions[PartitionID(topic: topic, index: $0)]
+                }
+                return entry
+            }
+        }
+        var message = Message()
+        message.memberEpoch = epoch
+        message.previousMemberEpoch = previousEpoch
+        message.state = state.rawValue
+        message.assignedPartitions = topics(assigned)
+        message.partitionsPendingRevocation = topics(revoking)
+        return message
+    }
+}

@@ -1,0 +1,270 @@
+package import KafkaMessages
+package import KafkaProtocol
+import Patterns
+
+/// One ConsumerGroupHeartbeat: a member joins, reports what it owns, or leaves.
+struct ConsumerHeartbeat {
+    /// Milliseconds after which a member asks again whose pattern is being resolved.
+    private static let patternPollInterval: Int64 = 500
+    /// The shortest heartbeat interval that a postponed assignment gives.
+    private static let leastInterval: Int64 = 50
+
+    let request: ConsumerGroupHeartbeatRequest
+    let client: GroupClient
+    let caller: Caller
+    unowned let groups: ConsumerGroups
+
+    private var isJoin: Bool { request.memberEpoch == 0 }
+
+    func run(_ effects: inout GroupEffects, now: Int64) {
+        do {
+            try decide(&effects, now: now)
+        } catch {
+            let response = ConsumerGroupHeartbeatResponse(error.code, error.message)
+            effects.replies.append((caller.token, .consumerHeartbeat(response)))
+        }
+    }
+
+    private func decide(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
+        try validate()
+        let id = request.groupId
+        if groups[id] == nil {
+            guard isJoin else {
+                throw GroupRefusal(.groupIdNotFound, "no consumer group has this id; join again")
+            }
+            if let classic = groups.migration.classicGroups[id] {
+                return try upgrade(classic, &effects)
+            }
+            guard groups.context.admits(group: id) else {
+                throw GroupRefusal(
+                    .coordinatorNotAvailable,
+                    "the coordinator has too many groups; delete some that are not used"
+                )
+            }
+        }
+        if request.memberEpoch < 0 {
+            try leave(&effects, now: now)
+        } else {
+            try update(&effects, now: now)
+        }
+    }
+
+    /// Converts the classic group, and then runs again.
+    private func upgrade(
+        _ classic: ClassicGroup,
+        _ effects: inout GroupEffects
+    ) throws(GroupRefusal) {
+        let replaces = request.instanceId.flatMap { classic.member(instance: $0) } != nil
+        try groups.migration.upgrade(classic, adding: replaces ? 0 : 1, &effects) {
+            code,
+            effects,
+            now in
+            groups.startSessions(of: request.groupId, now: now)
+            if code == .none { run(&effects, now: now) } else { caller.fail(code, &effects) }
+        }
+    }
+
+    private func leave(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
+        var draft = groups.draft(of: request.groupId)
+        let member = try draft.identify(request.memberId, instance: request.instanceId)
+        if request.memberEpoch == MemberAssignment.pausedEpoch {
+            draft.pause(member)
+        } else {
+            draft.remove([member], wallTime: groups.context.wallMilliseconds())
+        }
+        var response = ConsumerGroupHeartbeatResponse()
+        (response.memberId, response.memberEpoch) = (member, request.memberEpoch)
+        groups.commit(draft, for: caller, now: now, &effects) { [response] effects, _ in
+            effects.replies.append((caller.token, .consumerHeartbeat(response)))
+        }
+    }
+
+    private func update(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
+        var draft = groups.draft(of: request.groupId)
+        let reported = request.topicPartitions?.flatMap { topic in
+            topic.partitions.map { PartitionID(topic: topic.topicId, index: $0) }
+        }
+        let member: String
+        if isJoin {
+            member = try admit(to: &draft)
+        } else {
+            member = try draft.identify(request.memberId, instance: request.instanceId)
+            try checkEpoch(of: draft.group.assignment(of: member), reported: reported)
+        }
+        groups.renewSession(of: member, in: request.groupId, now: now)
+        let before = draft.group.assignment(of: member)
+        let subscription = subscription(from: draft.group.members[member])
+        let resubscribed = draft.subscribe(member, as: subscription)
+        guard !resubscribed || draft.group.patterns.elements.count <= Self.maxPatterns else {
+            throw GroupRefusal(
+                .invalidRequest,
+                "the members of a group may use \(Self.maxPatterns) different patterns; share one"
+            )
+        }
+        try groups.checkMemory(for: draft)
+        let delay = groups.updateTarget(&draft, now: now)
+        draft.reconcile(member, reported: reported, resubscribed: resubscribed)
+
+        var response = response(
+            to: member,
+            before: before,
+            after: draft.group.assignment(of: member)
+        )
+        // A member that waits for the coordinator's own work comes back when that is done.
+        var interval = Int64(draft.settings.heartbeatInterval)
+        if let delay { interval = min(interval, max(delay, Self.leastInterval)) }
+        if let pattern = subscription.pattern, draft.group.resolvedPatterns[pattern] == nil {
+            interval = min(interval, Self.patternPollInterval)
+        }
+        response.heartbeatIntervalMs = Int32(interval)
+        groups.commit(draft, for: caller, now: now, &effects) { [response] effects, now in
+            groups.renewSession(of: member, in: request.groupId, now: now)
+            effects.replies.append((caller.token, .consumerHeartbeat(response)))
+        }
+    }
+
+    private static var maxPatterns: Int { ConsumerGroupSettings.maxPatterns }
+
+    /// Returns the id of a member that joins; a static one takes the place of its predecessor.
+    private func admit(to draft: inout ConsumerDraft) throws(GroupRefusal) -> String {
+        let member = request.memberId.isEmpty ? groups.context.memberSuffix() : request.memberId
+        try draft.checkSize(admitting: member, instance: request.instanceId)
+        guard let instance = request.instanceId, let old = draft.group.instances[instance] else {
+            return member
+        }
+        let hasLeft = draft.group.assignment(of: old).epoch == MemberAssignment.pausedEpoch
+        // The member itself joins again after it was fenced, or when a response was lost.
+        if old == member && !hasLeft { return member }
+        // A classic member has no way to say that it pauses.
+        guard hasLeft || draft.group.members[old]?.isClassic == true else {
+            throw GroupRefusal(
+                .unreleasedInstanceId,
+                "another member has this instance id; close it, or wait until its session ends"
+            )
+        }
+        try draft.replace(old, with: member)
+        return member
+    }
+
+    /// Accepts the current epoch, and the previous one from a member that missed a response.
+    private func checkEpoch(
+        of assignment: MemberAssignment,
+        reported: [PartitionID]?
+    ) throws(GroupRefusal) {
+        guard request.memberEpoch != assignment.epoch else { return }
+        guard request.memberEpoch < assignment.epoch,
+            request.memberEpoch == assignment.previousEpoch,
+            reported?.allSatisfy({ assignment.assigned[$0] != nil }) == true
+        else {
+            throw GroupRefusal(
+                .fencedMemberEpoch,
+                "the member is in epoch \(assignment.epoch), not \(request.memberEpoch); "
+                    + "abandon all partitions and join again"
+            )
+        }
+    }
+
+    /// A null field is unchanged, except in a join, which says everything.
+    private func subscription(from old: MemberSubscription?) -> MemberSubscription {
+        var new = isJoin ? .blank : old ?? .blank
+        new.instanceId = request.instanceId ?? old?.instanceId
+        if let rack = request.rackId { new.rackId = rack }
+        if request.rebalanceTimeoutMs != -1 { new.rebalanceTimeoutMs = request.rebalanceTimeoutMs }
+        if let assignor = request.serverAssignor { new.serverAssignor = assignor }
+        if let names = request.subscribedTopicNames {
+            new.subscribedTopicNames = Set(names).sorted()
+        }
+        if let pattern = request.subscribedTopicRegex { new.subscribedTopicRegex = pattern }
+        (new.clientId, new.clientHost) = (client.clientID, client.host)
+        new.classicMemberMetadata = nil
+        return new
+    }
+
+    private func response(
+        to member: String,
+        before: MemberAssignment,
+        after: MemberAssignment
+    ) -> ConsumerGroupHeartbeatResponse {
+        var response = ConsumerGroupHeartbeatResponse()
+        (response.memberId, response.memberEpoch) = (member, after.epoch)
+        // Clients send every field after an error, when they may have missed an assignment.
+        let isFull =
+            request.rebalanceTimeoutMs != -1 && request.topicPartitions != nil
+            && (request.subscribedTopicNames != nil || request.subscribedTopicRegex != nil)
+        guard isFull || request.memberEpoch != before.epoch || before.assigned != after.assigned
+        else { return response }
+        var assignment = ConsumerGroupHeartbeatResponse.Assignment()
+        assignment.topicPartitions = after.assigned.keys.byTopic.map { topic, indexes in
+            var entry = ConsumerGroupHeartbeatResponse.TopicPartitions()
+            (entry.topicId, entry.partitions) = (topic, indexes)
+            return entry
+        }
+        response.assignment = assignment
+        return response
+    }
+
+    // MARK: Validation
+
+    private func validate() throws(GroupRefusal) {
+        if let message = missingField ?? oversizedField {
+            throw GroupRefusal(.invalidRequest, message)
+        }
+        let offered = groups.context.settings.consumer.assignors.map(\.rawValue)
+        if let assignor = request.serverAssignor, !offered.contains(assignor) {
+            throw GroupRefusal(
+                .unsupportedAssignor,
+                "the assignor is not offered; use one of: " + offered.joined(separator: ", ")
+            )
+        }
+        guard let pattern = request.subscribedTopicRegex, !pattern.isEmpty,
+            request.memberEpoch >= 0, groups[request.groupId]?.patterns[pattern] ?? 0 == 0
+        else { return }
+        do {
+            _ = try Pattern(pattern.wireText)
+        } catch {
+            throw GroupRefusal(.invalidRegularExpression, error.description)
+        }
+    }
+
+    private var missingField: String? {
+        // Only version 0 leaves the choice of the id to the coordinator.
+        if request.memberId.isEmpty && (client.version >= 1 || !isJoin) {
+            return "the member id must not be empty"
+        }
+        if request.groupId.isEmpty { return "the group id must not be empty" }
+        if request.instanceId == "" { return "the instance id must be null or not empty" }
+        if request.rackId == "" { return "the rack id must be null or not empty" }
+        switch request.memberEpoch {
+        case 0 where request.rebalanceTimeoutMs == -1: return "a join needs a rebalance timeout"
+        case 0 where request.topicPartitions?.isEmpty != true:
+            return "a join needs an empty list of owned partitions"
+        case 0 where request.subscribedTopicNames == nil && request.subscribedTopicRegex == nil:
+            return "a join needs a list of topic names or a pattern"
+        case MemberAssignment.pausedEpoch where request.instanceId == nil:
+            return "member epoch -2 needs an instance id; a dynamic member leaves with -1"
+        case ..<MemberAssignment.pausedEpoch: return "the member epoch must be -2 or more"
+        default: return nil
+        }
+    }
+
+    private var oversizedField: String? {
+        let topics = request.subscribedTopicNames ?? []
+        let ids = [
+            request.groupId, request.memberId, request.instanceId ?? "", request.rackId ?? "",
+        ]
+        let limit = GroupRecords.maxNameBytes
+        if (ids + [client.clientID] + topics).contains(where: { $0.wireByteCount > limit }) {
+            return "an id or topic name has more than \(limit) bytes"
+        }
+        let total = ConsumerGroupSettings.maxSubscriptionBytes
+        guard topics.reduce(0, { $0 + $1.wireByteCount }) > total else { return nil }
+        return "the topic names have more than \(total) bytes; subscribe with a pattern"
+    }
+}
+
+extension ConsumerGroupHeartbeatResponse {
+    package init(_ code: ErrorCode, _ message: String? = nil) {
+        self.init()
+        (errorCode, errorMessage) = (code.rawValue, message)
+    }
+}

@@ -1,0 +1,28 @@
+/// The state of a group of either protocol, as clients see it.
+package enum GroupState: String, Sendable {
+    case empty = "Empty"
+    case preparingRebalance = "PreparingRebalance"
+    case completingRebalance = "CompletingRebalance"
+    /// A consumer group whose target assignment is older than its epoch.
+    case assigning = "Assigning"
+    /// A consumer group with a member that has not reached its target assignment.
+    case reconciling = "Reconciling"
+    case stable = "Stable"
+    case dead = "Dead"
+
+    init(_ state: ClassicGroup.State) {
+        self =
+            switch state {
+            case .empty: .empty
+            case .preparingRebalance: .preparingRebalance
+            case .completingRebalance: .completingRebalance
+            case .stable: .stable
+            case .dead: .dead
+            }
+    }
+}
+
+/// A group's membership protocol.
+package enum GroupType: String, Sendable {
+    case classic, consumer
+}

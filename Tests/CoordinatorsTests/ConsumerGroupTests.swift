@@ -1,0 +1,397 @@
+import Bytes
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+import Testing
+
+private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
+
+@Suite struct ConsumerGroupTests {
+    private let coordinator = Coordinator.withTopic()
+
+    /// Member a is told to revoke two of four partitions for b; returns the two that it keeps.
+    private func startRevocation() throws -> NamedPartitions {
+        try coordinator.ask(.join("a"))
+        try coordinator.ask(.join("b"))
+        return try #require(try coordinator.poll("a").assignment)
+    }
+
+    // MARK: Reconciliation
+
+    @Test func `the first member gets every partition, and an unchanged heartbeat writes nothing`()
+        throws
+    {
+        let joined = try coordinator.ask(.join("a"))
+        #expect(joined.code == ErrorCode.none && joined.member == "a")
+        #expect(joined.epoch == 2 && joined.interval == 5_000 && joined.assignment == all)
+        let written = coordinator.log.count
+        #expect(try coordinator.poll("a", owning: all).assignment == nil)
+        #expect(try coordinator.poll("a").epoch == 2)
+        #expect(coordinator.log.count == written)
+    }
+
+    @Test func `records have Kafka's key types, in one write`() throws {
+        coordinator.commitsAtOnce = false
+        let token = coordinator.send(.join("a"))
+        #expect(coordinator.isWaiting(token) && coordinator.underWay.count == 1)
+        coordinator.commit()
+        #expect(coordinator.log.map { $0.key.array[1] } == [5, 3, 7, 6, 8])
+        #expect(coordinator.log[0].key.array == [0, 5, 0, 1, 103, 0, 1, 97])
+        let assignment: ConsumerGroupCurrentMemberAssignmentValue =
+            try Embedded.decode(try #require(coordinator.log[4].value))
+        #expect(assignment.assignedPartitions.map(\.assignmentEpochs) == [[2, 2, 2, 2]])
+    }
+
+    @Test func `a partition moves only after its owner has confirmed the revocation`() throws {
+        let kept = try startRevocation()
+        #expect(kept["t"]?.count == 2)
+        #expect(try coordinator.described("a").memberEpoch == 2)
+        try coordinator.poll("a", owning: all)
+        try coordinator.poll("a")
+        #expect(try coordinator.poll("b").assignment == nil)
+        #expect(try coordinator.described().groupState == "Reconciling")
+        #expect(try coordinator.poll("a", owning: kept).epoch == 3)
+        let moved = try #require(try coordinator.poll("b").assignment?["t"])
+        #expect((moved + (kept["t"] ?? [])).sorted() == [0, 1, 2, 3])
+        #expect(try coordinator.described().groupState == "Stable")
+    }
+
+    // KAFKA-19974
+    @Test func `unsubscribing during a revocation releases nothing before it is confirmed`() throws
+    {
+        let kept = try startRevocation()
+        let left = try coordinator.ask(Heartbeat(member: "a", epoch: 2, topics: []))
+        #expect(left.assignment == [:] && left.epoch == 2)
+        try coordinator.poll("b")
+        #expect(try coordinator.owned(by: "a") == all && coordinator.owned(by: "b") == [:])
+        try coordinator.poll("a", owning: kept)
+        try coordinator.poll("b")
+        #expect(try coordinator.owned(by: "b") == [:])
+        try coordinator.poll("a", owning: [:])
+        #expect(try coordinator.poll("b").assignment == all)
+    }
+
+    // KAFKA-20431
+    @Test func `a description includes the partitions being revoked`() throws {
+        let kept = try startRevocation()
+        let member = try coordinator.described("a")
+        #expect(member.assignment.named == all && member.targetAssignment.named == kept)
+        #expect(member.memberType == 1 && member.subscribedTopicNames == ["t"])
+        let group = try coordinator.described()
+        #expect(
+            group.groupEpoch == 3 && group.assignmentEpoch == 3 && group.assignorName == "uniform"
+        )
+    }
+
+    // KAFKA-19862
+    @Test func `a log without an intermediate revocation loads`() throws {
+        let kept = try startRevocation()
+        try coordinator.poll("a", owning: kept)
+        try coordinator.poll("b")
+        try coordinator.ask(.join("c", topics: []))
+        try coordinator.ask(Heartbeat(member: "a", epoch: 3, topics: ["t", "u"]))
+        // Compaction leaves a's first and last assignments, and b's between them.
+        let key = coordinator.log[4].key
+        let places = coordinator.log.indices.filter { coordinator.log[$0].key == key }
+        let dropped = Set(places.dropFirst().dropLast())
+        #expect(dropped.count == 2)
+        let other = Coordinator.withTopic()
+        other.loseLead()
+        other.follow(
+            coordinator.log.indices.filter { !dropped.contains($0) }.map { coordinator.log[$0] }
+        )
+        other.lead()
+        #expect(try other.described() == coordinator.described())
+        // The moved partitions still count as b's.
+        try other.ask(Heartbeat(member: "b", epoch: 3, topics: []))
+        try other.poll("a")
+        #expect(try other.owned(by: "a") == kept)
+        try other.poll("b", owning: [:])
+        #expect(try other.poll("a").assignment == all)
+    }
+
+    @Test func `the previous epoch is accepted only with a subset of the assignment`() throws {
+        let kept = try startRevocation()
+        #expect(try coordinator.poll("a", owning: kept).epoch == 3)
+        let again = try coordinator.ask(Heartbeat(member: "a", epoch: 2, owned: kept))
+        #expect(again.epoch == 3 && again.assignment == kept)
+        for (epoch, owned) in [(2, all), (2, nil), (1, kept), (4, kept)]
+            as [(Int32, NamedPartitions?)]
+        {
+            let refused = try coordinator.ask(Heartbeat(member: "a", epoch: epoch, owned: owned))
+            #expect(refused.code == .fencedMemberEpoch)
+        }
+        #expect(try coordinator.ask(.join("a")).assignment == kept)
+    }
+
+    @Test func `a target is computed at most once per interval, and members return when it is due`()
+        throws
+    {
+        let coordinator = Coordinator.withTopic { $0.consumer.assignmentInterval = 1_000 }
+        try coordinator.ask(.join("a"))
+        coordinator.wait(300)
+        let joined = try coordinator.ask(.join("b"))
+        #expect(joined.epoch == 2 && joined.assignment == [:] && joined.interval == 700)
+        #expect(try coordinator.described().groupState == "Assigning")
+        coordinator.wait(700)
+        let next = try coordinator.poll("b")
+        #expect(next.epoch == 3 && next.interval == 5_000)
+    }
+
+    @Test func `the assignment follows topics that appear, grow and are created again`() throws {
+        #expect(try coordinator.ask(.join("a", topics: ["u"])).assignment == [:])
+        coordinator.grow("u", to: 1)
+        #expect(try coordinator.poll("a").assignment == ["u": [0]])
+        coordinator.grow("u", to: 2)
+        #expect(try coordinator.poll("a").assignment == ["u": [0, 1]])
+        let epoch = try coordinator.described().groupEpoch
+        coordinator.grow("other", to: 1)
+        #expect(try coordinator.poll("a").epoch == epoch)
+        coordinator.deleteTopic("u")
+        coordinator.grow("u", to: 2)
+        #expect(try coordinator.poll("a").assignment == [:])
+        #expect(try coordinator.poll("a", owning: [:]).assignment == ["u": [0, 1]])
+    }
+
+    // MARK: Timeouts and failures
+
+    @Test func `a silent member is removed when its session ends`() throws {
+        try coordinator.ask(.join("a"))
+        try coordinator.ask(.join("b"))
+        coordinator.wait(44_950)
+        #expect(try coordinator.poll("b").assignment == nil)
+        coordinator.wait(50)
+        #expect(try coordinator.poll("b").assignment == all)
+        #expect(try coordinator.ask(Heartbeat(member: "a", epoch: 2)).code == .unknownMemberId)
+    }
+
+    @Test(arguments: [false, true])
+    func `a member that does not revoke in time is removed`(afterFailover: Bool) throws {
+        _ = try startRevocation()
+        if afterFailover {
+            coordinator.restart()
+            coordinator.lead()
+        }
+        coordinator.wait(19_950)
+        #expect(try coordinator.poll("a", owning: all).code == ErrorCode.none)
+        coordinator.wait(50)
+        #expect(try coordinator.poll("b").assignment == all)
+    }
+
+    @Test func `heartbeats wait for the write before them, and a failed write changes nothing`()
+        throws
+    {
+        coordinator.commitsAtOnce = false
+        let tokens = [coordinator.send(.join("a")), coordinator.send(.join("b"))]
+        #expect(coordinator.underWay.count == 1)
+        coordinator.fail(.requestTimedOut)
+        #expect(try coordinator.result(tokens[0]).code == .coordinatorNotAvailable)
+        coordinator.commit()
+        #expect(try coordinator.result(tokens[1]).assignment == all)
+        let waiting = [coordinator.send(.join("c")), coordinator.send(.join("d"))]
+        coordinator.loseLead()
+        for token in waiting { #expect(try coordinator.result(token).code == .notCoordinator) }
+    }
+
+    @Test func `a member whose join timed out and was committed has a session`() throws {
+        coordinator.commitsAtOnce = false
+        coordinator.send(.join("a"))
+        coordinator.commit(reporting: .requestTimedOut)
+        coordinator.wait(45_000)
+        coordinator.fail(.requestTimedOut)
+        #expect(try coordinator.described().members.count == 1)
+        coordinator.commitsAtOnce = true
+        coordinator.wait(1_000)
+        #expect(try coordinator.described().groupState == "Empty")
+        #expect(coordinator.shard.nextDeadline == .max)
+    }
+
+    // MARK: Static members
+
+    @Test func `a static member returns to its partitions without a rebalance`() throws {
+        try coordinator.ask(.join("a", instance: "i"))
+        try coordinator.ask(.join("b"))
+        try coordinator.settle("a", "b")
+        let owned = try coordinator.owned(by: "a")
+        #expect(try coordinator.ask(.join("x", instance: "i")).code == .unreleasedInstanceId)
+        #expect(try coordinator.ask(.join("a", instance: "i")).assignment == owned)
+        #expect(try coordinator.ask(Heartbeat(member: "a", epoch: -2, instance: "i")).epoch == -2)
+        #expect(try coordinator.poll("b").assignment == nil)
+        #expect(try coordinator.ask(.join("b", instance: "i")).code == .invalidRequest)
+        let back = try coordinator.ask(.join("x", instance: "i"))
+        #expect(back.assignment == owned && back.epoch == 3)
+        let zombie = try coordinator.ask(Heartbeat(member: "a", epoch: 3, instance: "i"))
+        #expect(zombie.code == .fencedInstanceId)
+        #expect(try coordinator.described().members.map(\.memberId) == ["b", "x"])
+    }
+
+    // KAFKA-20434
+    @Test func `static members that return with another assignor are reassigned`() throws {
+        coordinator.grow("u", to: 1)
+        coordinator.grow("v", to: 1)
+        for name in ["a", "b"] {
+            try coordinator.ask(
+                .join(name, topics: ["u", "v"], instance: name, assignor: "uniform")
+            )
+        }
+        try coordinator.settle("a", "b")
+        #expect(try coordinator.owned(by: "a").count == 1)
+        for name in ["a", "b"] {
+            try coordinator.ask(Heartbeat(member: name, epoch: -2, instance: name))
+            try coordinator.ask(
+                .join(name + "2", topics: ["u", "v"], instance: name, assignor: "range")
+            )
+        }
+        try coordinator.settle("a2", "b2")
+        #expect(try coordinator.described().assignorName == "range")
+        #expect(try coordinator.owned(by: "a2") == ["u": [0], "v": [0]])
+    }
+
+    // MARK: Patterns
+
+    @Test func `a pattern matches whole names, and follows new topics`() throws {
+        coordinator.grow("t1", to: 1)
+        coordinator.grow("at1", to: 1)
+        let joined = try coordinator.ask(.join("a", topics: nil, pattern: "t[0-9]"))
+        #expect(joined.assignment == [:] && joined.interval == 500)
+        coordinator.resolvePatterns()
+        #expect(try coordinator.poll("a").assignment == ["t1": [0]])
+        coordinator.wait(5_000)
+        try coordinator.poll("a")
+        #expect(coordinator.patternQueries.isEmpty)
+        coordinator.grow("t2", to: 1)
+        try coordinator.poll("a")
+        coordinator.resolvePatterns()
+        #expect(try coordinator.poll("a").assignment == ["t1": [0], "t2": [0]])
+        #expect(try coordinator.replayed().describeConsumerGroup("g") == coordinator.described())
+        try coordinator.ask(Heartbeat(member: "a", epoch: -1))
+        #expect(coordinator.shard.recordCount == 2)
+    }
+
+    @Test func `a pattern that nobody uses any more is not recorded`() throws {
+        try coordinator.ask(.join("a", topics: nil, pattern: "t"))
+        try coordinator.ask(Heartbeat(member: "a", epoch: 1, pattern: ""))
+        let written = coordinator.log.count
+        coordinator.resolvePatterns()
+        #expect(coordinator.log.count == written)
+    }
+
+    @Test func `patterns are checked and limited`() throws {
+        for pattern in ["t(", "(?=t)", String(repeating: "t", count: 4_097)] {
+            let refused = try coordinator.ask(.join("a", pattern: pattern))
+            #expect(refused.code == .invalidRegularExpression && refused.message != nil)
+        }
+        #expect(coordinator.log.isEmpty)
+        for number in 0..<ConsumerGroupSettings.maxPatterns {
+            try coordinator.ask(.join("m\(number)", topics: nil, pattern: "p\(number)"))
+        }
+        #expect(try coordinator.ask(.join("a", topics: nil, pattern: "q")).code == .invalidRequest)
+        #expect(try coordinator.ask(.join("a", topics: nil, pattern: "p0")).code == ErrorCode.none)
+    }
+
+    // MARK: Refusals
+
+    @Test func `malformed heartbeats are refused and write nothing`() throws {
+        let long = String(repeating: "x", count: 40_000)
+        let changes: [(inout Heartbeat) -> Void] = [
+            { $0.member = "" }, { $0.group = "" }, { $0.instance = "" }, { $0.topics = nil },
+            { $0.owned = nil }, { $0.owned = all }, { $0.rebalanceTimeout = -1 }, { $0.epoch = -2 },
+            { $0.epoch = -3 }, { $0.member = long }, { $0.group = long }, { $0.instance = long },
+            { $0.topics = (0..<40).map { "\($0)" + long.prefix(30_000) } },
+        ]
+        for change in changes {
+            var heartbeat = Heartbeat.join("a")
+            change(&heartbeat)
+            let refused = try coordinator.ask(heartbeat)
+            #expect(refused.code == .invalidRequest && refused.message != nil)
+        }
+        #expect(try coordinator.ask(.join("a", assignor: "sticky")).code == .unsupportedAssignor)
+        #expect(try coordinator.ask(Heartbeat(member: "a", epoch: 1)).code == .groupIdNotFound)
+        #expect(coordinator.log.isEmpty)
+    }
+
+    @Test func `version 0 is given a member id`() throws {
+        var heartbeat = Heartbeat.join("")
+        heartbeat.version = 0
+        let member = try #require(try coordinator.ask(heartbeat).member)
+        #expect(try coordinator.owned(by: member) == all)
+    }
+
+    @Test func `members, groups and memory are limited`() throws {
+        let coordinator = Coordinator.withTopic {
+            ($0.consumer.maxSize, $0.maxGroups, $0.memberBytes) = (1, 1, 1_000)
+        }
+        let large = Heartbeat.join("a", topics: (0..<100).map { "topic-\($0)" })
+        #expect(try coordinator.ask(large).code == .coordinatorNotAvailable)
+        try coordinator.ask(.join("a", instance: "i"))
+        #expect(try coordinator.ask(.join("b")).code == .groupMaxSizeReached)
+        try coordinator.ask(Heartbeat(member: "a", epoch: -2, instance: "i"))
+        #expect(try coordinator.ask(.join("b", instance: "i")).assignment == all)
+        var other = Heartbeat.join("a")
+        other.group = "h"
+        #expect(try coordinator.ask(other).code == .coordinatorNotAvailable)
+    }
+
+    // MARK: Offsets
+
+    @Test func `an older epoch commits only partitions that were the member's since then`() throws {
+        let kept = try #require(try startRevocation()["t"])
+        let moved = [0, 1, 2, 3].filter { !kept.contains($0) }
+        #expect(try coordinator.commitCode(moved, member: "a", epoch: 2) == ErrorCode.none)
+        try coordinator.poll("a", owning: ["t": kept])
+        #expect(try coordinator.commitCode(kept, member: "a", epoch: 2) == ErrorCode.none)
+        #expect(
+            try coordinator.commitCode(kept + moved, member: "a", epoch: 2) == .staleMemberEpoch
+        )
+        try coordinator.ask(Heartbeat(member: "b", epoch: -1))
+        #expect(try coordinator.poll("a").assignment == all)
+        coordinator.restart()
+        coordinator.lead()
+        #expect(try coordinator.commitCode(kept, member: "a", epoch: 2) == ErrorCode.none)
+        #expect(try coordinator.commitCode(moved, member: "a", epoch: 3) == .staleMemberEpoch)
+        #expect(try coordinator.commitCode(moved, member: "a", epoch: 4) == ErrorCode.none)
+        #expect(try coordinator.commitCode(kept, member: "a", epoch: 5) == .staleMemberEpoch)
+        #expect(try coordinator.commitCode(kept, member: "b", epoch: 3) == .unknownMemberId)
+        #expect(try coordinator.commitCode(kept, member: "", epoch: -1) == .unknownMemberId)
+        #expect(
+            try coordinator.commitCode(kept, member: "a", epoch: 4, version: 8)
+                == .unsupportedVersion
+        )
+    }
+
+    @Test func `a fetch that names a member needs its epoch`() throws {
+        try coordinator.ask(.join("a"))
+        let check = { coordinator.shard.checkFetch(group: "g", member: $0, epoch: $1) }
+        #expect(check("", -1) == nil && check("a", 2) == nil)
+        #expect(check("a", 1) == .staleMemberEpoch && check("b", 2) == .unknownMemberId)
+    }
+
+    @Test func `an empty group is deleted with all its records`() throws {
+        try coordinator.ask(.join("a"))
+        #expect(try coordinator.commitCode([0], member: "a", epoch: 2) == ErrorCode.none)
+        #expect(try coordinator.deleted(coordinator.delete()) == .nonEmptyGroup)
+        try coordinator.ask(Heartbeat(member: "a", epoch: -1))
+        #expect(coordinator.groupType == .consumer && coordinator.state() == "Dead")
+        #expect(try coordinator.deleted(coordinator.delete()) == ErrorCode.none)
+        #expect(coordinator.shard.list().isEmpty && coordinator.replayed().recordCount == 0)
+    }
+
+    @Test func `offsets are kept while subscribed, and for the retention after the last member`()
+        throws
+    {
+        let retention = coordinator.settings.offsetsRetention
+        coordinator.askToCommit([("t", 0, 5), ("u", 0, 5)])
+        try coordinator.ask(.join("a"))
+        coordinator.pass(retention + 1)
+        coordinator.take(coordinator.shard.expireOffsets())
+        #expect(coordinator.offset("t") == 5 && coordinator.offset("u") == nil)
+        try coordinator.ask(Heartbeat(member: "a", epoch: -1))
+        coordinator.pass(retention)
+        coordinator.take(coordinator.shard.expireOffsets())
+        #expect(coordinator.offset("t") == 5)
+        coordinator.pass(1)
+        coordinator.take(coordinator.shard.expireOffsets())
+        #expect(coordinator.shard.list().isEmpty && coordinator.replayed().list().isEmpty)
+    }
+}
