@@ -63,7 +63,7 @@ package struct ColdRead: Sendable {
         limit: Int,
         withinBuffer: Bool
     ) throws -> Batches? {
-        var found = Batches()
+        var found = Batches(from: offset)
         do {
             while !withinBuffer || found.count == 0 || reader.hasBuffered(RecordBatch.headerBytes),
                 let header = try reader.peek()
@@ -101,7 +101,9 @@ private struct Batches {
     /// Where the first begins and the last ends in the file.
     private(set) var start = 0
     private(set) var end = 0
-    private(set) var nextOffset = Offset.zero
+    private(set) var nextOffset: Offset
+
+    init(from offset: Offset) { nextOffset = offset }
 
     mutating func append(_ batch: RecordBatch, at position: Int) {
         let bytes = batch.bytes
