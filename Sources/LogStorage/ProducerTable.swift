@@ -211,7 +211,8 @@ package struct ProducerTable: Sendable, Equatable {
         guard transactions.aborted.count + open >= TransactionState.maxAborted else { return .new }
         return .overLimit(
             "the partition has reached its limit of \(TransactionState.maxAborted) aborted"
-                + " transactions; delete its oldest records or shorten the topic's retention"
+                + " transactions; shorten the topic's retention.ms, or delete.retention.ms if it is"
+                + " compacted"
         )
     }
 

@@ -16,6 +16,8 @@ struct CleanerMetrics: Sendable {
     let failures: Counter
     let supersededRecords: Counter
     let droppedTombstones: Counter
+    let abortedRecords: Counter
+    let droppedMarkers: Counter
     let ioBytes: Counter
     let refusedFetches: Counter
     let pendingPartitions: Gauge
@@ -33,6 +35,14 @@ struct CleanerMetrics: Sendable {
         droppedTombstones = registry.counter(
             "chronik_cleaner_dropped_tombstones_total",
             "Tombstones removed after delete.retention.ms."
+        )
+        abortedRecords = registry.counter(
+            "chronik_cleaner_aborted_records_total",
+            "Records removed because their transaction was aborted."
+        )
+        droppedMarkers = registry.counter(
+            "chronik_cleaner_dropped_markers_total",
+            "Transaction markers removed after their records and delete.retention.ms."
         )
         ioBytes = registry.counter(
             "chronik_cleaner_io_bytes_total",

@@ -134,6 +134,8 @@ final class LogCleaner: @unchecked Sendable {
         metrics.passes.increment()
         metrics.supersededRecords.increment(by: counts.supersededRecords)
         metrics.droppedTombstones.increment(by: counts.droppedTombstones)
+        metrics.abortedRecords.increment(by: counts.abortedRecords)
+        metrics.droppedMarkers.increment(by: counts.droppedMarkers)
         guard counts.keylessRecords > 0 || counts.unreadableBatches > 0 else { return }
         environment.log.warning(
             "compaction keeps records that have no key or cannot be read, and all tombstones after"

@@ -103,7 +103,7 @@ struct TransactionSection {
         for transaction in open {
             let (id, start) = (transaction.producerID, transaction.firstOffset)
             guard let producer = checkpoint.producers[id], producer.transactionStart == nil,
-                start > last, start < checkpoint.logEndOffset
+                id >= 0, start > last, start < checkpoint.logEndOffset
             else { throw .invalidLength(start.rawValue) }
             checkpoint.producers[id]?.transactionStart = start
             last = start
