@@ -12,10 +12,19 @@ struct OffsetCommitHandler: RequestHandler {
     /// Does not suspend before the coordinator has the request: commits of one connection are begun
     /// side by side, and must keep their order.
     func handle(
-        _ original: OffsetCommitRequest,
+        _ request: OffsetCommitRequest,
         _ context: RequestContext
     ) async -> OffsetCommitResponse? {
-        let (image, version) = (broker.image, context.apiVersion)
+        await commit(request, version: context.apiVersion, as: .timed)
+    }
+
+    /// Also for TxnOffsetCommit, whose `version` is always one that names topics.
+    func commit(
+        _ original: OffsetCommitRequest,
+        version: Int16,
+        as kind: CoordinatorWrite.Kind
+    ) async -> OffsetCommitResponse {
+        let image = broker.image
         let level = GroupRecordLevel(image.featureLevel)
         var request = level.storable(original)
         var refused: [TopicPartition: ErrorCode] = [:]
@@ -45,6 +54,7 @@ struct OffsetCommitHandler: RequestHandler {
             coordinator.commitOffsets(
                 request,
                 version: version,
+                as: kind,
                 topicIDs: topicIDs,
                 refused: refused,
                 token: token,

@@ -14,12 +14,26 @@ struct OffsetFetchHandler: RequestHandler {
     private typealias RequestedTopic = OffsetFetchRequest.OffsetFetchRequestTopics
     private typealias GroupResponse = OffsetFetchResponse.OffsetFetchResponseGroup
 
+    /// Who asks for a group's offsets.
+    private struct Reader: Sendable {
+        let group: String
+        var memberID: String?
+        var memberEpoch: Int32 = -1
+        let requiresStable: Bool
+    }
+
+    private struct Refusal: Error {
+        let code: ErrorCode
+    }
+
     private struct TopicOffsets: Sendable {
         var name: String
         /// Zero unless the request names the topic by id.
         var id = KafkaUUID.zero
         var partitions: [(index: Int32, offset: CommittedOffset?)]
         var error = ErrorCode.none
+        /// For a client that requires stable offsets: those that a transaction may still change.
+        var unstable: Set<Int32> = []
 
         /// Whether an offset is not in the topic that was asked for, or that has the name now.
         func hasStale(in image: MetadataImage) -> Bool {
@@ -55,7 +69,8 @@ struct OffsetFetchHandler: RequestHandler {
                 entry.partitionIndexes = topic.partitionIndexes
                 return entry
             }
-            let group = await fetch(request.groupId, topics, version: version)
+            let reader = Reader(group: request.groupId, requiresStable: request.requireStable)
+            let group = await fetch(for: reader, topics, version: version)
             response.errorCode = group.errorCode
             response.topics = group.topics.map(Self.singleGroupForm)
             return response
@@ -64,7 +79,13 @@ struct OffsetFetchHandler: RequestHandler {
         for entries in request.groups.grouped(by: \.groupId) {
             let wantsAll = entries.contains { $0.topics == nil }
             let topics = wantsAll ? nil : entries.flatMap { $0.topics ?? [] }
-            let group = await fetch(entries[0].groupId, topics, version: version)
+            let reader = Reader(
+                group: entries[0].groupId,
+                memberID: entries[0].memberId,
+                memberEpoch: entries[0].memberEpoch,
+                requiresStable: request.requireStable
+            )
+            let group = await fetch(for: reader, topics, version: version)
             for topic in group.topics {
                 // Index, offset, leader epoch and error code.
                 try size.add(
@@ -78,19 +99,22 @@ struct OffsetFetchHandler: RequestHandler {
 
     /// The offsets of one group; all of them if `topics` is `nil`.
     private func fetch(
-        _ group: String,
+        for reader: Reader,
         _ topics: [RequestedTopic]?,
         version: Int16
     ) async -> GroupResponse {
         let usesIDs = version >= 10
         let requested = topics.map { resolve($0, usesIDs: usesIDs) }
         var response = GroupResponse()
-        response.groupId = group
-        if let found = await offsets(of: group, requested, usesIDs: usesIDs) {
+        response.groupId = reader.group
+        let refusal: ErrorCode
+        do {
+            let found = try await offsets(for: reader, requested, usesIDs: usesIDs)
             response.topics = found.map(Self.response)
             return response
+        } catch {
+            refusal = error.code
         }
-        let refusal = await broker.groups.refusal(key: group)
         if version >= 2 {
             response.errorCode = refusal.rawValue
         } else {
@@ -124,24 +148,28 @@ struct OffsetFetchHandler: RequestHandler {
         }
     }
 
-    /// `nil` when this node is not the group's coordinator, or cannot tell which topics there are.
     private func offsets(
-        of group: String,
+        for reader: Reader,
         _ requested: [TopicOffsets]?,
         usesIDs: Bool
-    ) async -> [TopicOffsets]? {
-        guard var found = await committed(of: group, requested) else { return nil }
+    ) async throws(Refusal) -> [TopicOffsets] {
+        var found = try await committed(for: reader, requested)
         var image = broker.image
         if found.contains(where: { $0.hasStale(in: image) }) {
             // Either the topic was deleted or this node has not heard of it yet.
-            do { image = try await broker.metadata.linearizableImage() } catch { return nil }
+            do {
+                image = try await broker.metadata.linearizableImage()
+            } catch {
+                throw Refusal(code: await broker.groups.refusal(key: reader.group))
+            }
             found = found.map { $0.withoutStale(in: image) }
         }
         guard requested == nil else { return found }
         // Only topics that exist are listed: tools go on to ask for the ends of their logs.
         return found.compactMap { topic in
             var topic = topic
-            topic.partitions.removeAll { $0.offset == nil }
+            let unstable = topic.unstable
+            topic.partitions.removeAll { $0.offset == nil && !unstable.contains($0.index) }
             if usesIDs {
                 guard let id = image.topic(topic.name)?.id else { return nil }
                 topic.id = id
@@ -151,34 +179,62 @@ struct OffsetFetchHandler: RequestHandler {
     }
 
     private func committed(
-        of group: String,
+        for reader: Reader,
         _ requested: [TopicOffsets]?
-    ) async -> [TopicOffsets]? {
+    ) async throws(Refusal) -> [TopicOffsets] {
+        let group = reader.group
         // The client may have sent a commit right before, and not waited for the answer.
         _ = await broker.groups.request(key: group) { coordinator, token, _ in
             coordinator.awaitCommits(of: group, token: token)
         }
         // Another may coordinate the group by now, and have later commits.
-        guard await broker.groups.confirmsLead(key: group) else { return nil }
-        return await broker.groups.read(key: group) { coordinator in
-            guard var topics = requested else {
-                return coordinator.committedOffsets(group: group).map { topic, partitions in
-                    TopicOffsets(
-                        name: topic,
-                        partitions: partitions.map { ($0.partition, $0.offset) }
-                    )
-                }
+        guard await broker.groups.confirmsLead(key: group),
+            let result = await broker.groups.read(key: group, { Self.read($0, reader, requested) })
+        else { throw Refusal(code: await broker.groups.refusal(key: group)) }
+        return try result.get()
+    }
+
+    private static func read(
+        _ coordinator: GroupCoordinatorShard,
+        _ reader: Reader,
+        _ requested: [TopicOffsets]?
+    ) -> Result<[TopicOffsets], Refusal> {
+        let group = reader.group
+        if let code = coordinator.checkFetch(
+            group: group,
+            member: reader.memberID ?? "",
+            epoch: reader.memberEpoch
+        ) {
+            return .failure(Refusal(code: code))
+        }
+        let unstable = reader.requiresStable ? coordinator.unstablePartitions(group: group) : [:]
+        var topics = requested ?? everything(of: group, in: coordinator, and: unstable)
+        for place in topics.indices {
+            let name = topics[place].name
+            let pending = unstable[name] ?? []
+            topics[place].unstable = pending
+            topics[place].partitions = topics[place].partitions.map { index, _ in
+                guard !pending.contains(index) else { return (index, nil) }
+                return (
+                    index, coordinator.committedOffset(group: group, topic: name, partition: index)
+                )
             }
-            for place in topics.indices {
-                let name = topics[place].name
-                topics[place].partitions = topics[place].partitions.map { index, _ in
-                    (
-                        index,
-                        coordinator.committedOffset(group: group, topic: name, partition: index)
-                    )
-                }
-            }
-            return topics
+        }
+        return .success(topics)
+    }
+
+    /// The partitions with a committed or an unstable offset, sorted.
+    private static func everything(
+        of group: String,
+        in coordinator: GroupCoordinatorShard,
+        and unstable: [String: Set<Int32>]
+    ) -> [TopicOffsets] {
+        var all = unstable
+        for (topic, partitions) in coordinator.committedOffsets(group: group) {
+            all[topic, default: []].formUnion(partitions.lazy.map(\.partition))
+        }
+        return all.sorted { $0.key < $1.key }.map { topic, partitions in
+            TopicOffsets(name: topic, partitions: partitions.sorted().map { ($0, nil) })
         }
     }
 
@@ -194,7 +250,8 @@ struct OffsetFetchHandler: RequestHandler {
             entry.committedOffset = partition.offset?.offset ?? -1
             entry.committedLeaderEpoch = partition.offset?.leaderEpoch ?? -1
             entry.metadata = partition.offset?.metadata ?? ""
-            entry.errorCode = offsets.error.rawValue
+            let isUnstable = offsets.unstable.contains(partition.index)
+            entry.errorCode = (isUnstable ? .unstableOffsetCommit : offsets.error).rawValue
             return entry
         }
         return topic

@@ -48,14 +48,15 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     package func replay(_ record: CoordinatorRecord, from origin: RecordOrigin, isLoading: Bool) {
         switch try? GroupRecords.decode(record) {
         case .offset(let group, let topic, let partition, let offset):
-            offsets.replay(group: group, topic: topic, partition: partition, offset)
+            let key = OffsetTable.Key(group: group, topic: topic, partition: partition)
+            offsets.replay(offset, at: key, in: record, from: origin)
         case .group(let id, let value): classicGroups.replay(id, value, isLoading: isLoading)
         case .consumer(let id, let change): consumerGroups.replay(change, of: id)
         case .unknown, nil: unknownRecords += 1
         }
     }
 
-    package func replay(_ marker: TransactionMarker) {}
+    package func replay(_ marker: TransactionMarker) { offsets.replay(marker) }
 
     package func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Int64) -> GroupEffects {
         context.writes.finish(id, Self.translated(code), now: now)
@@ -67,6 +68,9 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         case .none: .none
         case .notLeaderOrFollower, .kafkaStorageError: .notCoordinator
         case .messageTooLarge: .invalidCommitOffsetSize
+        case .invalidProducerEpoch, .invalidProducerIdMapping, .invalidTxnState,
+            .transactionAbortable, .concurrentTransactions:
+            code
         default: .coordinatorNotAvailable
         }
     }
@@ -296,6 +300,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     package func commitOffsets(
         _ request: OffsetCommitRequest,
         version: Int16 = 8,
+        as kind: CoordinatorWrite.Kind = .timed,
         topicIDs: [String: KafkaUUID] = [:],
         refused: [TopicPartition: ErrorCode] = [:],
         token: ReplyToken,
@@ -306,7 +311,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
             memberID: request.memberId,
             instanceID: request.groupInstanceId,
             epoch: request.generationIdOrMemberEpoch,
-            source: .offsetCommit(version: version)
+            source: kind == .timed ? .offsetCommit(version: version) : .transaction
         ) {
             request.topics.flatMap { topic in
                 topic.partitions.map(\.partitionIndex)
@@ -316,6 +321,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         }
         return offsets.commit(
             request,
+            as: kind,
             failure: checkCommit(of: committer, now: now),
             topicIDs: topicIDs,
             refused: refused,
@@ -334,6 +340,11 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         partition: Int32
     ) -> CommittedOffset? {
         offsets.committedOffset(group: group, topic: topic, partition: partition)
+    }
+
+    /// Per topic, the partitions whose offsets an open transaction may still change.
+    package func unstablePartitions(group: String) -> [String: Set<Int32>] {
+        offsets.unstablePartitions(group: group)
     }
 
     /// All committed offsets of a group, sorted.

@@ -14,42 +14,70 @@ final class OffsetStore {
     private static let unknownTopicPatience: Int64 = 3_600_000
 
     private unowned let context: GroupContext
-    /// By group, topic and partition; no level is empty.
-    private var groups: [String: [String: [Int32: CommittedOffset]]] = [:]
+    private var table = OffsetTable()
     private var commitsUnderWay = CommitsUnderWay()
 
     init(_ context: GroupContext) { self.context = context }
 
     // MARK: The log
 
-    func replay(group: String, topic: String, partition: Int32, _ offset: CommittedOffset?) {
-        if let offset {
-            if groups[group] == nil { context.names.add(group, .offsets) }
-            groups[group, default: [:]][topic, default: [:]][partition] = offset
-            return
+    /// Takes in `record`, which says `offset` of that partition.
+    func replay(
+        _ offset: CommittedOffset?,
+        at key: OffsetTable.Key,
+        in record: CoordinatorRecord,
+        from origin: RecordOrigin
+    ) {
+        defer { updateName(of: key.group) }
+        guard let offset else { return table.remove(key) }
+        let entry = OffsetTable.Entry(
+            offset: offset,
+            position: record.originalPosition ?? origin.offset
+        )
+        if let producer = origin.transaction {
+            table.stage(entry, at: key, by: producer.id)
+        } else {
+            table.commit(entry, at: key)
         }
-        groups[group]?[topic]?[partition] = nil
-        if groups[group]?[topic]?.isEmpty == true { groups[group]?[topic] = nil }
-        guard groups[group]?.isEmpty == true else { return }
-        groups[group] = nil
-        context.names.remove(group, .offsets)
     }
 
-    var recordCount: Int { groups.keys.reduce(0) { $0 + count(of: $1) } }
+    func replay(_ marker: TransactionMarker) {
+        for group in table.end(marker) { updateName(of: group) }
+    }
 
-    func count(of group: String) -> Int { groups[group]?.values.reduce(0) { $0 + $1.count } ?? 0 }
+    private func updateName(of group: String) {
+        if table.groups[group] == nil {
+            context.names.remove(group, .offsets)
+        } else {
+            context.names.add(group, .offsets)
+        }
+    }
+
+    var recordCount: Int { table.groups.keys.reduce(0) { $0 + count(of: $1) } }
+
+    /// The partitions for which the group has a committed or a pending offset.
+    func count(of group: String) -> Int { table.count(of: group) }
 
     /// When an offset was last committed, in milliseconds since 1970.
     var newestCommit: Int64? {
-        groups.values.lazy.flatMap(\.values).flatMap(\.values).map(\.commitTimestamp).max()
+        table.groups.values.lazy.flatMap(\.values).flatMap(\.values)
+            .compactMap { $0.committed?.offset.commitTimestamp }.max()
     }
 
+    /// Pending offsets are left out: the log is not truncated beyond an open transaction's start.
     func records(of group: String) -> [CoordinatorRecord] {
-        committedOffsets(group: group).flatMap { topic, partitions in
-            partitions.map { partition, offset in
-                GroupRecords.offset(group: group, topic: topic, partition: partition, offset)
-            }
+        table.slots(of: group).compactMap { key, slot in
+            guard let entry = slot.committed else { return nil }
+            let record = Self.record(entry.offset, at: key)
+            return slot.pending.isEmpty ? record : record.keeping(position: entry.position)
         }
+    }
+
+    private static func record(
+        _ offset: CommittedOffset?,
+        at key: OffsetTable.Key
+    ) -> CoordinatorRecord {
+        GroupRecords.offset(group: key.group, topic: key.topic, partition: key.partition, offset)
     }
 
     // MARK: OffsetCommit
@@ -62,6 +90,7 @@ final class OffsetStore {
     /// `failure` is why the committer may not commit at all.
     func commit(
         _ request: OffsetCommitRequest,
+        as kind: CoordinatorWrite.Kind,
         failure: ErrorCode?,
         topicIDs: [String: KafkaUUID],
         refused: [TopicPartition: ErrorCode],
@@ -89,7 +118,7 @@ final class OffsetStore {
         }
         let group = request.groupId
         let commit = commitsUnderWay.begin(of: group)
-        context.write(records, &effects) { [unowned self] code, effects, _ in
+        context.write(records, kind: kind, &effects) { [unowned self] code, effects, _ in
             effects.replies.append((token, respond(code)))
             for reader in commitsUnderWay.end(commit, of: group) {
                 effects.replies.append((reader, .commitsEnded))
@@ -107,7 +136,7 @@ final class OffsetStore {
         let now = context.wallMilliseconds()
         let (end, overflows) = now.addingReportingOverflow(request.retentionTimeMs)
         let expiry: Int64? = request.retentionTimeMs == -1 ? nil : overflows ? .max : max(0, end)
-        let stored = groups[request.groupId] ?? [:]
+        let stored = table.groups[request.groupId] ?? [:]
         var records: [CoordinatorRecord] = []
         var (bytes, added) = (0, 0)
         for topic in request.topics {
@@ -155,20 +184,27 @@ final class OffsetStore {
     }
 
     /// A committed offset; `nil` when there is none.
-    func committedOffset(
-        group id: String,
-        topic: String,
-        partition: Int32
-    ) -> CommittedOffset? {
-        groups[id]?[topic]?[partition]
+    func committedOffset(group: String, topic: String, partition: Int32) -> CommittedOffset? {
+        table[.init(group: group, topic: topic, partition: partition)]?.committed?.offset
     }
 
     /// All committed offsets of a group, sorted.
     func committedOffsets(
         group id: String
     ) -> [(topic: String, partitions: [(partition: Int32, offset: CommittedOffset)])] {
-        (groups[id] ?? [:]).sorted { $0.key < $1.key }.map { topic, partitions in
-            (topic, partitions.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
+        (table.groups[id] ?? [:]).sorted { $0.key < $1.key }.compactMap { topic, slots in
+            let partitions = slots.sorted { $0.key < $1.key }.compactMap { partition, slot in
+                slot.committed.map { (partition: partition, offset: $0.offset) }
+            }
+            return partitions.isEmpty ? nil : (topic, partitions)
+        }
+    }
+
+    /// Per topic, the partitions whose offsets an open transaction may still change.
+    func unstablePartitions(group: String) -> [String: Set<Int32>] {
+        (table.groups[group] ?? [:]).compactMapValues { slots in
+            let partitions = Set(slots.lazy.filter { !$0.value.pending.isEmpty }.map(\.key))
+            return partitions.isEmpty ? nil : partitions
         }
     }
 
@@ -207,7 +243,8 @@ final class OffsetStore {
                     entry.errorCode = ErrorCode.unknownTopicOrPartition.rawValue
                 } else if isSubscribed {
                     entry.errorCode = ErrorCode.groupSubscribedToTopic.rawValue
-                } else if groups[request.groupId]?[topic.name]?[partition.partitionIndex] != nil,
+                } else if table.groups[request.groupId]?[topic.name]?[partition.partitionIndex]
+                    != nil,
                     deleted.insert(
                         TopicPartition(topic: topic.name, partition: partition.partitionIndex)
                     ).inserted
@@ -243,25 +280,25 @@ final class OffsetStore {
 
     // MARK: Removal
 
+    /// A tombstone removes the partition's pending offsets as well.
     func tombstones(
         of group: String,
-        where isGone: (_ topic: String, CommittedOffset) -> Bool = { _, _ in true }
+        where isGone: (_ topic: String, OffsetTable.Slot) -> Bool = { _, _ in true }
     ) -> [CoordinatorRecord] {
-        committedOffsets(group: group).flatMap { topic, partitions in
-            partitions.filter { isGone(topic, $0.offset) }.map {
-                GroupRecords.offset(group: group, topic: topic, partition: $0.partition, nil)
-            }
-        }
+        table.slots(of: group).filter { isGone($0.key.topic, $0.slot) }
+            .map { Self.record(nil, at: $0.key) }
     }
 
     /// Removes the offsets of a deleted topic, but not those of another topic of the same name.
     func topicDeleted(_ topic: String, id: KafkaUUID) -> GroupEffects {
         var effects = GroupEffects()
         // A commit under way may be for the next topic of the name; expiry finds what is skipped.
-        for group in groups.filter({ $0.value[topic] != nil }).keys.sorted()
+        for group in table.groups.filter({ $0.value[topic] != nil }).keys.sorted()
         where !hasCommitsUnderWay(of: group) {
-            let records = tombstones(of: group) { name, offset in
-                name == topic && (offset.topicID == id || offset.topicID == .zero)
+            let records = tombstones(of: group) { name, slot in
+                let entries = [slot.committed].compactMap { $0 } + slot.pending.values
+                return name == topic
+                    && entries.allSatisfy { $0.offset.topicID == id || $0.offset.topicID == .zero }
             }
             if !records.isEmpty { context.write(records, &effects) }
         }
@@ -275,7 +312,8 @@ final class OffsetStore {
         isKnown: (_ topic: String, _ id: KafkaUUID) -> Bool
     ) -> [CoordinatorRecord] {
         let (now, retention) = (context.wallMilliseconds(), context.settings.offsetsRetention)
-        return tombstones(of: group) { topic, offset in
+        return tombstones(of: group) { topic, slot in
+            guard slot.pending.isEmpty, let offset = slot.committed?.offset else { return false }
             if now - offset.commitTimestamp > Self.unknownTopicPatience
                 && offset.topicID != .zero && !isKnown(topic, offset.topicID)
             {

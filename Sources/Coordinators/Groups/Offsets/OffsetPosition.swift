@@ -1,0 +1,25 @@
+import Bytes
+import KafkaProtocol
+
+/// The header by which a rewritten offset keeps its place in the log's order: 8 bytes.
+///
+/// A snapshot writes an offset again, behind the records of transactions that are still open. By its
+/// new position it would win over their later commits.
+extension CoordinatorRecord {
+    private static let positionHeader = "log.position"
+
+    var originalPosition: Int64? {
+        guard let value = headers.first(where: { $0.key == Self.positionHeader })?.value else {
+            return nil
+        }
+        var reader = ByteReader(value)
+        return try? reader.readInt64()
+    }
+
+    func keeping(position: Int64) -> CoordinatorRecord {
+        var writer = ByteWriter(capacity: 8)
+        writer.write(position)
+        let header = Record.Header(key: Self.positionHeader, value: writer.finishContiguous())
+        return CoordinatorRecord(key: key, value: value, headers: headers + [header])
+    }
+}

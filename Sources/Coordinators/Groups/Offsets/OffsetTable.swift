@@ -1,0 +1,99 @@
+import KafkaProtocol
+
+/// The committed offsets of a shard's groups, and those that open transactions would commit.
+///
+/// Of two commits to one partition the one whose record is later in the log wins, whenever the
+/// marker of a transaction follows.
+struct OffsetTable {
+    struct Key: Hashable {
+        let group: String
+        let topic: String
+        let partition: Int32
+    }
+
+    struct Entry: Equatable {
+        let offset: CommittedOffset
+        /// The log offset of the record that committed it.
+        let position: Int64
+    }
+
+    /// What a group has for one partition; never empty.
+    struct Slot: Equatable {
+        var committed: Entry?
+        /// By producer id.
+        var pending: [Int64: Entry] = [:]
+    }
+
+    /// By group, topic and partition; no level is empty.
+    private(set) var groups: [String: [String: [Int32: Slot]]] = [:]
+    /// Per producer id, where it has pending offsets.
+    private var transactions: [Int64: Set<Key>] = [:]
+
+    subscript(key: Key) -> Slot? { groups[key.group]?[key.topic]?[key.partition] }
+
+    /// A group's slots, sorted by topic and partition.
+    func slots(of group: String) -> [(key: Key, slot: Slot)] {
+        (groups[group] ?? [:]).sorted { $0.key < $1.key }.flatMap { topic, partitions in
+            partitions.sorted { $0.key < $1.key }.map {
+                (Key(group: group, topic: topic, partition: $0.key), $0.value)
+            }
+        }
+    }
+
+    func count(of group: String) -> Int { groups[group]?.values.reduce(0) { $0 + $1.count } ?? 0 }
+
+    mutating func commit(_ entry: Entry, at key: Key) {
+        update(key) { $0.commit(entry) }
+    }
+
+    mutating func stage(_ entry: Entry, at key: Key, by producerID: Int64) {
+        transactions[producerID, default: []].insert(key)
+        update(key) { $0.pending[producerID] = entry }
+    }
+
+    /// Removes the pending offsets too, as in Kafka.
+    mutating func remove(_ key: Key) {
+        guard let slot = self[key] else { return }
+        for producerID in slot.pending.keys {
+            transactions[producerID]?.remove(key)
+            if transactions[producerID]?.isEmpty == true { transactions[producerID] = nil }
+        }
+        update(key) { $0 = Slot() }
+    }
+
+    /// - Returns: The groups that the transaction had offsets in.
+    mutating func end(_ marker: TransactionMarker) -> Set<String> {
+        let keys = transactions.removeValue(forKey: marker.producer.id) ?? []
+        for key in keys {
+            update(key) { slot in
+                let entry = slot.pending.removeValue(forKey: marker.producer.id)
+                if let entry, marker.outcome == .commit { slot.commit(entry) }
+            }
+        }
+        return Set(keys.lazy.map(\.group))
+    }
+
+    private mutating func update(_ key: Key, _ change: (inout Slot) -> Void) {
+        func isLeftEmpty(_ slot: inout Slot) -> Bool {
+            change(&slot)
+            return slot.committed == nil && slot.pending.isEmpty
+        }
+        guard
+            isLeftEmpty(
+                &groups[key.group, default: [:]][key.topic, default: [:]][
+                    key.partition,
+                    default: Slot()
+                ]
+            )
+        else { return }
+        groups[key.group]?[key.topic]?[key.partition] = nil
+        if groups[key.group]?[key.topic]?.isEmpty == true { groups[key.group]?[key.topic] = nil }
+        if groups[key.group]?.isEmpty == true { groups[key.group] = nil }
+    }
+}
+
+extension OffsetTable.Slot {
+    fileprivate mutating func commit(_ entry: OffsetTable.Entry) {
+        if entry.position >= committed?.position ?? .min { committed = entry }
+    }
+}
