@@ -127,7 +127,13 @@ struct NodeBoot {
             calls: { [weak link] in link },
             cleaner: settings.broker.cleaner,
             cleanerMetrics: CleanerMetrics(in: metrics),
-            repairMetrics: RepairMetrics(in: metrics)
+            repairMetrics: RepairMetrics(in: metrics),
+            verifier: TransactionVerifier(
+                nodeID: settings.broker.nodeID,
+                published: published,
+                loop: platform.loops[0],
+                calls: { [weak link] in link }
+            )
         )
     }
 

@@ -66,6 +66,7 @@ package struct ServerConfiguration: Sendable {
 
     // Consumer groups and producers.
     package var offsetsTopicPartitions = 50
+    package var transactionTopicPartitions = 50
     package var offsetsRetentionMilliseconds = 10_080 * 60_000
     package var offsetMetadataMaxBytes = 4096
     package var groupInitialRebalanceDelayMilliseconds = 3_000

@@ -319,6 +319,12 @@ package enum ServerSettings {
                 "Partitions of __consumer_offsets; fixed once it exists."
             ),
             Setting(
+                "transaction.state.log.num.partitions",
+                \.transactionTopicPartitions,
+                partitions,
+                "Partitions of __transaction_state; fixed once it exists."
+            ),
+            Setting(
                 "offsets.retention.minutes",
                 \.offsetsRetentionMilliseconds,
                 .duration(.minutes, 1...Int(Int32.max)),

@@ -15,6 +15,7 @@ package final class DirectoryInspection {
     package struct Defaults: Sendable {
         package var nodeID: Int32 = 1
         package var offsetsPartitions: Int32 = 1
+        package var transactionPartitions: Int32 = 1
         package var hasPeers = false
         /// For ids that have to be drawn anew.
         package var generator = SeededGenerator(seed: 0)
@@ -204,7 +205,10 @@ package final class DirectoryInspection {
                 Dictionary(uniqueKeysWithValues: ids.map { ($0, directory(of: $0)) }),
                 wal: wal,
                 nodeID: nodeID,
-                offsetsPartitions: defaults.offsetsPartitions,
+                coordinatorPartitions: [
+                    .consumerOffsets: defaults.offsetsPartitions,
+                    .transactionState: defaults.transactionPartitions,
+                ],
                 generator: &generator
             )
             defaults.generator = generator

@@ -59,7 +59,7 @@ struct MetadataContents {
         _ directories: [TopicPartition: PartitionDirectory],
         wal: WALContents,
         nodeID: Int32,
-        offsetsPartitions: Int32,
+        coordinatorPartitions: [InternalTopic: Int32],
         generator: inout SeededGenerator
     ) throws {
         firstAdoptedGroup = max(image.nextGroupID, (wal.groups.keys.max() ?? 0) &+ 1)
@@ -84,9 +84,9 @@ struct MetadataContents {
             let topicID = addTopicIfLost(name, ids: found.compactMap(\.topicID), &generator)
             var count = (found.map(\.index).max() ?? 0) + 1
             let known = Int32(image.topic(topicID)?.partitions.count ?? 0)
-            // The count decides which partition has a group's offsets.
-            if name == InternalTopic.consumerOffsets.rawValue, known == 0 {
-                count = max(count, offsetsPartitions)
+            // The count decides which partition has a group or a transactional id.
+            if let topic = InternalTopic(rawValue: name), known == 0 {
+                count = max(count, coordinatorPartitions[topic] ?? 0)
             }
             guard known < count else { continue }
             adoptedTopics.append(name)

@@ -8,6 +8,7 @@ package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
     case codec(Int)
     case control
     case transactional
+    case transactionalWithoutProducer
     case severalBatches
     case producer(epoch: Int16, sequence: Int32)
     case tooLarge(bytes: Int, limit: Int)
@@ -29,7 +30,7 @@ package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
         case .tooLarge, .decompressedTooLarge: .messageTooLarge
         case .timestamp, .logAppendTime: .invalidTimestamp
         case .truncated, .magic, .counts, .control, .severalBatches, .producer, .payload, .record,
-            .missingKey:
+            .missingKey, .transactionalWithoutProducer:
             .invalidRecord
         }
     }
@@ -55,7 +56,10 @@ package enum InvalidBatch: Error, Equatable, CustomStringConvertible {
             "\(records) records and a last offset delta of \(delta) contradict each other"
         case .codec(let codec): "unknown compression codec \(codec)"
         case .control: "control batches are the broker's to write"
-        case .transactional: "transactions are not supported; unset transactional.id"
+        case .transactional:
+            "a transactional batch needs a Produce request with a transactional id, and level 2 of"
+                + " the feature chronik.version"
+        case .transactionalWithoutProducer: "a transactional batch without a producer id"
         case .severalBatches: "a produce request carries one batch per partition"
         case .producer(let epoch, let sequence):
             "a producer id with epoch \(epoch) and sequence \(sequence)"

@@ -72,7 +72,12 @@ package struct RecordBatch: Sendable, Equatable {
     }
 
     /// The one batch a producer sent for a partition, checked but for its records.
-    package static func validated(_ bytes: ByteSlice) throws(InvalidBatch) -> RecordBatch {
+    ///
+    /// `allowsTransactional` is for a caller that verifies the batch's transaction.
+    package static func validated(
+        _ bytes: ByteSlice,
+        allowsTransactional: Bool = false
+    ) throws(InvalidBatch) -> RecordBatch {
         let batch = try framed(bytes)
         guard batch.bytes.count == bytes.count else { throw .severalBatches }
         let crc = batch.computedChecksum
@@ -89,7 +94,10 @@ package struct RecordBatch: Sendable, Equatable {
         }
         guard batch.compression != nil else { throw .codec(batch.codec) }
         guard !batch.isControl else { throw .control }
-        guard batch.isTransactional == false else { throw .transactional }
+        if batch.isTransactional {
+            guard allowsTransactional else { throw .transactional }
+            guard batch.hasProducer else { throw .transactionalWithoutProducer }
+        }
         if batch.hasProducer {
             guard batch.producerEpoch >= 0, batch.baseSequence >= 0 else {
                 throw .producer(epoch: batch.producerEpoch, sequence: batch.baseSequence)

@@ -12,6 +12,7 @@ enum DirectoryTool {
         var defaults = DirectoryInspection.Defaults()
         defaults.nodeID = Int32(configuration.nodeID)
         defaults.offsetsPartitions = Int32(configuration.offsetsTopicPartitions)
+        defaults.transactionPartitions = Int32(configuration.transactionTopicPartitions)
         defaults.hasPeers = command.hasPeers
         defaults.generator = platform.makeGenerator()
         let (path, files) = (configuration.dataDirectory, platform.files)

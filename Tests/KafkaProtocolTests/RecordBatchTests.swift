@@ -123,6 +123,9 @@ import Testing
         let transactional = BatchFixture.altered { $0.patchBigEndian(Int16(0x10), at: 21) }
         #expect(problem(transactional) == .transactional)
         #expect(problem(transactional)?.errorCode == .transactionalIdAuthorizationFailed)
+        #expect(throws: InvalidBatch.transactionalWithoutProducer) {
+            try RecordBatch.validated(transactional, allowsTransactional: true)
+        }
     }
 
     @Test func `two batches in one are refused`() {

@@ -100,6 +100,10 @@ final class ClusterLink: NodeCalls {
                 return await CleanedOffsets.serve(call.wholePayload, from: shards)
             case .replicaDamage, .readRange:
                 return await RangeService(shards: shards).serve(operation, call.wholePayload)
+            case .verifyTransaction:
+                return await shards[0].environment.verifier?.serve(call.wholePayload)
+            case .writeMarkers:
+                return await MarkerAppender(shards: shards).serve(call.wholePayload)
             case .forwardProduce:
                 let produces = self?.produces.withLock { $0 }
                 return await produces?.serve(call.wholePayload)

@@ -33,7 +33,12 @@ actor ForwardedProduces: LoopActor {
         defer { budget.add(-payload.count) }
         var isAdmitted = true
         if inLine > 0 || !gate.isOpen { isAdmitted = await admit(request, bytes: payload.count) }
-        let response = await handler.appendForwarded(request, isAdmitted: isAdmitted, on: loop)
+        let response = await handler.appendForwarded(
+            request,
+            version: ForwardedProduce.version(of: payload),
+            isAdmitted: isAdmitted,
+            on: loop
+        )
         return try? ForwardedProduce.encode(response)
     }
 

@@ -60,12 +60,16 @@ actor ProduceProxy: LoopActor {
     /// Has another node append what is asked for, within the time the request gives.
     ///
     /// What is passed to one node from one loop arrives there in its order.
-    nonisolated func pass(_ request: ProduceRequest, to node: Int32) async -> Outcome {
+    nonisolated func pass(
+        _ request: ProduceRequest,
+        version: Int16 = ForwardedProduce.version,
+        to node: Int32
+    ) async -> Outcome {
         let payload: ByteRope
         do {
-            payload = try ForwardedProduce.encode(request)
+            payload = try ForwardedProduce.encode(request, version: version)
         } catch {
-            return .failed(.unknownServerError, "\(error)")
+            return .failed(.invalidRequest, "\(error)")
         }
         guard payload.count <= limits.callBytes else {
             return .failed(
@@ -221,21 +225,32 @@ private final class Lane {
 /// A produce on the wire between nodes: the version of Kafka's messages, i16, and the request; the
 /// same for its answer.
 enum ForwardedProduce {
-    /// The newest that release 0.1.0 reads; later ones name topics by id.
+    /// The newest that release 0.1.0 reads.
     static let version: Int16 = 11
+    /// For transactions, and so from feature level 2 on; later versions name topics by id.
+    static let newestVersion = ProducedTransaction.implicitAddVersion
 
-    static func encode(_ request: ProduceRequest) throws(EncodingProblem) -> ByteRope {
-        try encode(message: request)
+    static func encode(
+        _ request: ProduceRequest,
+        version: Int16 = ForwardedProduce.version
+    ) throws(EncodingProblem) -> ByteRope {
+        try encode(message: request, version: version)
     }
 
+    /// The version of a request that ``decodeRequest(_:)`` has accepted.
+    static func version(of request: ByteSlice) -> Int16 { request.loadBigEndian(at: 0) }
+
     static func encode(_ answer: ProduceResponse) throws(EncodingProblem) -> ByteSlice {
-        guard let whole = try encode(message: answer).joined() else {
+        guard let whole = try encode(message: answer, version: version).joined() else {
             preconditionFailure("an answer to a produce in a file")
         }
         return whole
     }
 
-    private static func encode(message: some KafkaMessage) throws(EncodingProblem) -> ByteRope {
+    private static func encode(
+        message: some KafkaMessage,
+        version: Int16
+    ) throws(EncodingProblem) -> ByteRope {
         var writer = ByteWriter(capacity: 256)
         writer.write(version)
         try message.encode(into: &writer, version: version)
@@ -253,7 +268,7 @@ enum ForwardedProduce {
     private static func decode<M: KafkaMessage>(_ bytes: ByteSlice) throws(MalformedBytes) -> M {
         var reader = ByteReader(bytes)
         let version: Int16 = try reader.read()
-        guard (ProduceHandler.versions.lowerBound...Self.version).contains(version) else {
+        guard (ProduceHandler.versions.lowerBound...newestVersion).contains(version) else {
             throw .unsupportedVersion(version)
         }
         return try M(from: &reader, version: version)

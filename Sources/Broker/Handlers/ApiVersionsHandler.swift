@@ -26,20 +26,41 @@ struct ApiVersionsHandler: RequestHandler {
             // (KAFKA-18659); it asks for none below 3 all the same.
             Self.entry(api, api == .produce ? 0...versions.upperBound : versions)
         }
-        var supported = ApiVersionsResponse.SupportedFeatureKey()
-        supported.name = FeatureLevel.featureName
-        supported.minVersion = FeatureLevel.initial.rawValue
-        supported.maxVersion = supportedLevel.rawValue
-        response.supportedFeatures = [supported]
         let level = published.read { $0.featureLevel }
-        var finalized = ApiVersionsResponse.FinalizedFeatureKey()
-        finalized.name = FeatureLevel.featureName
-        finalized.minVersionLevel = level.rawValue
-        finalized.maxVersionLevel = level.rawValue
-        response.finalizedFeatures = [finalized]
+        response.supportedFeatures = supportedFeatures(version: context.apiVersion)
+        response.finalizedFeatures = Self.finalizedFeatures(at: level)
         // The level only rises, so it orders the answers of all nodes.
         response.finalizedFeaturesEpoch = Int64(level.rawValue - FeatureLevel.initial.rawValue)
         return response
+    }
+
+    private func supportedFeatures(version: Int16) -> [ApiVersionsResponse.SupportedFeatureKey] {
+        var ranges = [
+            (FeatureLevel.featureName, FeatureLevel.initial.rawValue, supportedLevel.rawValue)
+        ]
+        // Before version 4, clients fail on a range that begins at 0 (KAFKA-17011).
+        if version >= 4 {
+            ranges += KafkaFeature.allCases.map { ($0.rawValue, 0, $0.version(at: supportedLevel)) }
+        }
+        return ranges.filter { $0.2 > 0 }.map { name, lowest, highest in
+            var feature = ApiVersionsResponse.SupportedFeatureKey()
+            (feature.name, feature.minVersion, feature.maxVersion) = (name, lowest, highest)
+            return feature
+        }
+    }
+
+    private static func finalizedFeatures(
+        at level: FeatureLevel
+    ) -> [ApiVersionsResponse.FinalizedFeatureKey] {
+        var versions = [(FeatureLevel.featureName, level.rawValue)]
+        versions += KafkaFeature.allCases.map { ($0.rawValue, $0.version(at: level)) }
+        return versions.filter { $0.1 > 0 }.map { name, version in
+            var feature = ApiVersionsResponse.FinalizedFeatureKey()
+            (feature.name, feature.minVersionLevel, feature.maxVersionLevel) = (
+                name, version, version
+            )
+            return feature
+        }
     }
 
     /// ASCII letters and digits, with dots and hyphens inside.

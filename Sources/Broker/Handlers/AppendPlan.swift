@@ -42,6 +42,8 @@ final class AppendPlan: @unchecked Sendable {
     private let isAdmitted: Bool
     private let loop: EventLoop
     private var targets: [Target] = []
+    /// `nil` without a transactional id, and below the feature level that has transactions.
+    private var transaction: ProducedTransaction?
     private var unanswered = 0
     private var done: ((AppendPlan) -> Void)?
 
@@ -67,6 +69,9 @@ final class AppendPlan: @unchecked Sendable {
     func prepare(_ broker: BrokerServices, passing proxy: ProduceProxy?) {
         let bytes = targets.indices.reduce(0) { $0 + (part($1).records?.count ?? 0) }
         if version >= Self.topicIDVersion { nameTopics(broker.image) }
+        if let id = request.transactionalId, broker.image.featureLevel >= .level2 {
+            transaction = ProducedTransaction(id: id, version: version)
+        }
         for index in targets.indices {
             let topic = request.topicData[targets[index].topic]
             let (name, part) = (topic.name, part(index))
@@ -102,13 +107,21 @@ final class AppendPlan: @unchecked Sendable {
                 var records = part.records?.joined() ?? ByteSlice()
                 // As long as it is in memory it keeps the whole request there.
                 if records.count < bytes / 4 { records = records.copied() }
-                let batch = try RecordBatch.validated(records)
+                let batch = try RecordBatch.validated(
+                    records,
+                    allowsTransactional: transaction != nil
+                )
+                if batch.isTransactional, let refusal = transaction?.refusal(of: batch) {
+                    targets[index].result = refusal
+                    continue
+                }
                 targets[index].item = AppendItem(
                     partition: id,
                     groupID: group.id,
                     batch: batch,
                     firstNewProducerID: group.firstNewProducerID,
-                    isAdmitted: isAdmitted
+                    isAdmitted: isAdmitted,
+                    transaction: batch.isTransactional ? transaction?.context : nil
                 )
                 targets[index].place = .loop(
                     Placement.loop(of: group.id, of: broker.shards.count)
@@ -170,9 +183,10 @@ final class AppendPlan: @unchecked Sendable {
         let ways = makeWays(proxy)
         self.done = done
         unanswered = ways.count + 1
+        let verification = transaction == nil ? nil : Self.sharedVerification(among: ways)
         for (way, end) in ways.enumerated() {
             switch end.place {
-            case .loop(let index): append(way, to: broker.shards[index])
+            case .loop(let index): append(way, to: broker.shards[index], sharing: verification)
             case .node(let node):
                 guard let proxy else { preconditionFailure("a batch for node \(node), no proxy") }
                 pass(way, to: node, proxy)
@@ -181,21 +195,40 @@ final class AppendPlan: @unchecked Sendable {
         answered()
     }
 
-    private func append(_ way: Int, to shard: PartitionShard) {
+    private static func sharedVerification(among ways: [Way]) -> SharedVerification? {
+        let shards = ways.count { if case .loop = $0.place { true } else { false } }
+        return shards > 1 ? SharedVerification(shards: shards) : nil
+    }
+
+    private func append(
+        _ way: Int,
+        to shard: PartitionShard,
+        sharing verification: SharedVerification?
+    ) {
         let items = targets.compactMap { $0.way == way ? $0.item : nil }
         let acks = request.acks
         let point: AppendPoint = acks == -1 ? .committed : .written
         let timeout = request.effectiveTimeoutMs
         if shard.loop === loop {
             shard.onLoop { shard in
-                shard.append(items, until: point, timeoutMilliseconds: timeout) {
+                shard.append(
+                    items,
+                    until: point,
+                    timeoutMilliseconds: timeout,
+                    sharing: verification
+                ) {
                     self.settle(way, $0)
                 }
             }
         } else {
             shard.loop.execute { [self] in
                 shard.onLoop { shard in
-                    shard.append(items, until: point, timeoutMilliseconds: timeout) { results in
+                    shard.append(
+                        items,
+                        until: point,
+                        timeoutMilliseconds: timeout,
+                        sharing: verification
+                    ) { results in
                         self.loop.execute { self.settle(way, results) }
                     }
                 }
@@ -205,14 +238,20 @@ final class AppendPlan: @unchecked Sendable {
 
     private func pass(_ way: Int, to node: Int32, _ proxy: ProduceProxy) {
         let passed = passed(way)
+        // The version tells the leader how to verify, and which errors the client knows.
+        let version =
+            transaction == nil
+            ? ForwardedProduce.version : min(version, ForwardedProduce.newestVersion)
         Task.immediate(executorPreference: loop) {
-            self.settle(way, Self.results(await proxy.pass(passed, to: node), passed))
+            let outcome = await proxy.pass(passed, version: version, to: node)
+            self.settle(way, Self.results(outcome, passed))
         }
     }
 
     /// The part of the request that goes to another node.
     private func passed(_ way: Int) -> ProduceRequest {
         var passed = ProduceRequest()
+        passed.transactionalId = transaction?.context.id
         passed.acks = request.acks
         // An answer may be lost without anybody noticing, and would be waited for.
         passed.timeoutMs = min(request.effectiveTimeoutMs, 60_000)
@@ -237,6 +276,7 @@ final class AppendPlan: @unchecked Sendable {
         var next = 0
         for index in targets.indices where goes(index, way) {
             targets[index].result = results[next]
+            if let transaction { targets[index].result = transaction.translated(results[next]) }
             next += 1
         }
         precondition(next == results.count, "\(results.count) results for \(next) batches")
@@ -345,7 +385,7 @@ extension AppendPlan {
 extension AppendResult {
     fileprivate init(_ answer: ProduceResponse.PartitionProduceResponse) {
         self.init(
-            error: ErrorCode(rawValue: answer.errorCode) ?? .unknownServerError,
+            error: ErrorCode(rawValue: answer.errorCode) ?? .requestTimedOut,
             message: answer.errorMessage
         )
         baseOffset = answer.baseOffset

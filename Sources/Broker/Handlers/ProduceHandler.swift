@@ -46,13 +46,14 @@ struct ProduceHandler: CallbackHandler {
     /// `loop` is the one it is called on.
     func appendForwarded(
         _ request: ProduceRequest,
+        version: Int16,
         isAdmitted: Bool,
         on loop: EventLoop
     ) async -> ProduceResponse {
         await withUnsafeContinuation { continuation in
             let plan = AppendPlan(
                 request,
-                version: ForwardedProduce.version,
+                version: version,
                 isAdmitted: isAdmitted,
                 on: loop
             )

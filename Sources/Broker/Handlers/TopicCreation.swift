@@ -10,8 +10,8 @@ struct TopicCreation {
     /// Makes a topic that somebody needs and nobody has described.
     func createOnDemand(_ name: String) async throws(MetadataProblem) {
         var topic = MetadataController.NewTopic(name: name)
-        if name == InternalTopic.consumerOffsets.rawValue {
-            topic.partitions = broker.settings.offsetsPartitions
+        if let partitions = coordinatorPartitions(of: name) {
+            topic.partitions = partitions
             topic.configs = [
                 ("retention.bytes", "-1"), ("retention.ms", "-1"),
                 // What a snapshot stands for goes by whole segments.
@@ -19,6 +19,15 @@ struct TopicCreation {
             ]
         }
         _ = try await create(topic)
+    }
+
+    /// `nil` for a topic that is no coordinator's log.
+    private func coordinatorPartitions(of name: String) -> Int32? {
+        switch InternalTopic(rawValue: name) {
+        case .consumerOffsets: broker.settings.offsetsPartitions
+        case .transactionState: broker.settings.transactionPartitions
+        case .clusterMetadata, nil: nil
+        }
     }
 
     /// The topic that was made; with `validateOnly`, what would have been.

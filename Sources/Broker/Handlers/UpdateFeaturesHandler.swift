@@ -26,7 +26,7 @@ struct UpdateFeaturesHandler: RequestHandler {
         do throws(MetadataProblem) {
             let image = try await broker.metadata.linearizableImage()
             var wanted = image.featureLevel
-            for update in updates { wanted = try Self.level(of: update, in: image) }
+            for update in updates { wanted = max(wanted, try Self.level(of: update, in: image)) }
             if !request.validateOnly {
                 try await wait(for: wanted, request.timeoutMs, on: context.client.loop)
             }
@@ -58,12 +58,26 @@ struct UpdateFeaturesHandler: RequestHandler {
         guard upgradeTypes.contains(update.upgradeType) else {
             throw invalid("upgrade type \(update.upgradeType) is unknown")
         }
-        guard update.feature == FeatureLevel.featureName else {
-            throw invalid("the only feature is '\(FeatureLevel.featureName)'")
+        var asked = FeatureLevel(rawValue: update.maxVersionLevel)
+        if let feature = KafkaFeature(rawValue: update.feature) {
+            if update.maxVersionLevel == feature.version(at: image.featureLevel) {
+                return image.featureLevel
+            }
+            let version = feature.version(at: feature.requiredLevel)
+            guard update.maxVersionLevel == version else {
+                throw invalid(
+                    "it is \(version) from level \(feature.requiredLevel) of"
+                        + " '\(FeatureLevel.featureName)' on, and 0 before"
+                )
+            }
+            asked = feature.requiredLevel
+        } else if update.feature != FeatureLevel.featureName {
+            let names = [FeatureLevel.featureName] + KafkaFeature.allCases.map(\.rawValue)
+            throw invalid("the features are \(names.joined(separator: ", "))")
         }
-        guard let level = FeatureLevel(rawValue: update.maxVersionLevel),
-            level >= image.featureLevel
-        else { throw invalid("level \(image.featureLevel) is finalized and cannot be lowered") }
+        guard let level = asked, level >= image.featureLevel else {
+            throw invalid("level \(image.featureLevel) is finalized and cannot be lowered")
+        }
         if level == image.featureLevel { return level }
         if let node = image.brokers.first(where: { $0.registration.supportedLevel < level }) {
             throw invalid(

@@ -29,6 +29,10 @@ enum NodeOperation: UInt8, Sendable {
     /// Batches for a repair: a ``RangeRequest``, answered by a ``RangeResponse``. Since feature
     /// level 2.
     case readRange = 14
+    /// Whether partitions are in a transaction: ``VerificationRequest``s. Since feature level 2.
+    case verifyTransaction = 15
+    /// Append transaction markers: ``MarkerRequest``s. Since feature level 2.
+    case writeMarkers = 16
 }
 
 /// Asks other nodes of the cluster.

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import Compression
 import KafkaProtocol
+import LogStorage
 import Platform
 
 /// Checks the records of produced batches, and hands them on in the order they came per partition.
@@ -19,6 +20,8 @@ final class BatchIntake: @unchecked Sendable {
         let point: AppendPoint
         let wait: ProduceWait
         let slot: Int
+        /// The producer's stamp under which the coordinator confirmed the batch's transaction.
+        var verifiedStamp: ProducerTable.TransactionStamp?
     }
 
     /// How many batches of one request may be decompressed on the loop.

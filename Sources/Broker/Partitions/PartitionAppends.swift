@@ -15,6 +15,10 @@ struct AppendItem: Sendable {
     var firstNewProducerID: Int64 = 0
     /// ``ProduceGate`` found space for it, so it is appended even if the WAL is at its limit by now.
     var isAdmitted = false
+    /// With it, the batch opens a transaction only after ``VerificationQueue`` has verified it.
+    var transaction: TransactionContext?
+    /// Whether a marker has the epoch after its transaction's (KIP-890).
+    var bumpsEpoch = false
 }
 
 extension PartitionShard {
@@ -34,10 +38,12 @@ extension PartitionShard {
     /// Appends batches in their order, and calls `done` once all are where `point` says.
     ///
     /// `done` is called on this loop, and before this returns if there is nothing to wait for.
+    /// Other batches may overtake one that waits for its transaction's verification.
     func append(
         _ items: [AppendItem],
         until point: AppendPoint,
         timeoutMilliseconds: Int32,
+        sharing verification: SharedVerification? = nil,
         done: @escaping @Sendable ([AppendResult]) -> Void
     ) {
         let timeout = Int64.milliseconds(Int64(max(0, timeoutMilliseconds)))
@@ -46,20 +52,34 @@ extension PartitionShard {
             deadline: loop.clock.monotonicNanoseconds + timeout
         )
         var inlineBatches = BatchIntake.inlineBatchesPerRequest
+        var unverified: [VerificationQueue.Backlog] = []
         for (slot, item) in items.enumerated() {
             guard let partition = partition(item.partition, of: item.groupID) else {
                 wait.settle(slot, AppendResult(error: .notLeaderOrFollower))
                 continue
             }
             let entry = BatchIntake.Entry(item: item, point: point, wait: wait, slot: slot)
-            // The broker's own batches need no check, nor do those that a follower refuses.
-            let checked =
-                partition.isInternal || partition.leaderEpoch == nil
-                ? .success(item.batch)
-                : intake.check(entry, for: partition, inlineBatches: &inlineBatches)
-            if let checked { append(entry, checked: checked, to: partition) }
+            if let transaction = item.transaction,
+                verifications.holds(entry, of: transaction, for: partition, unverified: &unverified)
+            {
+                continue
+            }
+            submit(entry, to: partition, &inlineBatches)
+        }
+        if verification != nil || !unverified.isEmpty {
+            verifications.verify(unverified, sharing: verification)
         }
         wait.whenDone { done(self.resultsWithLeaders($0, items)) }
+    }
+
+    /// Has a batch's records checked, and then appends it.
+    func submit(_ entry: BatchIntake.Entry, to partition: Partition, _ inlineBatches: inout Int) {
+        // The broker's own batches need no check, nor do those that a follower refuses.
+        let checked =
+            partition.isInternal || partition.leaderEpoch == nil || entry.item.batch.isControl
+            ? .success(entry.item.batch)
+            : intake.check(entry, for: partition, inlineBatches: &inlineBatches)
+        if let checked { append(entry, checked: checked, to: partition) }
     }
 
     /// Appends a batch whose records were checked, or reports why not.
@@ -85,6 +105,12 @@ extension PartitionShard {
         if partition.leaderEpoch != nil, let problem = refusal(of: entry.item, by: partition) {
             return refuseForNow(problem)
         }
+        // A marker may have overtaken the batch while it was at the codec worker.
+        if entry.item.transaction != nil, partition.leaderEpoch != nil,
+            !entry.isVerified(in: partition)
+        {
+            return refuseForNow(AppendProblem(.coordinatorNotAvailable))
+        }
         let growth = batch.bytes.count - entry.item.batch.bytes.count
         if growth > 0 {
             guard !environment.budget.isOverLimit else { return refuseForNow(Self.memoryFull) }
@@ -93,6 +119,7 @@ extension PartitionShard {
         partition.append(
             batch,
             firstNewProducerID: entry.item.firstNewProducerID,
+            bumpsEpoch: entry.item.transaction?.addsPartition ?? entry.item.bumpsEpoch,
             until: entry.point,
             to: entry.wait,
             slot: entry.slot
@@ -118,7 +145,8 @@ extension PartitionShard {
     private func refusal(of item: AppendItem, by partition: Partition) -> AppendProblem? {
         var kind: WriteKind = partition.replica.writeKind == .metadata ? .metadata : .internalRecord
         var pressure = environment.wal.pressure
-        if !partition.isInternal {
+        // Markers are small, and consumers wait for them: they count as the broker's own records.
+        if !partition.isInternal, !item.batch.isControl {
             kind = .produce
             pressure = max(pressure, partition.replica.flushPressure)
             if flusher.isDiskFull { pressure = max(pressure, .segmentDiskFull) }

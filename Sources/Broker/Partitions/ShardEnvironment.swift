@@ -53,6 +53,8 @@ struct ShardEnvironment: Sendable {
     var cleaner = CleanerSettings()
     var cleanerMetrics = CleanerMetrics(in: MetricsRegistry())
     var repairMetrics = RepairMetrics()
+    /// Without one, no transaction can begin.
+    var verifier: TransactionVerifier?
 
     var coldReader: Worker { coldReaders[0] }
 

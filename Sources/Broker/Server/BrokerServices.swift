@@ -194,6 +194,7 @@ package struct BrokerSettings: Sendable {
     var defaultReplicationFactor: Int16 = 1
     package var maxPartitions = 100_000
     package var offsetsPartitions: Int32 = 50
+    package var transactionPartitions: Int32 = 50
     package var memoryBytes = 1 << 30
     /// Memory for the small entries that a start finds in the log; `nil` for half of all there is.
     package var recoveryBytes: Int?

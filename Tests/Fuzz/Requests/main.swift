@@ -3,10 +3,13 @@ import KafkaMessages
 
 require(RequestType.all.map(\.key) == APIKey.allCases, "the APIs are \(APIKey.allCases)")
 
-// A stream and how it is cut into reads; or a message's number, its version and its bytes.
+// A stream and how it is cut into reads; or a message's number, its version and its bytes; or a
+// node call about transactions.
 FuzzProgram.run(seeds: RequestSeeds.all) { bytes in
     var input = FuzzInput(bytes)
-    switch input.byte() & 1 {
+    let kind = input.byte()
+    guard kind != TransactionCalls.kind else { return TransactionCalls.check(input.rest()) }
+    switch kind & 1 {
     case 0:
         let pieces = input.byte()
         ClientStream.check(input.rest(), pieces: pieces)

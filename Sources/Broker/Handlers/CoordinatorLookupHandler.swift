@@ -1,0 +1,113 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// FindCoordinator: creates `__consumer_offsets` or `__transaction_state` when it is first needed.
+struct CoordinatorLookupHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...6
+
+    private enum KeyType: Int8 {
+        case group, transaction, share
+    }
+
+    let broker: BrokerServices
+
+    func handle(
+        _ request: FindCoordinatorRequest,
+        _ context: RequestContext
+    ) async -> FindCoordinatorResponse? {
+        var response = FindCoordinatorResponse()
+        let topic = await topic(keyType: request.keyType, version: context.apiVersion)
+        if context.apiVersion >= 4 {
+            response.coordinators = request.coordinatorKeys.distinct(by: \.self).map { key in
+                var entry = FindCoordinatorResponse.Coordinator()
+                entry.key = key
+                switch place(of: key, topic) {
+                case .success(let place):
+                    (entry.nodeId, entry.host, entry.port) = (place.id, place.host, place.port)
+                case .failure(let problem):
+                    entry.errorCode = problem.code.rawValue
+                    entry.errorMessage = problem.message
+                    (entry.nodeId, entry.port) = (-1, -1)
+                }
+                return entry
+            }
+            return response
+        }
+        switch place(of: request.key, topic) {
+        case .success(let place):
+            (response.nodeId, response.host, response.port) = (place.id, place.host, place.port)
+        case .failure(let problem):
+            response.errorCode = problem.code.rawValue
+            response.errorMessage = problem.message
+            (response.nodeId, response.port) = (-1, -1)
+        }
+        return response
+    }
+
+    private struct Place {
+        let id: Int32
+        let host: String
+        let port: Int32
+    }
+
+    private func place(
+        of key: String,
+        _ topic: Result<InternalTopic, MetadataProblem>
+    ) -> Result<Place, MetadataProblem> {
+        let coordinator: Int32?
+        switch topic {
+        case .failure(let problem): return .failure(problem)
+        case .success(.transactionState):
+            coordinator = broker.shards[0].environment.verifier?.coordinator(of: key)
+        case .success: coordinator = broker.groups.coordinator(of: key)
+        }
+        guard let id = coordinator else {
+            return .failure(.init(.coordinatorNotAvailable, "the coordinator is being elected"))
+        }
+        if id == broker.nodeID {
+            let (host, port) = (broker.advertised.host, Int32(broker.advertised.port))
+            return .success(Place(id: id, host: host, port: port))
+        }
+        guard let other = broker.image.broker(id) else {
+            return .failure(.init(.coordinatorNotAvailable, "the coordinator is not known"))
+        }
+        return .success(Place(id: id, host: other.host, port: Int32(other.port)))
+    }
+
+    /// The topic whose leaders coordinate keys of this type, once it exists.
+    private func topic(
+        keyType: Int8,
+        version: Int16
+    ) async -> Result<InternalTopic, MetadataProblem> {
+        let topic: InternalTopic
+        switch KeyType(rawValue: keyType) {
+        case .group: topic = .consumerOffsets
+        case .transaction where broker.image.featureLevel >= .level2: topic = .transactionState
+        case .transaction:
+            // Of all refusals the one that librdkafka does not take for a reason to ask again.
+            return .failure(
+                .init(
+                    .clusterAuthorizationFailed,
+                    "transactions need level 2 of the feature \(FeatureLevel.featureName); upgrade"
+                        + " every node, and raise feature.level.max where it is set"
+                )
+            )
+        case .share where version >= 6:
+            return .failure(.init(.clusterAuthorizationFailed, "this broker has no share groups"))
+        case .share, nil:
+            return .failure(.init(.invalidRequest, "version \(version) has no key type \(keyType)"))
+        }
+        if broker.image.topic(topic.rawValue) != nil { return .success(topic) }
+        do {
+            try await TopicCreation(broker: broker).createOnDemand(topic.rawValue)
+            return .success(topic)
+        } catch {
+            let message =
+                error.code == .topicAlreadyExists ? "the coordinators are loading" : error.message
+            return .failure(.init(.coordinatorNotAvailable, message))
+        }
+    }
+}

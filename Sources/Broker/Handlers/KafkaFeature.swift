@@ -1,0 +1,21 @@
+import ClusterMetadata
+
+/// Kafka's own features, by which its clients and tools choose a protocol.
+///
+/// They are not stored: each follows from the cluster's ``FeatureLevel``.
+enum KafkaFeature: String, CaseIterable {
+    case group = "group.version"
+    case transaction = "transaction.version"
+
+    /// The feature level from which the feature is on.
+    var requiredLevel: FeatureLevel { .level2 }
+
+    /// 0 where the feature is off.
+    func version(at level: FeatureLevel) -> Int16 {
+        guard level >= requiredLevel else { return 0 }
+        return switch self {
+        case .group: 1
+        case .transaction: 2
+        }
+    }
+}

@@ -1,0 +1,105 @@
+import Bytes
+import KafkaProtocol
+import Platform
+import RaftRuntime
+
+/// Sends requests to other nodes in their order, several per node call when many are under way.
+///
+/// A request leaves at once while its node has fewer than ``maxCallsPerNode`` calls in flight. So a
+/// partition that cannot commit delays others only under load, and the node's limit of calls that
+/// it serves at once is never reached.
+actor CallBatcher<Request: PartitionsRequest>: LoopActor {
+    static var maxCallsPerNode: Int { 32 }
+
+    private struct Waiting: Sendable {
+        let request: Request
+        let caller: UnsafeContinuation<[ErrorCode], Never>
+    }
+
+    private struct Peer {
+        var callsInFlight = 0
+        var waiting: ArraySlice<Waiting> = []
+    }
+
+    nonisolated let loop: EventLoop
+    private let calls: @Sendable () -> (any NodeCalls)?
+    private let timeout: Int64
+    private let failure: ErrorCode
+    private var peers: [Int32: Peer] = [:]
+
+    /// A request gets `failure` if its call has no response within `timeout` nanoseconds.
+    init(
+        loop: EventLoop,
+        timeout: Int64,
+        failure: ErrorCode,
+        calls: @escaping @Sendable () -> (any NodeCalls)?
+    ) {
+        self.loop = loop
+        self.timeout = timeout
+        self.failure = failure
+        self.calls = calls
+    }
+
+    /// One code per partition of the request.
+    func send(_ request: Request, to node: Int32) async -> [ErrorCode] {
+        var errors: [ErrorCode] = []
+        while errors.count < request.partitions.count {
+            var part = request
+            part.partitions = Array(
+                request.partitions[errors.count...].prefix(PartitionsCall.maxPartitions)
+            )
+            errors += await enqueue(part, for: node)
+        }
+        return errors
+    }
+
+    private func enqueue(_ request: Request, for node: Int32) async -> [ErrorCode] {
+        await withUnsafeContinuation { caller in
+            peers[node, default: Peer()].waiting.append(Waiting(request: request, caller: caller))
+            startCall(to: node)
+        }
+    }
+
+    private func startCall(to node: Int32) {
+        guard let batch = takeBatch(for: node) else { return }
+        Task.immediate(executorPreference: loop) {
+            var errors = await self.call(node, batch.map(\.request))[...]
+            self.peers[node]?.callsInFlight -= 1
+            for waiting in batch {
+                let count = waiting.request.partitions.count
+                waiting.caller.resume(returning: Array(errors.prefix(count)))
+                errors = errors.dropFirst(count)
+            }
+            // Not from this task: calls that fail at once would nest as deep as the queue is long.
+            self.loop.execute { self.onLoop { $0.startCall(to: node) } }
+        }
+    }
+
+    private func takeBatch(for node: Int32) -> [Waiting]? {
+        guard var peer = peers.removeValue(forKey: node) else { return nil }
+        defer { peers[node] = peer }
+        guard peer.callsInFlight < Self.maxCallsPerNode else { return nil }
+        var batch: [Waiting] = []
+        var partitions = 0
+        while batch.count < PartitionsCall.maxRequests, partitions < PartitionsCall.maxPartitions,
+            let next = peer.waiting.popFirst()
+        {
+            batch.append(next)
+            partitions += next.request.partitions.count
+        }
+        if peer.waiting.isEmpty { peer.waiting = [] }
+        guard !batch.isEmpty else { return nil }
+        peer.callsInFlight += 1
+        return batch
+    }
+
+    private func call(_ node: Int32, _ requests: [Request]) async -> [ErrorCode] {
+        let count = requests.reduce(0) { $0 + $1.partitions.count }
+        let payload = PartitionsCall.encode(requests)
+        guard let calls = calls(), calls.heard[node] != nil,
+            let response = try? await calls.call(node, Request.operation, payload, within: timeout),
+            let errors = PartitionsCall.errors(in: response, count: count)
+        else { return Array(repeating: failure, count: count) }
+        return errors
+    }
+}

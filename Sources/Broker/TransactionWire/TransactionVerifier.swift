@@ -1,0 +1,141 @@
+import Bytes
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+import Synchronization
+
+/// The transaction that a batch belongs to, as its request names it.
+struct TransactionContext: Sendable, Equatable {
+    /// The transactional id.
+    let id: String
+    /// Whether the request adds its partitions to the transaction (KIP-890), or the client has.
+    let addsPartition: Bool
+}
+
+/// The transaction coordinators of this node.
+protocol LocalTransactionCoordinator: AnyObject, Sendable {
+    /// The node that coordinates a transactional id; `nil` while there is none.
+    func coordinator(of key: String) -> Int32?
+
+    /// `.none` for each partition that is in the ongoing transaction at some time during the call.
+    func verify(
+        id: String,
+        producer: ProducerIdentity,
+        partitions: [TopicPartition],
+        adds: Bool
+    ) async -> [TopicPartition: ErrorCode]
+}
+
+/// Asks a transaction's coordinator, on this node or another, whether partitions belong to it.
+final class TransactionVerifier: Sendable {
+    static let callTimeout = Int64.seconds(5)
+    /// How long an implicit add waits for the previous transaction to complete.
+    static let retryTimeout = Int64.milliseconds(100)
+    private static let backoffLimits = Int64.milliseconds(1)...Int64.milliseconds(20)
+
+    /// Weak, because the coordinators own the shards, which own this.
+    private struct Connection {
+        weak var coordinator: (any LocalTransactionCoordinator)?
+    }
+
+    private let nodeID: Int32
+    private let published: PublishedImage
+    private let batcher: CallBatcher<VerificationRequest>
+    private let connection = Mutex(Connection())
+
+    init(
+        nodeID: Int32,
+        published: PublishedImage,
+        loop: EventLoop,
+        calls: @escaping @Sendable () -> (any NodeCalls)?
+    ) {
+        self.nodeID = nodeID
+        self.published = published
+        batcher = CallBatcher(
+            loop: loop,
+            timeout: Self.callTimeout,
+            failure: .coordinatorNotAvailable,
+            calls: calls
+        )
+    }
+
+    /// Until this is called, no coordinator is available.
+    func connect(_ coordinator: any LocalTransactionCoordinator) {
+        connection.withLock { $0.coordinator = coordinator }
+    }
+
+    private var local: (any LocalTransactionCoordinator)? { connection.withLock { $0.coordinator } }
+
+    /// The node that coordinates a transactional id; `nil` while there is none.
+    func coordinator(of id: String) -> Int32? { local?.coordinator(of: id) }
+
+    /// One code per partition; everything that a retry may resolve is `coordinatorNotAvailable` or
+    /// `concurrentTransactions`.
+    func verify(_ request: VerificationRequest, on loop: EventLoop) async -> [ErrorCode] {
+        let deadline = loop.clock.monotonicNanoseconds + Self.retryTimeout
+        var backoff = Self.backoffLimits.lowerBound
+        while true {
+            let errors = await attempt(request)
+            // Without an add, waiting would only move a late batch into the next transaction.
+            guard request.transaction.addsPartition, errors.contains(.concurrentTransactions),
+                loop.clock.monotonicNanoseconds < deadline
+            else { return errors.map(Self.appendError) }
+            await loop.sleep(nanoseconds: backoff)
+            backoff = min(2 * backoff, Self.backoffLimits.upperBound)
+        }
+    }
+
+    private func attempt(_ request: VerificationRequest) async -> [ErrorCode] {
+        guard let node = coordinator(of: request.transaction.id), node != nodeID else {
+            return await verifyHere(request)
+        }
+        return await batcher.send(request, to: node)
+    }
+
+    private func verifyHere(_ request: VerificationRequest) async -> [ErrorCode] {
+        // Markers go where this node's image says, so it must know the very groups that will have
+        // the transaction's records, and not those of an earlier topic of the same name.
+        let knowsGroups = published.read { image in
+            request.partitions.allSatisfy {
+                image.group(of: $0.id.topic, $0.id.partition)?.id == $0.groupID
+            }
+        }
+        guard knowsGroups, let local else {
+            return request.partitions.map { _ in .coordinatorNotAvailable }
+        }
+        let errors = await local.verify(
+            id: request.transaction.id,
+            producer: request.producer,
+            partitions: request.partitions.map(\.id),
+            adds: request.transaction.addsPartition
+        )
+        return request.partitions.map { errors[$0.id] ?? .coordinatorNotAvailable }
+    }
+
+    private static func appendError(_ error: ErrorCode) -> ErrorCode {
+        switch error {
+        // PRODUCER_FENCED is fatal to clients; after this one they can abort and go on.
+        case .producerFenced: .invalidProducerEpoch
+        case .notCoordinator, .coordinatorLoadInProgress, .requestTimedOut, .kafkaStorageError,
+            .operationNotAttempted, .unknownServerError:
+            .coordinatorNotAvailable
+        default: error
+        }
+    }
+
+    /// The response to another node's ``VerificationRequest``s; `nil` if they are malformed.
+    func serve(_ payload: ByteSlice) async -> ByteSlice? {
+        guard let requests = try? PartitionsCall.decode(VerificationRequest.self, from: payload)
+        else { return nil }
+        var errors = requests.map { _ in [ErrorCode]() }
+        await withTaskGroup(of: (Int, [ErrorCode]).self) { group in
+            for (index, request) in requests.enumerated() {
+                group.addTask(executorPreference: batcher.loop) {
+                    (index, await self.verifyHere(request))
+                }
+            }
+            for await (index, found) in group { errors[index] = found }
+        }
+        return PartitionsCall.encode(errors: errors.flatMap { $0 })
+    }
+}

@@ -1,0 +1,201 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+import WriteAheadLog
+
+@testable import Broker
+
+/// Markers from node 1 to the leaders of partitions, and from an operator.
+@Suite struct MarkerWriterTests {
+    private typealias World = ScriptedCoordinator
+    private static let written = ErrorCode.none
+
+    @Test func `a marker reaches every leader, whatever the topic asks of records`() throws {
+        let world = try World(on: [[1, 2, 3], [2, 3], [3, 1, 2], [2]]) {
+            $0.broker.brokerConfigs = ["compression.type": "gzip"]
+        }
+        let leaders: [Int32] = [1, 2, 3, 2]
+        for (index, node) in leaders.enumerated() {
+            let request = World.request(partitions: [Int32(index)])
+            #expect(try world.produce(request, node: node) == [.appended(0)])
+        }
+        #expect(try world.write(to: [0, 1, 2, 3, 3]).allSatisfy { $0 == Self.written })
+        for (index, node) in leaders.enumerated() {
+            #expect(try world.offsets(of: Int32(index), node: node) == [2, 2])
+        }
+    }
+
+    // KAFKA-19999
+    @Test(arguments: [false, true])
+    func `a marker sent again succeeds, also after a failover`(bumpsEpoch: Bool) throws {
+        let world = try World()
+        #expect(try world.produce(World.request()) == [.appended(0)])
+        let epoch: Int16 = bumpsEpoch ? 1 : 0
+        for _ in 0..<2 {
+            #expect(
+                try world.write(World.marker(epoch: epoch), bumpsEpoch: bumpsEpoch) == [
+                    Self.written
+                ]
+            )
+        }
+        world.cluster.machine(2).kill()
+        let resumed = World.marker(epoch: epoch, coordinatorEpoch: 2)
+        #expect(try world.write(resumed, bumpsEpoch: bumpsEpoch) == [.requestTimedOut])
+        try world.cluster.eventually("another node leads") {
+            [1, 3].contains(world.cluster.machine(1).partition("t")?.leadership.leader ?? -1)
+        }
+        #expect(try world.write(resumed, bumpsEpoch: bumpsEpoch) == [Self.written])
+        #expect(try world.write(World.marker(epoch: epoch)) == [.transactionCoordinatorFenced])
+    }
+
+    // KAFKA-5202
+    @Test func `a partition counts as deleted only when the current metadata says so`() throws {
+        let world = try World()
+        #expect(try world.produce(World.request()) == [.appended(0)])
+        try world.cluster.deleteTopic("t")
+        #expect(try world.write() == [.unknownTopicOrPartition])
+        for other in ["node2", "node3"] {
+            world.cluster.simulation.network.partition("node1", other)
+        }
+        #expect(try world.write() == [.notLeaderOrFollower])
+    }
+
+    @Test func `a marker that was delayed into another leader epoch is refused`() throws {
+        let world = try World()
+        #expect(try world.produce(World.request()) == [.appended(0)])
+        let partition = try #require(world.cluster.machine(2).partition("t"))
+        let reference = PartitionReference(
+            TopicPartition(topic: "t", partition: 0),
+            groupID: partition.groupID
+        )
+        let request = MarkerRequest(
+            marker: World.marker(),
+            bumpsEpoch: false,
+            partitions: [.init(partition: reference, leaderEpoch: partition.leadership.epoch - 1)]
+        )
+        let appender = MarkerAppender(
+            shards: try #require(world.cluster.machine(2).node).admin.shards
+        )
+        let errors = try world.cluster.perform { _ in await appender.append([request]) }
+        #expect(errors == [.notLeaderOrFollower])
+        #expect(try world.offsets() == [0, 1])
+    }
+
+    @Test func `more markers at once than a node serves calls are all written`() throws {
+        let world = try World()
+        let writer = try world.writer(on: 1)
+        let id = TopicPartition(topic: "t", partition: 0)
+        let written = try world.cluster.perform { _ in
+            await withTaskGroup(of: Bool.self) { group in
+                for producer in 0..<400 as Range<Int64> {
+                    group.addTask {
+                        await writer.write(World.marker(producer: producer), to: [id])[id]
+                            == Self.written
+                    }
+                }
+                var count = 0
+                for await isWritten in group where isWritten { count += 1 }
+                return count
+            }
+        }
+        #expect(written == 400)
+        #expect(try world.offsets() == [400, 400])
+    }
+
+    @Test func `a marker is written while produces wait at the WAL's limit`() throws {
+        let world = try World(on: [[1]], nodes: 1) { $0.cluster = nil }
+        #expect(try world.produce(World.request(), node: 1) == [.appended(0)])
+        let machine = world.cluster.machine(1)
+        let wal = try #require(machine.node).admin.shards[0].environment.wal
+        try #require(machine.platform).holdUp(workers: "segments", for: .seconds(25))
+        let filler = ProduceRequest(ByteSlice([UInt8](repeating: 7, count: 32 << 10)), to: "t", 0)
+        _ = world.start(Array(repeating: filler, count: 100), version: 9, node: 1)
+        try world.cluster.eventually("the WAL is at its limit", seconds: 20) {
+            wal.pressure == .walAtLimit
+        }
+        #expect(try world.write() == [Self.written])
+        #expect(wal.pressure == .walAtLimit)
+        let offsets = try world.offsets(node: 1)
+        #expect(offsets[0] == offsets[1])
+    }
+
+    private static func abort(
+        in world: World,
+        node: Int32 = 2,
+        topic name: String = "t",
+        producer: Int64 = 7,
+        epoch: Int16 = 1,
+        transactionVersion: Int8 = 0
+    ) throws -> ErrorCode? {
+        var topic = WriteTxnMarkersRequest.WritableTxnMarkerTopic()
+        (topic.name, topic.partitionIndexes) = (name, [0])
+        var marker = WriteTxnMarkersRequest.WritableTxnMarker()
+        (marker.producerId, marker.producerEpoch, marker.topics) = (producer, epoch, [topic])
+        marker.transactionVersion = transactionVersion
+        var request = WriteTxnMarkersRequest()
+        request.markers = [marker]
+        let response = try world.cluster.ask(request, version: 2, of: world.cluster.machine(node))
+        try #require(response.markers.map(\.producerId) == [producer])
+        try #require(response.markers[0].topics.map(\.name) == [name])
+        return response.markers[0].topics[0].partitions.first.flatMap {
+            ErrorCode(rawValue: $0.errorCode)
+        }
+    }
+
+    @Test func `an operator aborts a hanging transaction at the partition's leader`() throws {
+        let world = try World()
+        try world.cluster.createTopic("__transaction_state", on: [[2]])
+        #expect(try world.produce(World.request(epoch: 1)) == [.appended(0)])
+        #expect(try Self.abort(in: world, node: 3) == .notLeaderOrFollower)
+        #expect(try Self.abort(in: world, topic: "other") == .unknownTopicOrPartition)
+        #expect(try Self.abort(in: world, topic: "__transaction_state") == .invalidTopicException)
+        #expect(try Self.abort(in: world, producer: -1) == .invalidRequest)
+        #expect(try Self.abort(in: world, epoch: 0) == .invalidProducerEpoch)
+        #expect(try Self.abort(in: world, transactionVersion: 2) == .invalidProducerEpoch)
+        #expect(try world.offsets() == [0, 1])
+        #expect(try Self.abort(in: world) == Self.written)
+        #expect(try world.offsets() == [2, 2])
+
+        let held = try World { $0.broker.maxFeatureLevel = .initial }
+        #expect(try Self.abort(in: held) == .unsupportedForMessageFormat)
+        #expect(try held.offsets() == [0, 0])
+    }
+
+    @Test func `a node call that is cut short or changed is refused or read as sent`() throws {
+        let reference = PartitionReference(TopicPartition(topic: "té", partition: 3), groupID: 9)
+        try Self.checkCoding(
+            MarkerRequest(
+                marker: World.marker(),
+                bumpsEpoch: true,
+                partitions: [.init(partition: reference, leaderEpoch: 5)]
+            )
+        )
+        try Self.checkCoding(
+            VerificationRequest(
+                transaction: TransactionContext(id: "id", addsPartition: true),
+                producer: ProducerIdentity(id: 7, epoch: 2),
+                partitions: [reference, reference]
+            )
+        )
+    }
+
+    private static func checkCoding<Request: PartitionsRequest & Equatable>(
+        _ request: Request
+    ) throws {
+        let bytes = PartitionsCall.encode([request])
+        let two = PartitionsCall.encode([request, request])
+        #expect(try PartitionsCall.decode(Request.self, from: two) == [request, request])
+        for index in 1..<bytes.count {
+            #expect((try? PartitionsCall.decode(Request.self, from: bytes.prefix(index))) == nil)
+            var changed = bytes.array
+            changed[index] ^= 0xFF
+            guard let read = try? PartitionsCall.decode(Request.self, from: ByteSlice(changed))
+            else { continue }
+            #expect(PartitionsCall.encode(read).array == changed)
+        }
+    }
+}
