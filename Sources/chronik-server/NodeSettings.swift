@@ -87,6 +87,7 @@ enum NodeSettings {
         broker.autoCreateTopics = configuration.autoCreateTopics
         broker.defaultPartitions = Int32(configuration.numPartitions)
         broker.offsetsPartitions = Int32(configuration.offsetsTopicPartitions)
+        broker.transactionPartitions = Int32(configuration.transactionTopicPartitions)
         broker.memoryBytes = configuration.memoryBytes
         broker.maxConnections = configuration.maxConnections
         broker.maxIdleMilliseconds = Int64(configuration.connectionsMaxIdleMilliseconds)

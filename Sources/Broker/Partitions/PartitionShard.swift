@@ -31,6 +31,11 @@ actor PartitionShard: LoopActor {
         worker: environment.codecWorker,
         shard: self
     )
+    private(set) lazy var verifications = VerificationQueue(
+        loop: loop,
+        verifier: environment.verifier,
+        shard: self
+    )
     private(set) lazy var cleaner = LogCleaner(of: self)
     private(set) lazy var repairs = RepairCoordinator(shard: self)
     private let firstCampaigns: FirstCampaigns

@@ -76,18 +76,32 @@ final class CoordinatorWriter: @unchecked Sendable {
 
     private func propose(_ write: CoordinatorWrite) -> PendingAppend {
         inFlight += 1
+        var transaction: (context: TransactionContext, producer: ProducerIdentity)?
+        if case .transactional(let id, let producer, let addsPartition) = write.kind {
+            transaction = (TransactionContext(id: id, addsPartition: addsPartition), producer)
+        }
         return log.append(
-            batches(of: write.records, maxBytes: Self.writeBatchBytes),
+            batches(of: write.records, by: transaction?.producer, maxBytes: Self.writeBatchBytes),
+            in: transaction?.context,
             timeoutMilliseconds: Self.timeoutMilliseconds
         )
     }
 
     /// Records as batches, each of about `maxBytes` at most unless a single record has more.
-    private func batches(of records: [CoordinatorRecord], maxBytes: Int) -> [RecordBatch] {
+    private func batches(
+        of records: [CoordinatorRecord],
+        by producer: ProducerIdentity? = nil,
+        maxBytes: Int
+    ) -> [RecordBatch] {
         var batches: [RecordBatch] = []
         var rest = records[...]
         while !rest.isEmpty {
             var builder = RecordBatchBuilder(baseTimestamp: clock.wallMilliseconds)
+            if let producer {
+                builder.kind = .transactional
+                builder.producerID = producer.id
+                builder.producerEpoch = producer.epoch
+            }
             while let record = rest.first,
                 builder.count == 0 || builder.byteCount + record.byteCount <= maxBytes
             {
@@ -110,7 +124,8 @@ final class CoordinatorWriter: @unchecked Sendable {
         guard await drain() else { return nil }
         // Not sooner: a name whose first write was in flight is known only now.
         var keys = shard.snapshotKeys[...]
-        let start = log.end
+        // What open transactions wrote is not written again, so it must stay.
+        let start = log.stableEnd
         while true {
             var records: [CoordinatorRecord] = []
             var bytes = 0

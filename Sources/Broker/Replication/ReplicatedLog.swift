@@ -46,6 +46,9 @@ final class ReplicatedLog: @unchecked Sendable {
     /// The offset after the last applied record.
     var end: Int64 { partition?.log.logEndOffset.rawValue ?? 0 }
 
+    /// Where the oldest open transaction begins; ``end`` without one.
+    var stableEnd: Int64 { partition?.log.lastStableOffset.rawValue ?? 0 }
+
     // MARK: Following
 
     /// The partition is open, and `loader` has replayed its segments.
@@ -74,6 +77,7 @@ final class ReplicatedLog: @unchecked Sendable {
     /// Proposes the batches now and in their order.
     func append(
         _ batches: [RecordBatch],
+        in transaction: TransactionContext? = nil,
         until point: AppendPoint = .committed,
         timeoutMilliseconds: Int32
     ) -> PendingAppend {
@@ -83,7 +87,12 @@ final class ReplicatedLog: @unchecked Sendable {
             return pending
         }
         let items = batches.map {
-            AppendItem(partition: partition.id, groupID: partition.groupID, batch: $0)
+            AppendItem(
+                partition: partition.id,
+                groupID: partition.groupID,
+                batch: $0,
+                transaction: transaction
+            )
         }
         shard.onLoop {
             $0.append(

@@ -5,7 +5,7 @@ import KafkaProtocol
 import Platform
 
 /// FindCoordinator: creates `__consumer_offsets` or `__transaction_state` when it is first needed.
-struct CoordinatorLookupHandler: RequestHandler {
+struct FindCoordinatorHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...6
 
     private enum KeyType: Int8 {
