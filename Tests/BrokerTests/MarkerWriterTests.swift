@@ -15,7 +15,7 @@ import WriteAheadLog
     private static let written = ErrorCode.none
 
     @Test func `a marker reaches every leader, whatever the topic asks of records`() throws {
-        let world = try World(on: [[1, 2, 3], [2, 3], [3, 1, 2], [2]]) {
+        let world = try World(on: [[1, 2], [2, 3], [3, 1], [2, 3]]) {
             $0.broker.brokerConfigs = ["compression.type": "gzip"]
         }
         let leaders: [Int32] = [1, 2, 3, 2]
