@@ -14,7 +14,10 @@ enum ForgedCheckpoint {
         let sample = SampleLog(batches: 0)
         let place = sample.directory.place
         guard let checkpoint = try? Checkpoint(decoding: bytes, in: place) else { return }
-        let again = try? Checkpoint(decoding: checkpoint.encoded(.level2), in: place)
+        let again = try? Checkpoint(
+            decoding: checkpoint.encoded(.level2, isSelfContained: true),
+            in: place
+        )
         require(again == checkpoint, "the checkpoint changes when it is written again")
 
         sample.disk.damage(place.path + "/" + Checkpoint.fileName) { $0 = bytes.array }
@@ -37,6 +40,8 @@ enum ForgedCheckpoint {
         require(upTo >= state.upTo, "compaction goes back to \(upTo)")
         _ = policy.dropBefore(state: state, now: SampleLog.now)
         try? log.snapshot().release()
+        for open in log.producers.transactions.open { sample.end(open.producerID, .abort) }
+        require(log.lastStableOffset == log.logEndOffset, "a transaction cannot be ended")
         sample.append(SampleLog.batch(0), term: max(log.epochs.latest, log.appliedTerm))
         _ = sample.flush()
         _ = log.applyRetention(now: SampleLog.now)

@@ -72,6 +72,26 @@ final class SampleLog {
         return (try? log.finishFlush(FlushRound([work]).perform()[0])) != nil
     }
 
+    func end(_ producerID: Int64, _ outcome: TransactionMarker.Outcome) {
+        let producer = ProducerIdentity(id: producerID, epoch: 0)
+        let marker = TransactionMarker(producer: producer, outcome: outcome, coordinatorEpoch: 1)
+        append(marker.batch(timestamp: 1_000), term: max(log.epochs.latest, log.appliedTerm))
+    }
+
+    /// Adds five entries: an aborted, a committed and an open transaction.
+    func addTransactions() {
+        for id: Int64 in [1, 2, 3] {
+            var builder = RecordBatchBuilder(baseTimestamp: 1_000)
+            (builder.producerID, builder.producerEpoch, builder.baseSequence) = (id, 0, 0)
+            builder.kind = .transactional
+            builder.append(key: ByteSlice("key"), value: ByteSlice("value"))
+            append(builder.finish(), term: log.epochs.latest)
+        }
+        end(1, .abort)
+        end(2, .commit)
+        require(flush(), "the sample log cannot be flushed")
+    }
+
     /// Gives the log a gap, a generation and a compaction section.
     func compact() {
         var state = CompactionState()

@@ -8,7 +8,7 @@ import Simulator
 
 /// What an input's first byte selects.
 enum Parser: UInt8, CaseIterable {
-    case checkpoint, compaction, segment, snapshot, batch
+    case checkpoint, compaction, segment, snapshot, batch, aborted
 }
 
 /// Inputs made of what a log really writes and sends.
@@ -17,6 +17,8 @@ enum SegmentSeeds {
         let plain = SampleLog(batches: ForgedSnapshot.raftIndex)
         let compacted = SampleLog(batches: ForgedSnapshot.raftIndex)
         compacted.compact()
+        let transactional = SampleLog(batches: ForgedSnapshot.raftIndex - 5)
+        transactional.addTransactions()
         var seeds: [FuzzProgram.Seed] = [
             seed("checkpoint-plain", .checkpoint, checkpoint(of: plain)),
             seed("checkpoint-sections", .checkpoint, checkpoint(of: compacted)),
@@ -29,6 +31,14 @@ enum SegmentSeeds {
             seed("snapshot-prefix", .snapshot, [9, 0, 20] + snapshot(of: plain, .level2)),
             seed("snapshot-initial", .snapshot, [9, 2, 0] + snapshot(of: plain, .initial)),
             seed("snapshot-compacted", .snapshot, [4, 1, 0] + snapshot(of: compacted, .level2)),
+            seed("checkpoint-transactions", .checkpoint, checkpoint(of: transactional)),
+            seed(
+                "snapshot-transactions",
+                .snapshot,
+                [0, 0, 99] + snapshot(of: transactional, .level2)
+            ),
+            seed("aborted-intact", .aborted, [0, 9, 0, 20, 0, 90, 0, 40]),
+            seed("aborted-long-transaction", .aborted, [0, 0, 0, 3, 0, 9, 0, 5, 0x5d, 0xce, 0]),
         ]
         for codec in Codec.allCases {
             let batch = SampleLog.batch(0, codec: codec)

@@ -8,5 +8,6 @@ FuzzProgram.run(seeds: SegmentSeeds.all) { bytes in
     case .segment: DamagedSegment.check(&input)
     case .snapshot: ForgedSnapshot.check(&input)
     case .batch: ThinnedBatch.check(&input)
+    case .aborted: ForgedAbortedFile.check(&input)
     }
 }
