@@ -87,7 +87,7 @@ let package = Package(
         module("ClusterMetadata", ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol"]),
         module(
             "Coordinators",
-            ["Bytes", "KafkaMessages", "KafkaProtocol", "ClusterMetadata", "Patterns"]
+            ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "ClusterMetadata", "Patterns"]
         ),
         module(
             "Broker",
@@ -272,7 +272,10 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
         fuzzer(
             "fuzz-groups",
             path: "Groups",
-            ["Bytes", "KafkaMessages", "KafkaProtocol", "Coordinators", "FuzzDriver"]
+            [
+                "Bytes", "KafkaMessages", "KafkaProtocol", "ClusterMetadata", "Coordinators",
+                "FuzzDriver",
+            ]
         ),
         fuzzer(
             "fuzz-frames",

@@ -37,6 +37,8 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case cleaningFinished = "cleaning-finished"
     case keyMapFull = "key-map-full"
     case tombstoneDropped = "tombstone-dropped"
+    case abortedRecordsDropped = "aborted-records-dropped"
+    case markerDropped = "marker-dropped"
     case staleReadRefused = "stale-read-refused"
     // Scrubbing and repair.
     case scrubPassFinished = "scrub-pass-finished"
@@ -53,6 +55,7 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case batchCheckedOnWorker = "batch-checked-on-worker"
     case duplicateAnswered = "duplicate-answered"
     case duplicatePendingAnswered = "duplicate-pending-answered"
+    case abortedReadFromSegment = "aborted-read-from-segment"
     case sequenceRefused = "sequence-refused"
     case leadershipLostWhileProducing = "leadership-lost-while-producing"
     case produceTimedOut = "produce-timed-out"
@@ -65,6 +68,11 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case coordinatorUnloaded = "coordinator-unloaded"
     case coordinatorStartedOver = "coordinator-started-over"
     case groupsWrittenAgain = "groups-written-again"
+    case consumerMemberTimedOut = "consumer-member-timed-out"
+    case previousMemberEpochAccepted = "previous-member-epoch-accepted"
+    case staticMemberReplaced = "static-member-replaced"
+    case groupUpgraded = "group-upgraded"
+    case groupDowngraded = "group-downgraded"
     case decisionsForgotten = "decisions-forgotten"
     case metadataRestored = "metadata-restored"
 

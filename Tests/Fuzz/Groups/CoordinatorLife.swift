@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import Coordinators
 import FuzzDriver
 import KafkaMessages
@@ -7,7 +8,7 @@ import KafkaProtocol
 /// A coordinator under requests of the input's choice.
 ///
 /// Whatever comes, every request is answered exactly once, every answer can be encoded in the
-/// version that was asked in, and a coordinator that reads the log knows the same offsets.
+/// version that was asked in, and a coordinator that reads the log has the same records.
 final class CoordinatorLife {
     typealias Encoder = (GroupReply) throws -> Void
 
@@ -22,6 +23,8 @@ final class CoordinatorLife {
     private var writes: [CoordinatorWrite] = []
     private var log: [CoordinatorRecord] = []
     private var strings = RequestStrings()
+    private let consumers = ConsumerRequests()
+    private var queries: [PatternQuery] = []
 
     init() {
         nonisolated(unsafe) var members = 0
@@ -30,6 +33,7 @@ final class CoordinatorLife {
         shard = GroupCoordinatorShard(
             settings: GroupSettings(),
             wallMilliseconds: { clock.now },
+            image: { [consumers] in consumers.image },
             memberSuffix: {
                 members += 1
                 // As long as the random text of the broker.
@@ -39,7 +43,9 @@ final class CoordinatorLife {
     }
 
     func step(_ input: inout FuzzInput) {
-        switch input.byte() % 12 {
+        let choice = input.byte()
+        if (0xb0..<0xd0).contains(choice) { return consumerStep(choice & 7, &input) }
+        switch choice % 12 {
         case 0, 1: join(&input)
         case 2: sync(&input)
         case 3: heartbeat(&input)
@@ -53,6 +59,32 @@ final class CoordinatorLife {
         default:
             now += Int64(input.integer(UInt16.self)) * 100_000
             carryOut(shard.expireOffsets())
+        }
+    }
+
+    private func consumerStep(_ choice: UInt8, _ input: inout FuzzInput) {
+        switch choice {
+        case 0...2: consumerHeartbeat(&input)
+        case 3: consumers.changeTopic(input.byte())
+        case 4: join(&input, asConsumer: true)
+        case 5: sync(&input, asConsumer: true)
+        case 6:
+            guard let query = queries.popLast() else { return }
+            let matches = query.patterns.map {
+                ($0, PatternQuery.matches(of: $0, in: query.topicNames))
+            }
+            carryOut(
+                shard.patternsResolved(
+                    .init(uniqueKeysWithValues: matches),
+                    of: query.group,
+                    now: now
+                )
+            )
+        default:
+            carryOut(shard.unload())
+            (writes, queries) = ([], [])
+            require(waiting.isEmpty, "\(waiting.count) requests wait at a follower")
+            carryOut(shard.lead(epoch: 1, now: now))
         }
     }
 
@@ -73,6 +105,7 @@ final class CoordinatorLife {
 
     private func carryOut(_ effects: GroupEffects) {
         writes += effects.writes
+        queries += effects.actions
         for write in effects.writes { require(!write.records.isEmpty, "a write of no records") }
         for (token, reply) in effects.replies {
             guard let encode = waiting.removeValue(forKey: token) else {
@@ -80,6 +113,10 @@ final class CoordinatorLife {
             }
             if case .join(let response) = reply, Self.givesID(response) {
                 strings.remember(member: response.memberId)
+            }
+            if case .consumerHeartbeat(let response) = reply, let member = response.memberId {
+                strings.remember(member: member)
+                consumers.epochs[member] = response.memberEpoch
             }
             do {
                 try encode(reply)
@@ -106,6 +143,7 @@ final class CoordinatorLife {
             }
         }
         carryOut(shard.appendFinished(write.id, fails ? .messageTooLarge : .none, now: now))
+        for group in shard.list() { checkOwners(of: group.id) }
     }
 
     /// A coordinator that starts anew reads every record, and knows every offset.
@@ -122,6 +160,10 @@ final class CoordinatorLife {
         for group in shard.list() {
             let (mine, its) = (offsets(shard, group.id), offsets(next, group.id))
             require(mine == its, "\(group.id) had \(mine), has \(its)")
+            require(
+                shard.records(of: group.id) == next.records(of: group.id),
+                "\(group.id) differs"
+            )
         }
         carryOut(next.expire(now: now + 1))
     }
@@ -132,7 +174,37 @@ final class CoordinatorLife {
 
     // MARK: Requests
 
-    private func join(_ input: inout FuzzInput) {
+    private func consumerHeartbeat(_ input: inout FuzzInput) {
+        let client = GroupClient(
+            clientID: "client",
+            host: "/127.0.0.1",
+            version: Int16(input.byte() & 1)
+        )
+        let request = consumers.heartbeat(&input, strings)
+        let token = token {
+            guard case .consumerHeartbeat(let response) = $0 else {
+                finding("\($0) answers a ConsumerGroupHeartbeat")
+            }
+            try Encoded.check(response, client.version)
+        }
+        carryOut(shard.consumerHeartbeat(request, client, token: token, now: now))
+    }
+
+    /// No member of a consumer group is assigned a partition that another has.
+    private func checkOwners(of group: String) {
+        var owned: Set<TopicPartition> = []
+        for member in shard.describeConsumerGroup(group)?.members ?? [] where member.memberType == 1
+        {
+            for topic in member.assignment.topicPartitions {
+                for index in topic.partitions {
+                    let partition = TopicPartition(topic: topic.topicName, partition: index)
+                    require(owned.insert(partition).inserted, "\(partition) has two owners")
+                }
+            }
+        }
+    }
+
+    private func join(_ input: inout FuzzInput, asConsumer: Bool = false) {
         var request = JoinGroupRequest()
         let version = Int16(input.byte() % 10)
         strings.areCompact = version >= 6
@@ -148,6 +220,7 @@ final class CoordinatorLife {
             var entry = JoinGroupRequest.JoinGroupRequestProtocol()
             entry.name = choice & 2 == 0 ? "range \(number)" : strings.name(&input)
             entry.metadata = choice & 4 == 0 ? ByteSlice([0, 1, 0, 0]) : input.slice(24)
+            if asConsumer { entry.metadata = ConsumerRequests.subscription(&input) }
             request.protocols.append(entry)
         }
         let client = GroupClient(
@@ -162,7 +235,7 @@ final class CoordinatorLife {
         carryOut(shard.join(request, client, token: token, now: now))
     }
 
-    private func sync(_ input: inout FuzzInput) {
+    private func sync(_ input: inout FuzzInput, asConsumer: Bool = false) {
         var request = SyncGroupRequest()
         request.groupId = strings.group(&input)
         request.memberId = strings.member(&input)
@@ -171,7 +244,7 @@ final class CoordinatorLife {
         for member in strings.members.prefix(3) {
             var entry = SyncGroupRequest.SyncGroupRequestAssignment()
             entry.memberId = member
-            entry.assignment = input.slice(8)
+            entry.assignment = asConsumer ? ConsumerRequests.assignment(&input) : input.slice(8)
             request.assignments.append(entry)
         }
         let token = token {

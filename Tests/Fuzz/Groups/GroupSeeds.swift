@@ -15,6 +15,13 @@ enum GroupSeeds {
         let beat: [UInt8] = [3, 0, 64, 1, 0]
         let leave: [UInt8] = [4, 5, 0, 1, 64, 0]
         let long: [UInt8] = [11, 255, 255]
+        let topic: [UInt8] = [0xb3, 0, 0xb3, 0]
+        let arrive: [UInt8] = [0xb0, 0, 0, 0, 0, 0xa3, 7, 0, 100, 1, 0]
+        let byPattern: [UInt8] = [0xb0, 0, 0, 0, 0, 0xa3, 13, 0, 100, 0, 0, 0, 1]
+        let report: [UInt8] = [0xb0, 1, 0, 64, 0, 0, 4, 0]
+        let depart: [UInt8] = [0xb0, 1, 0, 64, 0, 0xa2, 0]
+        let classic: [UInt8] = [0xb4, 2, 0, 0, 10, 0, 100, 0, 1, 0]
+        let assign: [UInt8] = [0xb5, 0, 64, 1, 0, 3]
         return [
             ("one-member", join + wait + sync + written + beat + commit + written + leave + wait),
             ("known-member", joinNew + joinAgain + wait + sync + written + commit + written),
@@ -31,6 +38,28 @@ enum GroupSeeds {
                 simple + written + [7, 1, 1] + written + simple + written + [7, 0] + written
             ),
             ("not-awaited", join + wait + sync),
+            (
+                "consumer-members",
+                Array(
+                    [
+                        topic, arrive, written, arrive, written, wait, report, written, depart,
+                        written, [0xb7],
+                    ].joined()
+                )
+            ),
+            (
+                "consumer-pattern",
+                Array([topic, byPattern, written, [0xb6], written, report, written].joined())
+            ),
+            (
+                "migration",
+                Array(
+                    [
+                        topic, classic, wait, assign, written, arrive, written, written, report,
+                        written, depart, written, written,
+                    ].joined()
+                )
+            ),
         ]
     }
 }

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// The consumer groups of a shard: commits the decisions on them, and keeps their members' deadlines.
 final class ConsumerGroups {
@@ -244,6 +245,7 @@ final class ConsumerGroups {
                 // Heartbeats that waited in front of this decision have renewed their sessions.
                 let members = overdueMembers(of: entry, now: now)
                 guard !members.isEmpty else { return }
+                CoverageMark.consumerMemberTimedOut.hit()
                 var draft = draft(of: id)
                 draft.remove(members, wallTime: context.wallMilliseconds())
                 commit(draft, for: nil, now: now, &effects)

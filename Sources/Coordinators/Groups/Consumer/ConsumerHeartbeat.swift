@@ -1,6 +1,7 @@
 package import KafkaMessages
 package import KafkaProtocol
 import Patterns
+import Platform
 
 /// One ConsumerGroupHeartbeat: a member joins, reports what it owns, or leaves.
 struct ConsumerHeartbeat {
@@ -142,6 +143,7 @@ struct ConsumerHeartbeat {
                 "another member has this instance id; close it, or wait until its session ends"
             )
         }
+        CoverageMark.staticMemberReplaced.hit()
         try draft.replace(old, with: member)
         return member
     }
@@ -162,6 +164,7 @@ struct ConsumerHeartbeat {
                     + "abandon all partitions and join again"
             )
         }
+        CoverageMark.previousMemberEpochAccepted.hit()
     }
 
     /// A null field is unchanged, except in a join, which says everything.

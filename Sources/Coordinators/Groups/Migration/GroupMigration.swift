@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// Converts a group between the classic and the consumer protocol, in one atomic write.
 struct GroupMigration {
@@ -38,6 +39,7 @@ struct GroupMigration {
             }
             records += try converted(classic).snapshot.map { $0.record(group: id) }
             guard Self.isAtomic(records) else { throw Self.refusal("its members are too large") }
+            CoverageMark.groupUpgraded.hit()
         }
         // From here on the classic group writes nothing, which would follow its tombstone.
         classicGroups.revert(classic, failingWith: .rebalanceInProgress, &effects)
@@ -144,6 +146,7 @@ struct GroupMigration {
         else { return }
         let records = group.tombstones + [GroupRecords.group(id, value)]
         guard Self.isAtomic(records) else { return }
+        CoverageMark.groupDowngraded.hit()
         context.decisions.write(records, of: id, &effects) { code, effects, now in
             if code != .notCoordinator { classicGroups.resume(id, now: now, &effects) }
         }
