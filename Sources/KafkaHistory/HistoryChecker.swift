@@ -10,6 +10,7 @@ package struct HistoryChecker {
     private let events: [HistoryEvent]
     private let compacted: Set<String>
     private var ledger: ProduceLedger
+    private var transactions = TransactionLedger()
     private var replicas: [TopicPartition: [ReplicaContent]] = [:]
     private var places: [TopicPartition] = []
     private var hasFaults = false
@@ -68,6 +69,7 @@ package struct HistoryChecker {
                 }
                 report { replica.checkDense($0) }
                 report { replica.checkEpochs($0) }
+                report { replica.checkMarkers($0) }
             }
             for other in all.dropFirst() { report { all[0].checkEqual(other, $0) } }
         }
@@ -77,12 +79,19 @@ package struct HistoryChecker {
                 checkContents(replica.sortedRecords, of: place, named: replica.name)
             }
         }
-        checkCompacted()
+        let all = places.flatMap { replicas[$0] ?? [] }
+        let outcomes = TransactionOutcomes(events, transactions, ledger, all)
+        checkTransactions(outcomes)
+        checkCompacted(outcomes)
         checkSends()
         checkDurable()
         checkOffsets()
         let events = events
-        var readers = ReaderChecks(replicas, compacted: compacted)
+        var readers = ReaderChecks(
+            replicas,
+            compacted: compacted,
+            transactional: transactions.topics
+        )
         report { readers.check(events, $0) }
         report { ServerChecks.checkWatermarks(events, $0) }
         report { ServerChecks.checkLeaders(events, $0) }
@@ -91,8 +100,9 @@ package struct HistoryChecker {
     }
 
     private mutating func readEvents() {
-        for event in events {
+        for (now, event) in events.enumerated() {
             if let wrong = ledger.take(event) { violate(.malformedHistory, wrong) }
+            if let wrong = transactions.take(event, at: now) { violate(.malformedHistory, wrong) }
             switch event.what {
             case .fault: hasFaults = true
             case .replica(let node, let place, let low, let high, let batches):
@@ -105,9 +115,24 @@ package struct HistoryChecker {
         }
     }
 
-    private mutating func checkCompacted() {
+    private mutating func checkTransactions(_ outcomes: TransactionOutcomes) {
+        guard !transactions.topics.isEmpty || !transactions.transactions.isEmpty else { return }
+        let events = events
+        var reads = CommittedReadChecks(
+            topics: transactions.topics.subtracting(compacted),
+            outcomes,
+            ledger,
+            hasFaults: hasFaults
+        )
+        report { outcomes.check($0) }
+        report { reads.check(events, $0) }
+        report { TransactionOffsetChecks.check(events, outcomes, $0) }
+        report { FencingChecks.check(events, $0) }
+    }
+
+    private mutating func checkCompacted(_ outcomes: TransactionOutcomes) {
         guard !compacted.isEmpty else { return }
-        var checks = CompactionChecks(events, ledger, replicas, hasFaults: hasFaults)
+        var checks = CompactionChecks(events, ledger, outcomes, replicas, hasFaults: hasFaults)
         for log in checks.sortedLogs {
             let values = log.records.map(\.entry).filter { $0.value != nil }
             checkContents(values, of: log.place, named: "\(log.place)")

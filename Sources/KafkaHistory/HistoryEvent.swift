@@ -73,6 +73,7 @@ package struct HistoryEvent: Sendable {
         case commit(Phase, process: String, group: String, TopicPartition, offset: Int64)
         case committed(process: String, group: String, TopicPartition, offset: Int64)
         case asksCommitted(process: String, group: String)
+        case transaction(TransactionEvent)
         case fault(String)
         case replica(node: Int32, TopicPartition, low: Int64, high: Int64, batches: [ByteSlice])
     }
@@ -111,6 +112,13 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case compactedEarly = "compacted too early"
         case deletedKeyReturned = "deleted key returned"
         case notCompacted = "not compacted"
+        case abortedRead = "aborted read"
+        case tornTransaction = "torn transaction"
+        case committedTransactionLost = "committed transaction lost"
+        case inputProcessedTwice = "input processed twice"
+        case offsetsNotAtomic = "offsets not atomic"
+        case zombieNotFenced = "zombie not fenced"
+        case hangingTransaction = "hanging transaction"
         case malformedHistory = "malformed history"
         /// What only a simulation can tell: it did not become whole again.
         case notConverged = "not converged"

@@ -50,8 +50,8 @@ enum ClusterCommand {
             \(seconds) s, \(outcome.steps) events, \(outcome.episodes) times of trouble; \
             \(outcome.answered) requests answered, \(outcome.produced) records sent, \
             \(outcome.acknowledged) batches acknowledged, \(outcome.polled) records read, \
-            \(outcome.commits) offsets committed, \(outcome.topics) topics created, \
-            \(outcome.leaders) leaders
+            \(outcome.commits) offsets and \(outcome.transactions) transactions committed, \
+            \(outcome.topics) topics created, \(outcome.leaders) leaders
             reached \(Marks.text(outcome.reached))
             \(healed); \(rate) simulated seconds a second of one core; trace \(outcome.trace)
 

@@ -318,6 +318,6 @@ import Testing
     @Test func `every rule of a history has a test`() {
         // Those that only a simulation can break are reported by it.
         let elsewhere: Set<HistoryViolation.Rule> = [.notConverged, .wrongAnswer]
-        #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 22)
+        #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 29)
     }
 }

@@ -20,9 +20,11 @@ final class AssignedConsumer: @unchecked Sendable {
     func run() async {
         let world = client.world
         let reader = PartitionReader(name, client, of: place, from: 0)
+        let limit = world.isTransactional(place.topic) ? world.transactions?.maxFetchBytes : nil
         while true {
             let wait = Int32([0, 500, 2_000][client.generator.below(3)])
-            if case .nothing = await reader.poll(waitMilliseconds: wait) {
+            if case .nothing = await reader.poll(waitMilliseconds: wait, maxBytes: limit ?? 1 << 20)
+            {
                 await client.rest(upTo: .milliseconds(300))
             }
             position = reader.position

@@ -184,7 +184,7 @@ final class Operator: @unchecked Sendable {
 
     /// Deletes some of what has been read.
     private func deleteRecords() async {
-        let places = world.places
+        let places = world.places + world.transactionalPlaces
         let place = places[client.generator.below(places.count)]
         guard let leader = await client.leader(of: place) else { return }
         var part = DeleteRecordsRequest.DeleteRecordsPartition()

@@ -15,6 +15,7 @@ final class PartitionReader: @unchecked Sendable {
     let place: TopicPartition
     private let process: String
     private let client: KafkaClient
+    private let readsCommitted: Bool
     private(set) var position: Int64
     /// The highest that any node has reported to it.
     private(set) var highWatermark: Int64 = 0
@@ -24,6 +25,7 @@ final class PartitionReader: @unchecked Sendable {
         self.client = client
         self.place = place
         position = offset
+        readsCommitted = client.world.isTransactional(place.topic)
         client.world.record(.assign(process: process, place, offset: offset))
     }
 
@@ -59,12 +61,13 @@ final class PartitionReader: @unchecked Sendable {
             await client.pause(upTo: .milliseconds(200))
             return .nothing
         }
-        let request = Self.request(
+        var request = Self.request(
             place,
             position,
             waitMilliseconds: waitMilliseconds,
             maxBytes: maxBytes
         )
+        request.isolationLevel = readsCommitted ? 1 : 0
         guard
             let answer = await client.ask(node, request, version: 11),
             let part = answer.responses.first?.partitions.first
@@ -75,7 +78,7 @@ final class PartitionReader: @unchecked Sendable {
         }
         highWatermark = max(highWatermark, part.highWatermark)
         switch ErrorCode(rawValue: part.errorCode) {
-        case .some(.none): return take(part.records?.joined() ?? ByteSlice())
+        case .some(.none): return take(part)
         case .offsetOutOfRange:
             await lookUpStart(at: node)
         default:
@@ -85,8 +88,9 @@ final class PartitionReader: @unchecked Sendable {
         return .nothing
     }
 
-    private func take(_ bytes: ByteSlice) -> Outcome {
-        var rest = bytes
+    private func take(_ part: FetchResponse.PartitionData) -> Outcome {
+        var rest = part.records?.joined() ?? ByteSlice()
+        var aborted = AbortedBatchFilter(part.abortedTransactions)
         var entries: [HistoryEvent.Entry] = []
         // Beyond the last record, if compaction has thinned the last batch.
         var next = position
@@ -97,7 +101,8 @@ final class PartitionReader: @unchecked Sendable {
                 let batch = try RecordBatch.framed(rest.prefix(length))
                 guard batch.isIntact else { throw MalformedBytes.invalidLength(0) }
                 next = max(next, batch.nextOffset.rawValue)
-                for record in try batch.records() where record.offset.rawValue >= position {
+                let records = aborted.drops(batch) ? [] : try batch.records()
+                for record in records where record.offset.rawValue >= position {
                     entries.append(
                         HistoryEvent.Entry(
                             offset: record.offset.rawValue,
@@ -115,8 +120,15 @@ final class PartitionReader: @unchecked Sendable {
             }
             rest = rest.dropFirst(length)
         }
+        if readsCommitted, next > max(position, part.lastStableOffset) {
+            client.world.report(
+                .wrongAnswer,
+                "\(process) read \(place) up to \(next); it is stable up to \(part.lastStableOffset)"
+            )
+        }
+        let isProgress = next > position
         position = next
-        guard !entries.isEmpty else { return .nothing }
+        guard !entries.isEmpty else { return readsCommitted && isProgress ? .records(0) : .nothing }
         client.world.record(.poll(process: process, place, entries))
         client.world.counts.polled += entries.count
         return .records(entries.count)

@@ -11,6 +11,8 @@ package struct ClusterPlan: Sendable, Equatable {
     /// `nil`: the seed draws the mix.
     package var faults: ClusterFaults?
     package var plant: PlantedClusterBug?
+    /// For scripted runs; `nil`: the seed draws whether there are transactions, and which.
+    var transactions: TransactionPlan?
 
     package static let defaultNodes = 3
     package static let defaultSeconds: Int64 = 60
@@ -58,6 +60,8 @@ package struct ClusterOutcome: Sendable {
     package var acknowledged = 0
     package var polled = 0
     package var commits = 0
+    /// Those whose commit was acknowledged.
+    package var transactions = 0
     package var topics = 0
     package var leaders = 0
     /// Requests of all kinds that were answered.

@@ -16,6 +16,7 @@ package final class ClusterRun {
     private var committers: [OffsetCommitter] = []
     private let operatorClient: Operator
     private let configurer: Configurer
+    private let transactions: TransactionWorkload
     private var generator: ClusterGenerator
     private var outcome = ClusterOutcome()
 
@@ -24,6 +25,7 @@ package final class ClusterRun {
         troubles = Troubles(world)
         operatorClient = Operator(in: world)
         configurer = Configurer(in: world)
+        transactions = TransactionWorkload(in: world)
         generator = world.simulation.makeGenerator()
     }
 
@@ -150,8 +152,11 @@ package final class ClusterRun {
         }
         // Other consumers stay near the end, and would seldom meet the damage.
         let damagesSegments = !world.faults.isDisjoint(with: [.segmentDamage, .indexDamage])
-        for (number, place) in world.places.enumerated()
-        where compacted.contains(place) || (damagesSegments && generator.chance(1, in: 2)) {
+        let places = world.places + world.transactionalPlaces
+        for (number, place) in places.enumerated()
+        where compacted.contains(place) || world.isTransactional(place.topic)
+            || (damagesSegments && generator.chance(1, in: 2))
+        {
             let restorer = Restorer(number, of: place, in: world)
             Task(executorPreference: loop) { await restorer.run() }
         }
@@ -160,7 +165,8 @@ package final class ClusterRun {
             let client = Operator(in: world)
             Task(executorPreference: loop) { await client.beginCompaction(of: topic.name, plan) }
         }
-        for (number, place) in world.places.enumerated() where generator.chance(2, in: 3) {
+        for (number, place) in places.enumerated()
+        where world.isTransactional(place.topic) || generator.chance(2, in: 3) {
             consumers.append(AssignedConsumer(number, of: place, in: world))
         }
         for number in 0..<generator.below(3) {
@@ -188,6 +194,7 @@ package final class ClusterRun {
         let (operatorClient, configurer) = (operatorClient, configurer)
         Task(executorPreference: loop) { await operatorClient.run() }
         Task(executorPreference: loop) { await configurer.run() }
+        transactions.begin()
         troubles.watchMarks()
     }
 
@@ -206,13 +213,14 @@ package final class ClusterRun {
                 seconds: 120,
                 {
                     producers.allSatisfy(\.hasEnded) && operatorClient.hasEnded
-                        && configurer.hasEnded
+                        && configurer.hasEnded && transactions.hasEnded
                 }
             )
         else {
             describe(producers.flatMap(\.lanes).filter { !$0.hasEnded })
             return
         }
+        guard waitForTransactions() else { return }
         let finale = Finale(world, expected.map(\.id), groups)
         guard perform("replicas are equal", seconds: 120, { await finale.awaitEqual() }) else {
             let world = world
@@ -231,6 +239,9 @@ package final class ClusterRun {
             }
             return
         }
+        let workload = transactions
+        guard perform("offsets are stable", seconds: 60, { await workload.readOffsets() })
+        else { return }
         world.areGroupsEnding = true
         guard
             wait(
@@ -244,6 +255,16 @@ package final class ClusterRun {
         for node in world.nodes where node.isWiped && node.isUp {
             world.report(.wrongAnswer, "node \(node.id) was wiped, and taken in all the same")
         }
+    }
+
+    /// Nobody ends the transactions of crashed producers but their coordinators.
+    private func waitForTransactions() -> Bool {
+        let (transactions, nodes) = (transactions, expected.map(\.id))
+        let isDone = perform("transactions complete", seconds: 120) {
+            await transactions.awaitCompletion(on: nodes)
+        }
+        if !isDone { world.report(.hangingTransaction, transactions.unfinished) }
+        return isDone
     }
 
     /// The nodes find and repair all damage by themselves, also where no client reads.
@@ -314,6 +335,7 @@ package final class ClusterRun {
         outcome.acknowledged = world.counts.acknowledged
         outcome.polled = world.counts.polled
         outcome.commits = world.counts.commits
+        outcome.transactions = transactions.applications.reduce(0) { $0 + $1.committed }
         outcome.topics = world.counts.topics
         outcome.leaders = world.counts.reigns
         outcome.answered = world.counts.answered

@@ -14,6 +14,8 @@ struct WorkTopic {
     /// Moves leave it as many replicas as it has.
     let keepsReplicas: Bool
     var compaction: CompactionPlan?
+    /// Transactions write to it, and its consumers are `read_committed`.
+    var isTransactional = false
 
     var places: [TopicPartition] {
         (0..<partitions).map { TopicPartition(topic: name, partition: $0) }
@@ -64,6 +66,8 @@ final class ClusterWorld: @unchecked Sendable {
     let plan: ClusterPlan
     let faults: ClusterFaults
     let shape: ClusterShape
+    /// `nil` in a run without transactions.
+    let transactions: TransactionPlan?
     let simulation: Simulation
     let clients: SimulatedPlatform
     private(set) var nodes: [SimulatedNode] = []
@@ -121,6 +125,7 @@ final class ClusterWorld: @unchecked Sendable {
         calmPace = .seconds(plan.isLong ? [5, 20, 60][generator.below(3)] : 0)
         course = Course(seconds: 0, from: 0, &generator)
         victimIndex = generator.below(plan.nodes)
+        transactions = plan.transactions
         self.generator = generator
         nodes = (1...plan.nodes).map {
             SimulatedNode(Int32($0), of: plan.nodes, simulation, shape)
@@ -142,6 +147,12 @@ final class ClusterWorld: @unchecked Sendable {
         topics.first { $0.name == topic }?.compaction
     }
 
+    func isTransactional(_ topic: String) -> Bool {
+        topics.contains { $0.isTransactional && $0.name == topic }
+    }
+
+    var transactionalPlaces: [TopicPartition] { topics.filter(\.isTransactional).flatMap(\.places) }
+
     /// Work begins now.
     func beginCourse() {
         course = Course(
@@ -153,7 +164,10 @@ final class ClusterWorld: @unchecked Sendable {
 
     private func drawTopics() {
         let most = min(3, plan.nodes)
-        for number in 0..<2 + generator.below(2) {
+        if let transactions {
+            topics = transactions.drawTopics(replicas: Int16(most), faults, &generator)
+        }
+        for number in 0..<(transactions == nil ? 2 : 1) + generator.below(2) {
             let isSmall = !faults.losesNodeData && generator.chance(1, in: 4)
             let partitions = Int32(1 + generator.below(3))
             let safe = drawsPair(from: &generator) ? min(2, most) : most

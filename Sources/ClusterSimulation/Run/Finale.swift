@@ -121,7 +121,9 @@ final class Finale: @unchecked Sendable {
                 ends[place] = end
             }
         }
-        for place in world.places { world.finalEnds[place] = ends[place] ?? -1 }
+        for place in world.places + world.transactionalPlaces {
+            world.finalEnds[place] = ends[place] ?? -1
+        }
         return nil
     }
 

@@ -99,12 +99,7 @@ struct CompactedLog {
 
     /// The known records from an offset on.
     func records(from offset: Int64) -> ArraySlice<Record> {
-        var (low, high) = (0, records.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if records[middle].entry.offset < offset { low = middle + 1 } else { high = middle }
-        }
-        return records[low...]
+        records[records.partitioningIndex { $0.entry.offset >= offset }...]
     }
 
     /// Whether a later record of the same key can have been in the log at that time.

@@ -21,6 +21,7 @@ struct CompactionChecks {
     init(
         _ events: [HistoryEvent],
         _ ledger: ProduceLedger,
+        _ outcomes: TransactionOutcomes,
         _ replicas: [TopicPartition: [ReplicaContent]],
         hasFaults: Bool
     ) {
@@ -40,8 +41,12 @@ struct CompactionChecks {
             evidence[place]?.end = all.map(\.high).max()
         }
         for produce in ledger.produces where delays[produce.topic] != nil {
-            guard produce.outcome != .fail else { continue }
-            let offset = ledger.promisedOffset(of: produce, hasFaults: hasFaults)
+            // Compaction treats an aborted record as if it had never been written.
+            let outcome = outcomes.outcome(of: produce)
+            guard produce.outcome != .fail, outcome != .aborted else { continue }
+            let offset =
+                outcome == .committed
+                ? ledger.promisedOffset(of: produce, hasFaults: hasFaults) : nil
             // Without an acknowledgement, the partition that the producer chose may be unknown.
             let places =
                 produce.place.map { [$0] } ?? evidence.keys.filter { $0.topic == produce.topic }
@@ -197,11 +202,16 @@ struct CompactionChecks {
         }
     }
 
-    /// Cleaned replicas hold each key once, no tombstone, and the same records.
+    /// Cleaned replicas hold each key once, no tombstone, nothing aborted, and the same records.
     private func checkCleaned(_ all: [ReplicaContent], below offset: Int64, _ violate: Violate) {
         var cleaned: [(node: Int32, entries: [HistoryEvent.Entry])] = []
         let low = all.map(\.low).max() ?? 0
         for replica in all {
+            if let aborted = replica.transactional.first(where: { $0.marker == .abort })?.entry,
+                aborted.offset < offset
+            {
+                violate(.notCompacted, "\(replica.name) has an aborted record at \(aborted.offset)")
+            }
             let entries = replica.sortedRecords.filter { $0.offset < offset }
             var keys: Set<String?> = []
             if let left = entries.first(where: { $0.value == nil || !keys.insert($0.key).inserted })

@@ -10,9 +10,16 @@ struct Reader: Hashable {
 struct ReaderChecks {
     private let finals: [TopicPartition: ReplicaContent]
     private let compacted: Set<String>
+    /// Their consumers skip offsets; ``CommittedReadChecks`` knows which.
+    private let transactional: Set<String>
     private var positions: [Reader: Int64] = [:]
 
-    init(_ replicas: [TopicPartition: [ReplicaContent]], compacted: Set<String>) {
+    init(
+        _ replicas: [TopicPartition: [ReplicaContent]],
+        compacted: Set<String>,
+        transactional: Set<String>
+    ) {
+        self.transactional = transactional
         self.compacted = compacted
         finals = replicas.compactMapValues(\.first)
     }
@@ -32,7 +39,9 @@ struct ReaderChecks {
                 }
             case .finished(let process, let place) where !compacted.contains(place.topic):
                 let position = positions[Reader(process: process, place: place)] ?? 0
-                guard let final = finals[place], position < final.high else { continue }
+                guard let final = finals[place], position < final.high,
+                    !transactional.contains(place.topic)
+                else { continue }
                 violate(
                     .unseenRecords,
                     "\(process) read \(place) to \(position); it ends at \(final.high)"
@@ -47,7 +56,10 @@ struct ReaderChecks {
         _ reader: Reader,
         _ violate: (HistoryViolation.Rule, String) -> Void
     ) {
-        if let expected = positions[reader], entry.offset != expected {
+        let maySkip = transactional.contains(reader.place.topic)
+        if let expected = positions[reader],
+            maySkip ? entry.offset < expected : entry.offset != expected
+        {
             violate(
                 .pollOutOfOrder,
                 "\(reader.process) read offset \(entry.offset) of \(reader.place),"

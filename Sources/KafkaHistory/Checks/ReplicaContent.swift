@@ -10,10 +10,11 @@ struct ReplicaContent {
     /// Offsets may then be without records, and replicas may be cleaned to different points.
     let isCompacted: Bool
     private(set) var batches: [RecordBatch] = []
-    /// By offset, from `low` to below `high`.
+    /// By offset, from `low` to below `high`; if it is compacted, without uncommitted records.
     private(set) var records: [Int64: HistoryEvent.Entry] = [:]
     /// What is no batch.
     private(set) var damage: [String] = []
+    private var markers = MarkerMatcher()
 
     init(
         _ node: Int32,
@@ -29,7 +30,12 @@ struct ReplicaContent {
         self.low = low
         self.high = high
         for bytes in raw { take(bytes) }
+        for (entry, marker) in transactional where isCompacted && marker != .commit {
+            records[entry.offset] = nil
+        }
     }
+
+    var transactional: [MarkerMatcher.Record] { markers.records }
 
     var name: String { "\(place) on node \(node)" }
 
@@ -41,6 +47,7 @@ struct ReplicaContent {
                 return
             }
             batches.append(batch)
+            if let marker = TransactionMarker(batch) { markers.add(marker) }
             if batch.isControl { return }
             let held = try batch.records()
             guard fits(held.map(\.offset), batch) else {
@@ -52,11 +59,13 @@ struct ReplicaContent {
             for record in held {
                 let offset = record.offset.rawValue
                 guard low <= offset, offset < high else { continue }
-                records[offset] = HistoryEvent.Entry(
+                let entry = HistoryEvent.Entry(
                     offset: offset,
                     key: HistoryText.text(record.key),
                     value: HistoryText.text(record.value)
                 )
+                records[offset] = entry
+                if batch.isTransactional { markers.add(entry, producerID: batch.producerID) }
             }
         } catch {
             damage.append("\(error)")
@@ -101,6 +110,12 @@ struct ReplicaContent {
         if end < high {
             violate(.gapInOffsets, "\(name) ends at \(end), below its high watermark \(high)")
         }
+    }
+
+    /// At rest, a marker follows every transactional record.
+    func checkMarkers(_ violate: (HistoryViolation.Rule, String) -> Void) {
+        guard let open = transactional.first(where: { $0.marker == nil }) else { return }
+        violate(.hangingTransaction, "\(name) has no marker for offset \(open.entry.offset)")
     }
 
     func checkEpochs(_ violate: (HistoryViolation.Rule, String) -> Void) {

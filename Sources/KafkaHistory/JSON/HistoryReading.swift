@@ -99,6 +99,9 @@ package enum HistoryReading {
         case "commit", "committed", "asks_committed": return try commit(fields)
         case "fault": return .fault(fields.word("fault") ?? "fault")
         case "replica": return try replica(fields)
+        case "transactional": return .transaction(.topic(try fields.text("topic")))
+        case "init_transactions", "begin_transaction", "send_offsets", "commit_transaction":
+            return .transaction(try transaction(fields))
         default: return nil
         }
     }
@@ -178,6 +181,27 @@ package enum HistoryReading {
                 try fields.place(),
                 offset: try fields.number("offset")
             )
+        }
+    }
+
+    private static func transaction(_ fields: Fields) throws(MalformedHistory) -> TransactionEvent {
+        let process = try fields.text("process")
+        switch try fields.text("op") {
+        case "init_transactions":
+            let id = try fields.text("transactional_id")
+            return .initialize(try fields.phase(), process: process, transactionalID: id)
+        case "begin_transaction": return .begin(process: process)
+        case "send_offsets":
+            let (from, end) = (try fields.number("from"), try fields.number("offset"))
+            guard from <= end else { throw fields.wrong("from") }
+            let group = try fields.text("group")
+            return .offsets(
+                process: process,
+                group: group,
+                try fields.place(),
+                consumed: from..<end
+            )
+        default: return .commit(try fields.phase(), process: process)
         }
     }
 

@@ -22,7 +22,36 @@ extension HistoryEvent {
         case .producer, .sends, .sent, .durable: producing(what)
         case .assign, .poll, .finished: reading(what)
         case .commit, .committed, .asksCommitted: committing(what)
+        case .transaction(let event): transacting(event)
         default: serving(what)
+        }
+    }
+
+    private static func transacting(_ event: TransactionEvent) -> (String, Members) {
+        switch event {
+        case .topic(let topic): return ("transactional", [("topic", .string(topic))])
+        case .initialize(let phase, let process, let id):
+            return (
+                "init_transactions",
+                [
+                    ("event", .string(phase.rawValue)), ("process", .string(process)),
+                    ("transactional_id", .string(id)),
+                ]
+            )
+        case .begin(let process): return ("begin_transaction", [("process", .string(process))])
+        case .offsets(let process, let group, let place, let consumed):
+            let range: Members = [
+                ("from", .integer(consumed.lowerBound)), ("offset", .integer(consumed.upperBound)),
+            ]
+            return (
+                "send_offsets",
+                [("process", .string(process)), ("group", .string(group))] + members(place) + range
+            )
+        case .commit(let phase, let process):
+            return (
+                "commit_transaction",
+                [("event", .string(phase.rawValue)), ("process", .string(process))]
+            )
         }
     }
 

@@ -1,0 +1,120 @@
+import KafkaHistory
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// Sends a transactional client's requests to coordinators and leaders, and retries them.
+final class RetryingClient: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    enum Destination: Hashable {
+        case groupCoordinator(String)
+        case transactionCoordinator(String)
+        case leader(TopicPartition)
+    }
+
+    enum Outcome<Response> {
+        case done(Response)
+        /// An error that retrying does not help; `isCertain` if no earlier attempt can take effect.
+        case refused(ErrorCode, isCertain: Bool)
+        case unknown
+    }
+
+    static let maxAttempts = 30
+    /// The request had no effect, and the same node will take it soon.
+    private static let busy: [ErrorCode] = [.concurrentTransactions, .unstableOffsetCommit]
+    private static let retriable: [ErrorCode] = [
+        .coordinatorLoadInProgress, .coordinatorNotAvailable, .notCoordinator, .requestTimedOut,
+        .notLeaderOrFollower, .leaderNotAvailable, .kafkaStorageError, .notEnoughReplicas,
+        .notEnoughReplicasAfterAppend, .unknownTopicOrPartition, .operationNotAttempted,
+    ]
+
+    let client: KafkaClient
+    private let requestTimeout: Int64
+    private var coordinators: [Destination: Int32] = [:]
+    private(set) var isClosed = false
+    /// How many requests may still take effect, for all that the client knows.
+    private(set) var unanswered = 0
+
+    init(_ name: String, requestTimeout: Int64, in world: ClusterWorld) {
+        client = KafkaClient(name, in: world)
+        self.requestTimeout = requestTimeout
+    }
+
+    /// Drops the connections, and sends nothing more.
+    func close() {
+        isClosed = true
+        client.closeAll()
+    }
+
+    /// Sends a request until it succeeds or is refused, or the attempts are used up.
+    func send<Request: KafkaRequest>(
+        _ request: Request,
+        version: Int16,
+        to destination: Destination,
+        attempts: Int = maxAttempts,
+        errorCode: (Request.Response) -> Int16?
+    ) async -> Outcome<Request.Response> {
+        var isCertain = true
+        for attempt in 0..<attempts where !isClosed {
+            if attempt > 0 {
+                await client.pause(upTo: .milliseconds(Int64(min(attempt * 20, 200))))
+            }
+            guard let node = await find(destination), !isClosed else { continue }
+            let response = await client.ask(node, request, version: version, within: requestTimeout)
+            if let response {
+                let error =
+                    errorCode(response).flatMap { ErrorCode(rawValue: $0) } ?? .unknownServerError
+                if error == .none { return .done(response) }
+                if Self.busy.contains(error) { continue }
+                if !Self.retriable.contains(error) { return .refused(error, isCertain: isCertain) }
+            }
+            isCertain = false
+            unanswered += 1
+            forget(destination)
+        }
+        return .unknown
+    }
+
+    private func find(_ destination: Destination) async -> Int32? {
+        if let known = coordinators[destination] { return known }
+        var request = FindCoordinatorRequest()
+        switch destination {
+        case .leader(let place): return await client.leader(of: place)
+        case .groupCoordinator(let group): (request.key, request.keyType) = (group, 0)
+        case .transactionCoordinator(let id): (request.key, request.keyType) = (id, 1)
+        }
+        let response = await client.ask(client.anyNode, request, version: 2, within: requestTimeout)
+        guard let response, response.errorCode == 0 else { return nil }
+        coordinators[destination] = response.nodeId
+        return response.nodeId
+    }
+
+    private func forget(_ destination: Destination) {
+        coordinators[destination] = nil
+        if case .leader(let place) = destination { client.forgetLeader(of: place) }
+    }
+
+    /// A group's offset once no transaction has one pending: -1 for none, `nil` without a response.
+    func stableOffset(group: String, of place: TopicPartition) async -> Int64? {
+        var topic = OffsetFetchRequest.OffsetFetchRequestTopic()
+        topic.name = place.topic
+        topic.partitionIndexes = [place.partition]
+        var request = OffsetFetchRequest()
+        request.groupId = group
+        request.topics = [topic]
+        request.requireStable = true
+        let world = client.world
+        world.record(.asksCommitted(process: client.name, group: group))
+        let outcome = await send(request, version: 7, to: .groupCoordinator(group)) {
+            $0.errorCode != 0 ? $0.errorCode : $0.topics.first?.partitions.first?.errorCode
+        }
+        if case .refused(let error, _) = outcome {
+            world.report(.wrongAnswer, "\(client.name) gets \(error) for the offsets of \(group)")
+        }
+        guard case .done(let response) = outcome,
+            let offset = response.topics.first?.partitions.first?.committedOffset
+        else { return nil }
+        world.record(.committed(process: client.name, group: group, place, offset: offset))
+        return offset
+    }
+}

@@ -1,0 +1,77 @@
+import KafkaProtocol
+import Platform
+
+/// Supervises the producers of one transactional id, which is also the name of their group.
+///
+/// It replaces a producer that has ended. Now and then it kills one at an arbitrary moment, or
+/// starts a successor beside it, which makes it a zombie.
+final class TransactionalApplication: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    private static let checkInterval = Int64.milliseconds(300)
+    /// One of so many checks replaces a producer that works.
+    private static let replacementRarity = 15
+
+    let id: String
+    let plan: TransactionPlan.Application
+    let input: TopicPartition?
+    let outputs: [TopicPartition]
+    var committed = 0
+    /// Grows whenever one of its producers begins or ends an initialization.
+    private(set) var initializations = 0
+    /// Those that are under way, or went unanswered and may take effect at any time.
+    private var openInitializations = 0
+    private var producerIDs: Set<Int64> = []
+    private let client: KafkaClient
+    private var producers: [TransactionalProducer] = []
+    private var isSupervising = true
+
+    private var world: ClusterWorld { client.world }
+
+    init(_ number: Int, _ plan: TransactionPlan.Application, in world: ClusterWorld) {
+        id = "app\(number)"
+        self.plan = plan
+        client = KafkaClient(id, in: world)
+        outputs = world.transactionalPlaces
+        let inputs = world.places + outputs
+        input = plan.consumes ? inputs[client.generator.below(inputs.count)] : nil
+    }
+
+    var hasEnded: Bool { !isSupervising && producers.allSatisfy(\.hasEnded) }
+    var hasInitialized: Bool { !producerIDs.isEmpty }
+
+    func run() async {
+        for number in 1... {
+            guard !world.areProducersEnding else { break }
+            let producer = TransactionalProducer("\(id)-\(number)", of: self, in: world)
+            producers = producers.filter { !$0.hasEnded } + [producer]
+            Task(executorPreference: client.loop) { await producer.run() }
+            repeat {
+                await client.rest(upTo: Self.checkInterval)
+            } while !producer.hasEnded && !world.areProducersEnding
+                && !client.generator.chance(1, in: Self.replacementRarity)
+            guard !producer.hasEnded, client.generator.chance(1, in: 2) else { continue }
+            producer.crash()
+            await client.pause(upTo: .seconds(1))
+        }
+        isSupervising = false
+    }
+
+    func beginInitialization() {
+        initializations += 1
+        openInitializations += 1
+    }
+
+    func endInitialization(isAnswered: Bool) {
+        initializations += 1
+        if isAnswered { openInitializations -= 1 }
+    }
+
+    func initialized(producerID: Int64) {
+        if producerIDs.insert(producerID).inserted { world.producerStarted(id, id: producerID) }
+    }
+
+    /// Whether an InitProducerId can have taken effect since `initializations` had this value.
+    func mayHaveFenced(since seen: Int) -> Bool {
+        initializations > seen || openInitializations > 0
+    }
+}
