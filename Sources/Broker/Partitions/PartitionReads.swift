@@ -202,6 +202,7 @@ extension PartitionShard {
             case .success(let read):
                 (outcome.records, outcome.isFinal) = (read.records, true)
                 outcome.aborted = aborted?.overlapping(Offset(item.offset)..<read.end) ?? []
+                if !outcome.aborted.isEmpty { CoverageMark.abortedReadFromSegment.hit() }
             case .failure(let error) where partition.log.isOfReplacedSegment(error):
                 charge?.add(bytes: -expected)
                 return await read(item, mode, charge)

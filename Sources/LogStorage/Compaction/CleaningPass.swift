@@ -98,6 +98,8 @@ package struct CleaningPass<Host: CleaningHost> {
         state.store(in: &log.sections)
         CoverageMark.cleaningFinished.hit()
         if cleaner.counts.droppedTombstones > 0 { CoverageMark.tombstoneDropped.hit() }
+        if cleaner.counts.abortedRecords > 0 { CoverageMark.abortedRecordsDropped.hit() }
+        if cleaner.counts.droppedMarkers > 0 { CoverageMark.markerDropped.hit() }
         await host.flush()
         return cleaner.counts
     }
