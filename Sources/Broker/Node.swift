@@ -14,6 +14,7 @@ package final class Node: Sendable {
         package var broker: BrokerSettings
         package var wal: WALConfiguration
         package var groups: GroupSettings
+        package var transactions = TransactionSettings()
         /// The other nodes; `nil` for a node that is its whole cluster.
         package var cluster: ClusterSettings?
 

@@ -191,6 +191,20 @@ struct NodeBoot {
             leaders: environment.leaders,
             generators: shards.map { _ in platform.makeGenerator() }
         )
+        let markers = MarkerWriter(shards: shards, metadata: metadata, published: published)
+        let transactions = TransactionService(
+            TransactionDriver(
+                settings: settings.transactions,
+                monitor: TransactionMonitor(in: metrics, logger: log, clock: platform.clock),
+                metadata: metadata,
+                markers: markers
+            ),
+            shards: shards,
+            published: published,
+            leaders: environment.leaders,
+            generators: shards.map { _ in platform.makeGenerator() }
+        )
+        environment.verifier?.connect(transactions)
         let reclaimer = WALReclaimer(wal: wal, managers: shards.map(\.manager), logger: log)
         let gate = ProduceGate(
             wal: wal,
@@ -208,6 +222,7 @@ struct NodeBoot {
             published: published,
             staticConfigs: settings.broker.brokerConfigs,
             groups: groups,
+            transactions: transactions,
             leaders: environment.leaders,
             reclaimer: reclaimer,
             log: log,
@@ -237,6 +252,8 @@ struct NodeBoot {
             metadata: metadata,
             admin: admin,
             groups: groups,
+            transactions: transactions,
+            markers: markers,
             leaders: environment.leaders,
             sessions: platform.loops.map {
                 FetchSessions(

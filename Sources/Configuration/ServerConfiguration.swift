@@ -75,6 +75,15 @@ package struct ServerConfiguration: Sendable {
     package var groupMaxSize = Int(Int32.max)
     package var producerIDExpirationMilliseconds = 86_400_000
 
+    // Transactions.
+    package var transactionMaxTimeoutMilliseconds = 900_000
+    package var transactionalIDExpirationMilliseconds = 604_800_000
+    package var transactionalIDCheckMilliseconds = 3_600_000
+    package var transactionMaxHoldMilliseconds = 100
+    package var transactionMaxIDs = 100_000
+    package var transactionMaxOpen = 10_000
+    package var transactionMaxPartitions = 10_000
+
     // What it tells of itself.
     package var adminAddress = AdminAddress.at(SocketAddress(host: "127.0.0.1", port: 9644))
     package var adminTokenFile: String?

@@ -6,7 +6,8 @@ import Platform
 package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
-            log, machine, connections, topics, retention, compaction, groupsAndProducers, admin,
+            log, machine, connections, topics, retention, compaction, groupsAndProducers,
+            transactions, admin,
             speech, kafka,
         ]
 
@@ -365,6 +366,54 @@ package enum ServerSettings {
                 \.producerIDExpirationMilliseconds,
                 .duration(.milliseconds, 1...Int(Int32.max)),
                 "How long an idle idempotent producer is remembered."
+            ),
+        ]
+    )
+
+    private static let transactions = SettingGroup(
+        heading: "Transactions",
+        settings: [
+            Setting(
+                "transaction.max.timeout.ms",
+                \.transactionMaxTimeoutMilliseconds,
+                .duration(.milliseconds, 1...Int(Int32.max)),
+                "Longest transaction timeout a producer may ask for."
+            ),
+            Setting(
+                "transactional.id.expiration.ms",
+                \.transactionalIDExpirationMilliseconds,
+                .duration(.milliseconds, 1...Int(Int32.max)),
+                "How long an unused transactional id without an open transaction is kept."
+            ),
+            Setting(
+                "transaction.remove.expired.transaction.cleanup.interval.ms",
+                \.transactionalIDCheckMilliseconds,
+                .duration(.milliseconds, 1...Int(Int32.max)),
+                "How often expired transactional ids are removed; at least 100 ms apart."
+            ),
+            Setting(
+                "add.partitions.to.txn.retry.backoff.max.ms",
+                \.transactionMaxHoldMilliseconds,
+                .duration(.milliseconds, 0...Int(Int32.max)),
+                "How long a request waits for the producer's previous transaction to complete."
+            ),
+            Setting(
+                "transaction.max.ids",
+                \.transactionMaxIDs,
+                .count(1...Int(Int32.max)),
+                "Transactional ids per partition of __transaction_state."
+            ),
+            Setting(
+                "transaction.max.open",
+                \.transactionMaxOpen,
+                .count(1...Int(Int32.max)),
+                "Open transactions per partition of __transaction_state."
+            ),
+            Setting(
+                "transaction.max.partitions",
+                \.transactionMaxPartitions,
+                .count(1...25_000),
+                "Partitions per transaction."
             ),
         ]
     )

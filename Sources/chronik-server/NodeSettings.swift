@@ -17,7 +17,13 @@ enum NodeSettings {
             totalBytes: configuration.walTotalBytes,
             syncs: !configuration.noFsync
         )
-        return Node.Settings(broker: broker(configuration), wal: wal, groups: groups(configuration))
+        var settings = Node.Settings(
+            broker: broker(configuration),
+            wal: wal,
+            groups: groups(configuration)
+        )
+        settings.transactions = transactions(configuration)
+        return settings
     }
 
     static func make(_ configuration: ClusterConfiguration) -> Node.Settings {
@@ -127,5 +133,19 @@ enum NodeSettings {
         groups.offsetMetadataMaxBytes = configuration.offsetMetadataMaxBytes
         groups.offsetsRetention = Int64(configuration.offsetsRetentionMilliseconds)
         return groups
+    }
+
+    private static func transactions(_ configuration: ServerConfiguration) -> TransactionSettings {
+        var transactions = TransactionSettings()
+        transactions.maxTimeout = Int64(configuration.transactionMaxTimeoutMilliseconds)
+        transactions.idExpiration = Int64(configuration.transactionalIDExpirationMilliseconds)
+        transactions.expirationCheckInterval = Int64(
+            max(100, configuration.transactionalIDCheckMilliseconds)
+        )
+        transactions.maxHold = Int64(configuration.transactionMaxHoldMilliseconds)
+        transactions.maxIDs = configuration.transactionMaxIDs
+        transactions.maxOpenTransactions = configuration.transactionMaxOpen
+        transactions.maxPartitionsPerTransaction = configuration.transactionMaxPartitions
+        return transactions
     }
 }

@@ -61,6 +61,20 @@ import WriteAheadLog
                 leaders: leaders,
                 generators: []
             ),
+            transactions: TransactionService(
+                TransactionDriver(
+                    settings: TransactionSettings(),
+                    monitor: TransactionMonitor(
+                        in: MetricsRegistry(),
+                        logger: log,
+                        clock: shard.loop.clock
+                    )
+                ),
+                shards: [],
+                published: published,
+                leaders: leaders,
+                generators: []
+            ),
             leaders: leaders,
             reclaimer: WALReclaimer(wal: wal, managers: [shard.manager], logger: log),
             log: log,

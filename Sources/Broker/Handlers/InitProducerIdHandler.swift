@@ -1,9 +1,10 @@
 import ClusterMetadata
+import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// InitProducerId: an id for an idempotent producer, never given out twice.
+/// InitProducerId: a new id for an idempotent producer, or the next epoch of a transactional one.
 struct InitProducerIdHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...5
     let broker: BrokerServices
@@ -12,27 +13,36 @@ struct InitProducerIdHandler: RequestHandler {
         _ request: InitProducerIdRequest,
         _ context: RequestContext
     ) async -> InitProducerIdResponse? {
+        let reply = await initialize(request)
         var response = InitProducerIdResponse()
-        response.producerId = -1
-        response.producerEpoch = -1
+        response.errorCode = reply.code.wireValue(knowsProducerFenced: context.apiVersion >= 4)
+        response.producerId = reply.producer?.id ?? -1
+        response.producerEpoch = reply.producer?.epoch ?? -1
+        return response
+    }
+
+    private func initialize(_ request: InitProducerIdRequest) async -> TransactionReply {
         // A producer states both its id and its epoch, or neither.
         guard request.transactionalId != "",
             (request.producerId == -1) == (request.producerEpoch == -1)
-        else {
-            response.errorCode = ErrorCode.invalidRequest.rawValue
-            return response
+        else { return TransactionReply(.invalidRequest) }
+        guard let id = request.transactionalId else {
+            guard let producerID = try? await broker.metadata.nextProducerID() else {
+                // After COORDINATOR_NOT_AVAILABLE, clients would look for a transaction coordinator.
+                return TransactionReply(.coordinatorLoadInProgress)
+            }
+            return TransactionReply(.none, producer: ProducerIdentity(id: producerID, epoch: 0))
         }
-        guard request.transactionalId == nil else {
-            response.errorCode = ErrorCode.transactionalIdAuthorizationFailed.rawValue
-            return response
+        guard broker.image.featureLevel >= .level2 else {
+            return TransactionReply(.transactionalIdAuthorizationFailed)
         }
-        do {
-            response.producerId = try await broker.metadata.nextProducerID()
-            response.producerEpoch = 0
-        } catch {
-            // Told COORDINATOR_NOT_AVAILABLE, clients would look for the coordinator of a transaction.
-            response.errorCode = ErrorCode.coordinatorLoadInProgress.rawValue
-        }
-        return response
+        let stated = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
+        return await broker.transactions.submit(
+            .initialize(
+                timeoutMilliseconds: request.transactionTimeoutMs,
+                current: stated.id == -1 ? nil : stated
+            ),
+            for: id
+        )
     }
 }

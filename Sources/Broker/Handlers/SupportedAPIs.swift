@@ -22,6 +22,9 @@ enum SupportedAPIs {
         API(DeleteRecordsHandler.init(broker:)),
         API(InitProducerIdHandler.init(broker:)),
         API(OffsetForLeaderEpochHandler.init(broker:)),
+        API(AddPartitionsToTxnHandler.init(broker:)),
+        API(AddOffsetsToTxnHandler.init(broker:)),
+        API(EndTxnHandler.init(broker:)),
         API(WriteTxnMarkersHandler.init(broker:)),
         API(TxnOffsetCommitHandler.init(broker:)),
         API { _ in DescribeAclsHandler() },
@@ -39,6 +42,8 @@ enum SupportedAPIs {
         API(DescribeClusterHandler.init(broker:)),
         API(DescribeProducersHandler.init(broker:)),
         API(DescribeLogDirsHandler.init(broker:)),
+        API(DescribeTransactionsHandler.init(broker:)),
+        API(ListTransactionsHandler.init(broker:)),
         API(DescribeTopicPartitionsHandler.init(broker:)),
     ]
 

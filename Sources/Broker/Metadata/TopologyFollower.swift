@@ -17,6 +17,7 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private let published: PublishedImage
     private let staticConfigs: [String: String]
     private let groups: GroupService
+    private let transactions: TransactionService
     private let leaders: LeaderTable
     private let reclaimer: WALReclaimer
     private let log: Logger
@@ -69,6 +70,7 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         published: PublishedImage,
         staticConfigs: [String: String],
         groups: GroupService,
+        transactions: TransactionService,
         leaders: LeaderTable,
         reclaimer: WALReclaimer,
         log: Logger,
@@ -82,6 +84,7 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         self.published = published
         self.staticConfigs = staticConfigs
         self.groups = groups
+        self.transactions = transactions
         self.leaders = leaders
         self.reclaimer = reclaimer
         self.log = log
@@ -365,11 +368,13 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 recovered: remembered
             )
             starting = remembered.map { (groupID, $0.oldestFile) }
-            if topic.name == InternalTopic.consumerOffsets.rawValue {
-                start.state = await groups.makeState(
-                    partition: id.partition,
-                    on: shard(of: groupID).loop
-                )
+            let loop = shard(of: groupID).loop
+            switch InternalTopic(rawValue: topic.name) {
+            case .consumerOffsets:
+                start.state = await groups.makeState(partition: id.partition, on: loop)
+            case .transactionState:
+                start.state = await transactions.makeState(partition: id.partition, on: loop)
+            case .clusterMetadata, nil: break
             }
             _ = try await shard(of: groupID).start(start)
             starting = nil

@@ -17,6 +17,9 @@ final class BrokerServices: Sendable {
     let metadata: MetadataService
     let admin: NodeAdmin
     let groups: GroupService
+    let transactions: TransactionService
+    /// Kept alive for the transaction coordinators, which refer to it weakly.
+    private let markers: MarkerWriter
     let leaders: LeaderTable
     let sessions: [FetchSessions]
     /// Passes on what other nodes lead; `nil` if clients are to go there themselves.
@@ -35,6 +38,8 @@ final class BrokerServices: Sendable {
         metadata: MetadataService,
         admin: NodeAdmin,
         groups: GroupService,
+        transactions: TransactionService,
+        markers: MarkerWriter,
         leaders: LeaderTable,
         sessions: [FetchSessions],
         published: PublishedImage,
@@ -50,6 +55,8 @@ final class BrokerServices: Sendable {
         self.metadata = metadata
         self.admin = admin
         self.groups = groups
+        self.transactions = transactions
+        self.markers = markers
         self.leaders = leaders
         self.sessions = sessions
         self.published = published

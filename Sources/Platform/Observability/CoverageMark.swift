@@ -75,6 +75,10 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case groupDowngraded = "group-downgraded"
     case decisionsForgotten = "decisions-forgotten"
     case metadataRestored = "metadata-restored"
+    case transactionTimedOut = "transaction-timed-out"
+    case transactionFenced = "transaction-fenced"
+    case transactionResumed = "transaction-resumed"
+    case markersRetried = "markers-retried"
 
     private static let isCounting = Atomic(false)
     private static let counts = Mutex<[CoverageMark: Int]>([:])

@@ -1,0 +1,157 @@
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+
+extension ErrorCode {
+    /// Versions from before PRODUCER_FENCED report it as INVALID_PRODUCER_EPOCH.
+    func wireValue(knowsProducerFenced: Bool) -> Int16 {
+        (self == .producerFenced && !knowsProducerFenced ? .invalidProducerEpoch : self).rawValue
+    }
+}
+
+/// AddPartitionsToTxn: from clients up to version 3, and in Kafka's form for brokers after that.
+struct AddPartitionsToTxnHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...5
+
+    private typealias Transaction = AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction
+    private typealias TopicResult = AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult
+
+    let broker: BrokerServices
+
+    func handle(
+        _ request: AddPartitionsToTxnRequest,
+        _ context: RequestContext
+    ) async -> AddPartitionsToTxnResponse? {
+        var response = AddPartitionsToTxnResponse()
+        guard context.apiVersion >= 4 else {
+            var transaction = Transaction()
+            transaction.transactionalId = request.v3AndBelowTransactionalId
+            transaction.producerId = request.v3AndBelowProducerId
+            transaction.producerEpoch = request.v3AndBelowProducerEpoch
+            transaction.topics = request.v3AndBelowTopics
+            response.resultsByTopicV3AndBelow = await results(of: transaction, context.apiVersion)
+            return response
+        }
+        for transaction in request.transactions.distinct(by: \.transactionalId) {
+            var result = AddPartitionsToTxnResponse.AddPartitionsToTxnResult()
+            result.transactionalId = transaction.transactionalId
+            result.topicResults = await results(of: transaction, context.apiVersion)
+            response.resultsByTransaction.append(result)
+        }
+        return response
+    }
+
+    private func results(of transaction: Transaction, _ version: Int16) async -> [TopicResult] {
+        let partitions = transaction.topics.flatMap { topic in
+            topic.partitions.map { TopicPartition(topic: topic.name, partition: $0) }
+        }.distinct(by: \.self)
+        let codes = await add(partitions, to: transaction, version)
+        var results: [TopicResult] = []
+        var places: [String: Int] = [:]
+        for partition in partitions {
+            let place = places[partition.topic] ?? results.count
+            if place == results.count {
+                places[partition.topic] = place
+                results.append(TopicResult())
+                results[place].name = partition.topic
+            }
+            var result = AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult()
+            result.partitionIndex = partition.partition
+            result.partitionErrorCode = (codes[partition] ?? .operationNotAttempted)
+                .wireValue(knowsProducerFenced: version >= 2)
+            results[place].resultsByPartition.append(result)
+        }
+        return results
+    }
+
+    /// If any partition is refused, none is added, and the others have no code.
+    private func add(
+        _ partitions: [TopicPartition],
+        to transaction: Transaction,
+        _ version: Int16
+    ) async -> [TopicPartition: ErrorCode] {
+        let image = broker.image
+        var refused: [TopicPartition: ErrorCode] = [:]
+        for partition in partitions {
+            if let topic = InternalTopic(rawValue: partition.topic),
+                topic != .consumerOffsets || version < 4
+            {
+                refused[partition] = .topicAuthorizationFailed
+            } else if image.group(of: partition.topic, partition.partition) == nil {
+                refused[partition] = .unknownTopicOrPartition
+            }
+        }
+        guard refused.isEmpty else { return refused }
+        let id = transaction.transactionalId
+        let producer = ProducerIdentity(
+            id: transaction.producerId,
+            epoch: transaction.producerEpoch
+        )
+        guard version < 4 else {
+            return await broker.transactions.verify(
+                id: id,
+                producer: producer,
+                partitions: partitions,
+                adds: !transaction.verifyOnly
+            )
+        }
+        let reply = await broker.transactions.submit(.add(partitions, producer, .original), for: id)
+        return Dictionary(uniqueKeysWithValues: partitions.map { ($0, reply.code) })
+    }
+}
+
+/// AddOffsetsToTxn: adds the group's partition of `__consumer_offsets` to the transaction.
+struct AddOffsetsToTxnHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...4
+    let broker: BrokerServices
+
+    func handle(
+        _ request: AddOffsetsToTxnRequest,
+        _ context: RequestContext
+    ) async -> AddOffsetsToTxnResponse? {
+        var response = AddOffsetsToTxnResponse()
+        response.errorCode = await add(request)
+            .wireValue(knowsProducerFenced: context.apiVersion >= 2)
+        return response
+    }
+
+    private func add(_ request: AddOffsetsToTxnRequest) async -> ErrorCode {
+        let name = InternalTopic.consumerOffsets.rawValue
+        // The group's partition depends on their number, which is fixed once the topic exists.
+        if broker.image.topic(name) == nil {
+            try? await TopicCreation(broker: broker).createOnDemand(name)
+        }
+        guard let count = broker.image.topic(name)?.partitions.count, count > 0 else {
+            return .coordinatorLoadInProgress
+        }
+        let index = OffsetsPartitioner.partition(of: request.groupId, count: Int32(count))
+        let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
+        return await broker.transactions.submit(
+            .add([TopicPartition(topic: name, partition: index)], producer, .original),
+            for: request.transactionalId
+        ).code
+    }
+}
+
+/// EndTxn: responds once the outcome is committed; the markers follow.
+struct EndTxnHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...5
+    let broker: BrokerServices
+
+    func handle(_ request: EndTxnRequest, _ context: RequestContext) async -> EndTxnResponse? {
+        let reply = await broker.transactions.submit(
+            .end(
+                request.committed ? .commit : .abort,
+                ProducerIdentity(id: request.producerId, epoch: request.producerEpoch),
+                context.apiVersion >= 5 ? .epochPerTransaction : .original
+            ),
+            for: request.transactionalId
+        )
+        var response = EndTxnResponse()
+        response.errorCode = reply.code.wireValue(knowsProducerFenced: context.apiVersion >= 2)
+        response.producerId = reply.producer?.id ?? -1
+        response.producerEpoch = reply.producer?.epoch ?? -1
+        return response
+    }
+}

@@ -1,0 +1,44 @@
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import Platform
+
+/// Runs the transaction coordinator on the partitions of `__transaction_state`.
+struct TransactionDriver: CoordinatorDriver {
+    static let topic = InternalTopic.transactionState
+
+    let settings: TransactionSettings
+    let monitor: TransactionMonitor
+    // Weak, because both own the partitions, which own their driver.
+    weak var metadata: MetadataService?
+    weak var markers: MarkerWriter?
+
+    var retentionInterval: Int64 { .milliseconds(settings.expirationCheckInterval) }
+
+    var snapshots: SnapshotPolicy {
+        SnapshotPolicy(leastRecords: settings.snapshotRecords, keptRecords: settings.keptRecords)
+    }
+
+    func makeShard(
+        partition: Int32,
+        clock: any Clock,
+        generator: SeededGenerator
+    ) -> TransactionCoordinatorShard {
+        TransactionCoordinatorShard(settings: settings, observer: monitor) {
+            clock.wallMilliseconds
+        }
+    }
+
+    func perform(_ action: TransactionAction, for leader: CoordinatorLeader<Self>) async {
+        switch action {
+        case .allocateProducerID(let id):
+            let producerID = try? await metadata?.nextProducerID()
+            await leader.run { $0.producerIDAllocated(producerID, for: id, now: $1) }
+        case .writeMarkers(let id, let marker, let spoken, let partitions):
+            guard let markers else { return }
+            let bumpsEpoch = spoken == .epochPerTransaction
+            let codes = await markers.write(marker, to: partitions, bumpsEpoch: bumpsEpoch)
+            await leader.run { $0.markersWritten(codes, for: id, now: $1) }
+        }
+    }
+}
