@@ -185,7 +185,11 @@ struct NodeBoot {
             generator: platform.makeGenerator()
         )
         let groups = GroupService(
-            GroupDriver(settings: settings.groups),
+            GroupDriver(
+                settings: settings.groups,
+                published: published,
+                patternWorker: platform.makeWorker(name: "patterns")
+            ),
             shards: shards,
             published: published,
             leaders: environment.leaders,

@@ -183,6 +183,7 @@ struct ConfigurationLayers {
                     + "\(it.groupMaxSessionTimeoutMilliseconds)"
             )
         }
+        problems += it.consumerGroups.contradictions
         if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
             problems.append(
                 "log.cleaner.min.compaction.lag.ms is \(it.cleanerMinLagMilliseconds); expected at "

@@ -73,6 +73,7 @@ package struct ServerConfiguration: Sendable {
     package var groupMinSessionTimeoutMilliseconds = 6_000
     package var groupMaxSessionTimeoutMilliseconds = 1_800_000
     package var groupMaxSize = Int(Int32.max)
+    package var consumerGroups = ConsumerGroupOptions()
     package var producerIDExpirationMilliseconds = 86_400_000
 
     // Transactions.

@@ -7,7 +7,7 @@ package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
             log, machine, connections, topics, retention, compaction, groupsAndProducers,
-            transactions, admin,
+            ConsumerGroupOptions.settings, transactions, admin,
             speech, kafka,
         ]
 

@@ -132,6 +132,7 @@ enum NodeSettings {
         groups.maxGroupSize = configuration.groupMaxSize
         groups.offsetMetadataMaxBytes = configuration.offsetMetadataMaxBytes
         groups.offsetsRetention = Int64(configuration.offsetsRetentionMilliseconds)
+        groups.consumer = consumerGroups(configuration.consumerGroups)
         return groups
     }
 
@@ -147,5 +148,16 @@ enum NodeSettings {
         transactions.maxOpenTransactions = configuration.transactionMaxOpen
         transactions.maxPartitionsPerTransaction = configuration.transactionMaxPartitions
         return transactions
+    }
+
+    private static func consumerGroups(_ options: ConsumerGroupOptions) -> ConsumerGroupSettings {
+        var settings = ConsumerGroupSettings()
+        settings.sessionTimeout = Int32(options.sessionTimeout.value)
+        settings.heartbeatInterval = Int32(options.heartbeatInterval.value)
+        settings.assignmentInterval = Int32(options.assignmentInterval.value)
+        settings.maxSize = options.maxSize
+        settings.assignors = options.assignors.compactMap(Assignor.init(rawValue:))
+        settings.migrationPolicy = .init(rawValue: options.migrationPolicy) ?? .bidirectional
+        return settings
     }
 }

@@ -55,7 +55,11 @@ import WriteAheadLog
             published: published,
             staticConfigs: [:],
             groups: GroupService(
-                GroupDriver(settings: GroupSettings()),
+                GroupDriver(
+                    settings: GroupSettings(),
+                    published: published,
+                    patternWorker: shard.environment.segmentWriter
+                ),
                 shards: [],
                 published: published,
                 leaders: leaders,

@@ -8,7 +8,14 @@ import Testing
     @Test func `every stored property is a setting`() {
         let stored = Mirror(reflecting: ServerConfiguration()).children.count
         let ofClusters = Mirror(reflecting: ClusterSettings()).children.count
-        #expect(stored - 2 == ServerSettings.all.count - ofClusters, "without origins and cluster")
+        // A bounded time is three settings.
+        let ofGroups = Mirror(reflecting: ConsumerGroupOptions()).children.reduce(0) {
+            $0 + ($1.value is ConsumerGroupOptions.Bounded ? 3 : 1)
+        }
+        #expect(
+            stored - 3 == ServerSettings.all.count - ofClusters - ofGroups,
+            "without origins, cluster and consumerGroups"
+        )
         #expect(ofClusters == ServerSettings.clusterKeys.count)
     }
 

@@ -8,7 +8,12 @@ typealias GroupService = CoordinatorService<GroupDriver>
 struct GroupDriver: CoordinatorDriver {
     static let topic = InternalTopic.consumerOffsets
 
+    /// Names that one job of the pattern worker matches, so that groups take turns on it.
+    private static let namesPerJob = 512
+
     let settings: GroupSettings
+    let published: PublishedImage
+    let patternWorker: Worker
     let retentionInterval = Int64.seconds(600)
 
     var snapshots: SnapshotPolicy {
@@ -24,11 +29,27 @@ struct GroupDriver: CoordinatorDriver {
         return GroupCoordinatorShard(
             settings: settings,
             wallMilliseconds: { clock.wallMilliseconds },
+            image: { published.current },
             memberSuffix: { Self.memberSuffix(&generator) }
         )
     }
 
-    func perform(_ query: PatternQuery, for leader: CoordinatorLeader<Self>) async {}
+    func perform(_ query: PatternQuery, for leader: CoordinatorLeader<Self>) async {
+        let names = await patternWorker.run { query.topicNames }
+        var matches: [String: [String]] = [:]
+        for pattern in query.patterns {
+            var found: [String] = []
+            for start in stride(from: 0, to: names.count, by: Self.namesPerJob) {
+                guard await leader.isCurrent() else { return }
+                let part = names[start...].prefix(Self.namesPerJob)
+                found += await patternWorker.run { PatternQuery.matches(of: pattern, in: part) }
+            }
+            matches[pattern] = found
+        }
+        await leader.run { [matches] shard, now in
+            shard.patternsResolved(matches, of: query.group, now: now)
+        }
+    }
 
     func clientDisconnected(
         _ token: ReplyToken,

@@ -44,6 +44,8 @@ enum SupportedAPIs {
         API(DescribeLogDirsHandler.init(broker:)),
         API(DescribeTransactionsHandler.init(broker:)),
         API(ListTransactionsHandler.init(broker:)),
+        API(ConsumerGroupHeartbeatHandler.init(broker:)),
+        API(ConsumerGroupDescribeHandler.init(broker:)),
         API(DescribeTopicPartitionsHandler.init(broker:)),
     ]
 

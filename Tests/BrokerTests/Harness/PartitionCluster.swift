@@ -182,7 +182,11 @@ final class PartitionNode: @unchecked Sendable {
             self.shard = shard
             if cluster.partition.topic == InternalTopic.consumerOffsets.rawValue {
                 coordinators = CoordinatorRuntime(
-                    GroupDriver(settings: GroupSettings()),
+                    GroupDriver(
+                        settings: GroupSettings(),
+                        published: PublishedImage(),
+                        patternWorker: environment.segmentWriter
+                    ),
                     shard: shard,
                     published: PublishedImage(),
                     generator: platform.makeGenerator()

@@ -1,0 +1,87 @@
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+
+/// ConsumerGroupHeartbeat: membership and assignment in the consumer protocol (KIP-848).
+struct ConsumerGroupHeartbeatHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...1
+    let broker: BrokerServices
+
+    func handle(
+        _ request: ConsumerGroupHeartbeatRequest,
+        _ context: RequestContext
+    ) async -> ConsumerGroupHeartbeatResponse? {
+        // A node of release 0.1.0 would skip the group's records.
+        guard broker.image.featureLevel >= .level2 else {
+            return ConsumerGroupHeartbeatResponse(
+                .unsupportedVersion,
+                "the consumer protocol needs \(FeatureLevel.featureName) 2; "
+                    + "finish the cluster's upgrade, or use group.protocol=classic"
+            )
+        }
+        guard !request.groupId.isEmpty else {
+            return ConsumerGroupHeartbeatResponse(.invalidRequest, "the group id must not be empty")
+        }
+        let client = GroupClient(
+            clientID: context.clientID,
+            host: "/" + context.client.host,
+            version: context.apiVersion
+        )
+        let reply = await broker.groups.request(key: request.groupId) { coordinator, token, now in
+            coordinator.consumerHeartbeat(request, client, token: token, now: now)
+        }
+        if case .consumerHeartbeat(let response) = reply { return response }
+        return ConsumerGroupHeartbeatResponse(await broker.groups.refusal(key: request.groupId))
+    }
+}
+
+/// ConsumerGroupDescribe: epochs, members, and their current and target assignments.
+struct ConsumerGroupDescribeHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...1
+    let broker: BrokerServices
+
+    private typealias Described = ConsumerGroupDescribeResponse.DescribedGroup
+
+    func handle(
+        _ request: ConsumerGroupDescribeRequest,
+        _ context: RequestContext
+    ) async throws(ConnectionEnd) -> ConsumerGroupDescribeResponse? {
+        var response = ConsumerGroupDescribeResponse()
+        var size = ResponseSize(limit: context.limits.maxResponseBytes)
+        for id in request.groupIds.distinct(by: \.self) {
+            var group = await describe(id)
+            if request.includeAuthorizedOperations && group.errorCode == ErrorCode.none.rawValue {
+                group.authorizedOperations = AuthorizedOperations.group
+            }
+            for member in group.members { try size.add(Self.leastBytes(of: member)) }
+            response.groups.append(group)
+        }
+        return response
+    }
+
+    private func describe(_ id: String) async -> Described {
+        var refused = Described()
+        refused.groupId = id
+        guard !id.isEmpty else {
+            refused.errorCode = ErrorCode.invalidGroupId.rawValue
+            return refused
+        }
+        guard let found = await broker.groups.read(key: id, { $0.describeConsumerGroup(id) }) else {
+            refused.errorCode = await broker.groups.refusal(key: id).rawValue
+            return refused
+        }
+        if let found { return found }
+        // Admin clients go on to DescribeGroups.
+        refused.errorCode = ErrorCode.groupIdNotFound.rawValue
+        refused.errorMessage = "no consumer group has this id"
+        return refused
+    }
+
+    private static func leastBytes(of member: ConsumerGroupDescribeResponse.Member) -> Int {
+        let texts = member.subscribedTopicNames + [member.memberId, member.clientId]
+        let topics = member.assignment.topicPartitions + member.targetAssignment.topicPartitions
+        return texts.reduce(0) { $0 + $1.wireByteCount }
+            + topics.reduce(0) { $0 + 16 + $1.topicName.utf8.count + 4 * $1.partitions.count }
+    }
+}
