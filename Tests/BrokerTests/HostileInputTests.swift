@@ -64,6 +64,17 @@ import Testing
             DescribeLogDirsRequest(), DescribeTopicPartitionsRequest(),
             ListPartitionReassignmentsRequest(), ElectLeadersRequest(), DescribeQuorumRequest(),
             UpdateFeaturesRequest(),
+            AddPartitionsToTxnRequest(),
+            AddOffsetsToTxnRequest(),
+            EndTxnRequest(),
+            WriteTxnMarkersRequest(),
+            TxnOffsetCommitRequest(),
+            DescribeProducersRequest(),
+            DescribeTransactionsRequest(),
+            ListTransactionsRequest(),
+            ConsumerGroupHeartbeatRequest(),
+            ConsumerGroupDescribeRequest(),
+            ListConfigResourcesRequest(),
         ]
     }
 

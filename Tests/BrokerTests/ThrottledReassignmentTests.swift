@@ -22,7 +22,10 @@ import Testing
     private let cluster: NodeCluster
 
     init() throws {
-        cluster = try NodeCluster(seed: 61)
+        cluster = try NodeCluster(seed: 61) { settings in
+            settings.cluster?.raft.maxSnapshotsSent = 1
+            settings.cluster?.raft.maxSnapshotsReceived = 1
+        }
         try cluster.createTopic(Self.topic, on: [[1, 2]])
         for _ in 0..<20 {
             let value = ByteSlice(String(repeating: ".", count: Self.bytes / 20))
@@ -93,6 +96,23 @@ import Testing
         try load.finish()
         let content = try cluster.content(of: Self.topic, on: cluster.machine(3))
         #expect(Array(content.dropFirst(20)) == load.acknowledged)
+    }
+
+    @Test func `a throttled snapshot keeps no other from its slot`() throws {
+        try cluster.createTopic("other", on: [[1, 2]])
+        let load = NodeLoad(cluster, "other")
+        try load.waitAcknowledged(3)
+        try load.finish()
+        try prepare(.snapshot)
+        try throttle(.follower, rate: 0)
+        #expect(try cluster.reassign(Self.topic, to: [1, 2, 3]) == ErrorCode.none)
+        _ = cluster.simulation.run(for: .seconds(1))
+        #expect(try cluster.reassign("other", to: [1, 2, 3]) == ErrorCode.none)
+        try cluster.waitPlaced("other", on: [1, 2, 3], seconds: 5)
+        #expect(total(\.snapshotsSent) == 1)
+        try throttle(.follower, rate: nil)
+        try cluster.waitPlaced(Self.topic, on: [1, 2, 3], seconds: 5)
+        #expect(total(\.snapshotsSent) == 2)
     }
 
     @Test func `the next leader keeps the throttle`() throws {

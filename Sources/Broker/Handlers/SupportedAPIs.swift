@@ -46,6 +46,7 @@ enum SupportedAPIs {
         API(ListTransactionsHandler.init(broker:)),
         API(ConsumerGroupHeartbeatHandler.init(broker:)),
         API(ConsumerGroupDescribeHandler.init(broker:)),
+        API(ListConfigResourcesHandler.init(broker:)),
         API(DescribeTopicPartitionsHandler.init(broker:)),
     ]
 

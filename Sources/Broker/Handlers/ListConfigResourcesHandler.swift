@@ -1,0 +1,43 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+
+/// ListConfigResources: the resources that DescribeConfigs can describe (KIP-1142).
+///
+/// Version 0 asks for client metrics subscriptions, of which there are none.
+struct ListConfigResourcesHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...1
+    let broker: BrokerServices
+
+    func handle(
+        _ request: ListConfigResourcesRequest,
+        _ context: RequestContext
+    ) async -> ListConfigResourcesResponse? {
+        var response = ListConfigResourcesResponse()
+        guard context.apiVersion > 0 else { return response }
+        let asked = Set(request.resourceTypes)
+        guard asked.allSatisfy({ ConfigResource.Kind(rawValue: $0) != nil }) else {
+            response.errorCode = ErrorCode.unsupportedVersion.rawValue
+            return response
+        }
+        for kind in ConfigResource.Kind.allCases
+        where asked.isEmpty || asked.contains(kind.rawValue) {
+            response.configResources += names(of: kind).map { name in
+                var resource = ListConfigResourcesResponse.ConfigResource()
+                resource.resourceName = name
+                resource.resourceType = kind.rawValue
+                return resource
+            }
+        }
+        return response
+    }
+
+    private func names(of kind: ConfigResource.Kind) -> [String] {
+        switch kind {
+        case .topic: broker.image.sortedTopics.map(\.name)
+        case .broker, .brokerLogger: broker.brokersForClients.map { String($0.id) }
+        case .clientMetrics: []
+        case .group: broker.image.configuredGroups
+        }
+    }
+}
