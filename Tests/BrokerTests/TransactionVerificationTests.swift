@@ -145,6 +145,47 @@ import Testing
         #expect(try world.offsets() == [Int64(sequence) + 1, Int64(sequence) + 1])
     }
 
+    @Test func `a verification from before a change of leader opens nothing`() throws {
+        let world = try World()
+        world.isHolding = true
+        let produces = world.start([World.request()], version: 11)
+        let shards = try #require(world.cluster.machine(2).node).admin.shards
+        try world.cluster.perform { _ in
+            for shard in shards { await shard.handOverAll(of: "t") }
+        }
+        try world.cluster.eventually("another node leads", seconds: 2) {
+            world.cluster.machine(2).partition("t")?.leadership.leader != 2
+        }
+        world.release()
+        #expect(try world.outcomes(of: produces) == [.failed(.notLeaderOrFollower)])
+        #expect(try world.offsets() == [0, 0])
+    }
+
+    @Test func `a batch of a newer epoch in the queue gets its own verification`() throws {
+        let world = try World()
+        (world.script, world.isHolding) = ([.producerFenced], true)
+        let produces = world.start([World.request(), World.request(epoch: 1)], version: 11)
+        world.release()
+        #expect(try world.outcomes(of: produces) == [.failed(.invalidProducerEpoch), .appended(0)])
+        #expect(world.calls.count == 2)
+    }
+
+    @Test func `held batches count against the memory budget until they are answered`() throws {
+        let world = try World()
+        let budget = try #require(world.cluster.machine(2).node).admin.shards[0].environment.budget
+        let before = budget.heldBytes
+        (world.script, world.isHolding) = ([.transactionAbortable], true)
+        let requests = (0..<5).map { World.request(sequence: $0) }
+        let bytes = requests.reduce(0) {
+            $0 + ($1.topicData[0].partitionData[0].records?.count ?? 0)
+        }
+        let produces = world.start(requests, version: 11)
+        #expect(budget.heldBytes >= before + bytes)
+        world.release()
+        #expect(try world.outcomes(of: produces).count == 5)
+        #expect(budget.heldBytes < before + bytes)
+    }
+
     @Test func `a coordinator that is down or silent makes the client retry`() throws {
         let world = try World()
         world.isHolding = true
@@ -210,5 +251,11 @@ import Testing
         #expect(
             cluster.machine(1).topic("__transaction_state")?.partitions.count == (isOn ? 3 : nil)
         )
+    }
+}
+
+extension PartitionShard {
+    fileprivate func handOverAll(of topic: String) {
+        for partition in partitions.values where partition.id.topic == topic { handOver(partition) }
     }
 }

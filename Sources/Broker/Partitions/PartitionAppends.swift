@@ -109,6 +109,7 @@ extension PartitionShard {
         if entry.item.transaction != nil, partition.leaderEpoch != nil,
             !entry.isVerified(in: partition)
         {
+            CoverageMark.markerOvertookBatch.hit()
             return refuseForNow(AppendProblem(.coordinatorNotAvailable))
         }
         let growth = batch.bytes.count - entry.item.batch.bytes.count

@@ -80,6 +80,7 @@ final class TransactionVerifier: Sendable {
             guard request.transaction.addsPartition, errors.contains(.concurrentTransactions),
                 loop.clock.monotonicNanoseconds < deadline
             else { return errors.map(Self.appendError) }
+            CoverageMark.implicitAddRetried.hit()
             await loop.sleep(nanoseconds: backoff)
             backoff = min(2 * backoff, Self.backoffLimits.upperBound)
         }

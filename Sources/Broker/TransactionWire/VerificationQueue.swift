@@ -76,6 +76,8 @@ final class VerificationQueue: @unchecked Sendable {
             let backlog = Backlog(key, partition)
             backlogs[key] = backlog
             unverified.append(backlog)
+        } else {
+            CoverageMark.batchQueuedBehindVerification.hit()
         }
         entry.wait.hold()
         backlogs[key]?.entries.append((entry, Claim(transaction: transaction, producer: producer)))
@@ -146,6 +148,7 @@ final class VerificationQueue: @unchecked Sendable {
     private static func outcome(of backlog: Backlog, _ error: ErrorCode) -> ErrorCode? {
         guard backlog.partition.leaderEpoch != nil else { return .notLeaderOrFollower }
         guard error == .none, backlog.stamp != backlog.currentStamp else { return error }
+        CoverageMark.verificationOutdated.hit()
         // An implicit add may start before the previous transaction's marker has arrived.
         let adds = backlog.entries[0].claim.transaction.addsPartition
         return adds && backlog.attempts == 1 ? nil : .coordinatorNotAvailable
