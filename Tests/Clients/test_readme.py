@@ -93,6 +93,8 @@ def test_the_reference_is_the_server_s_own():
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
 # The feature's name in ApiVersions, and a topic key that is described only where it is set.
 UNLISTED = {"chronik.version", "internal.segment.bytes"}
+# Kafka's features.
+UNLISTED |= {"group.version", "transaction.version"}
 # The keys of groups, and the keys of brokers that exist only as dynamic values.
 UNLISTED |= {
     "consumer.assignment.interval.ms",
