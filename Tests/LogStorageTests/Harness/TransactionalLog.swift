@@ -69,13 +69,13 @@ extension CompactedLog {
         while next < log.lastStableOffset {
             var (rest, listed) = try fetchCommitted(from: next, maxBytes: maxBytes)
             try #require(!rest.isEmpty, "a consumer is stuck at offset \(next)")
+            listed.sort { $0.firstOffset > $1.firstOffset }
             var aborting: Set<Int64> = []
             while !rest.isEmpty {
                 let batch = try RecordBatch.framed(rest)
-                aborting.formUnion(
-                    listed.filter { $0.firstOffset <= batch.lastOffset }.map(\.producerID)
-                )
-                listed.removeAll { $0.firstOffset <= batch.lastOffset }
+                while let first = listed.last, first.firstOffset <= batch.lastOffset {
+                    aborting.insert(listed.removeLast().producerID)
+                }
                 if TransactionMarker(batch)?.outcome == .abort { aborting.remove(batch.producerID) }
                 if !batch.isControl, !(batch.isTransactional && aborting.contains(batch.producerID))
                 {
