@@ -19,7 +19,9 @@ def admin_of(broker):
 def test_a_new_node_is_at_the_newest_level(broker):
     with admin_of(broker) as admin:
         assert admin.describe_features() == {
-            FEATURE: {"supported": (1, 2), "finalized": (2, 2), "finalized_epoch": 1}
+            FEATURE: {"supported": (1, 2), "finalized": (2, 2), "finalized_epoch": 1},
+            "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 1},
+            "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 1},
         }
         assert admin.update_features({FEATURE: 2}) == {FEATURE: "OK"}
         with pytest.raises(InvalidUpdateVersionError):
