@@ -281,7 +281,7 @@ extension NodeCluster {
 }
 
 extension OffsetCommitRequest {
-    fileprivate init(_ group: String, _ offset: Int64, partitions: [Int32]) {
+    init(_ group: String, _ offset: Int64, partitions: [Int32]) {
         var topic = OffsetCommitRequestTopic()
         topic.name = "t"
         topic.partitions = partitions.map { index in
