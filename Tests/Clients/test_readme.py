@@ -89,6 +89,8 @@ def test_the_reference_is_the_server_s_own():
     assert (ROOT / "docs/configuration.md").read_text() == reference()[0]
 
 
+# Settings of consumers.
+CLIENT_PROPERTIES |= {"group.instance.id", "group.protocol", "group.remote.assignor", "max.poll.interval.ms"}
 # The reference names these to say that they are no settings here.
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
 # The feature's name in ApiVersions, and a topic key that is described only where it is set.
