@@ -154,6 +154,16 @@ extension Coordinator {
         #expect(try coordinator.ask(.join("a")).code == .groupIdNotFound)
     }
 
+    @Test func `members have sessions after an upgrade that an aborted transfer refused`() throws {
+        let id = try coordinator.formClassicGroup()
+        coordinator.commitsAtOnce = false
+        coordinator.send(.join("a"))
+        coordinator.commitsAtOnce = true
+        coordinator.fail(.notLeaderOrFollower)
+        coordinator.wait(45_000)
+        #expect(coordinator.heartbeat(id, generation: 1) == .unknownMemberId)
+    }
+
     @Test(arguments: [false, true])
     func `members have sessions after an upgrade that timed out`(isApplied: Bool) throws {
         let id = try coordinator.formClassicGroup()

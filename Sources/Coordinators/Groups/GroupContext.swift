@@ -19,6 +19,8 @@ final class GroupContext {
     let memory = MemberMemory()
     let writes = Writes()
     let decisions: DecisionQueue
+    /// While the shard fails its writes because it no longer leads.
+    var isUnloading = false
     var names = GroupNames()
 
     init(

@@ -99,6 +99,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     package func unload() -> GroupEffects {
         var effects = GroupEffects()
+        context.isUnloading = true
+        defer { context.isUnloading = false }
         context.decisions.failWaiting(with: .notCoordinator, &effects)
         classicGroups.unload(&effects)
         context.writes.failAll(with: .notCoordinator, into: &effects)

@@ -105,7 +105,7 @@ final class ClassicGroups {
 
     /// Takes over a group as the log has it: members get a whole session to find their coordinator.
     func resume(_ id: String, now: Int64, _ effects: inout GroupEffects) {
-        guard let group = groups[id] else { return }
+        guard let group = groups[id], !context.isUnloading else { return }
         group.updateAll { $0.sessionDeadline = now + $0.sessionTimeout }
         // Only a group that was converted from the consumer protocol has members and no leader.
         guard group.leader == nil, let first = group.members.first else { return }

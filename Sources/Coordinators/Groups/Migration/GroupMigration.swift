@@ -46,7 +46,7 @@ struct GroupMigration {
         context.decisions.write(records, of: id, &effects) { code, effects, now in
             // A write that timed out may have been replayed all the same.
             classicGroups.removeIfDeleted(id)
-            if code != .notCoordinator { classicGroups.resume(id, now: now, &effects) }
+            classicGroups.resume(id, now: now, &effects)
             completion(code, &effects, now)
         }
     }
@@ -147,8 +147,8 @@ struct GroupMigration {
         let records = group.tombstones + [GroupRecords.group(id, value)]
         guard Self.isAtomic(records) else { return }
         CoverageMark.groupDowngraded.hit()
-        context.decisions.write(records, of: id, &effects) { code, effects, now in
-            if code != .notCoordinator { classicGroups.resume(id, now: now, &effects) }
+        context.decisions.write(records, of: id, &effects) { _, effects, now in
+            classicGroups.resume(id, now: now, &effects)
         }
     }
 
