@@ -66,6 +66,24 @@ package enum PlantedMistake: Sendable {
     case olderValueKept
     /// A replica serves what it has not yet cleaned, although others drop its tombstones.
     case staleReplicaServes
+    /// A new coordinator completes a prepared transaction without writing its markers.
+    case markersNotResumed
+    /// A new instance gets its predecessor's epoch unless a transaction is open.
+    case zombieKeepsEpoch
+    /// An EndTxn of the previous epoch ends the next transaction.
+    case lateEndAccepted
+    /// Verification confirms every partition, in a transaction or not.
+    case produceNotVerified
+    /// A checkpoint omits the aborted transactions.
+    case abortsForgotten
+    /// The cleaner drops a marker while records of its transaction are left.
+    case markerDroppedEarly
+    /// An aborted record supersedes a committed one of its key.
+    case abortedRecordSupersedes
+    /// An abort marker commits the offsets of its transaction.
+    case abortedOffsetsCommitted
+    /// `require_stable` does not wait for the offsets of open transactions.
+    case pendingOffsetsIgnored
 
     // Set once, before the first node is made.
     nonisolated(unsafe) package static var inForce: PlantedMistake?

@@ -42,6 +42,15 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case rebuiltIndexNotWritten = "rebuilt-index-not-written"
     case repairLosesRecords = "repair-loses-records"
     case repairIgnoresCleaningMarks = "repair-ignores-cleaning-marks"
+    case markersNotResumed = "markers-not-resumed"
+    case zombieKeepsEpoch = "zombie-keeps-epoch"
+    case lateEndAccepted = "late-end-accepted"
+    case produceNotVerified = "produce-not-verified"
+    case abortsForgotten = "aborts-forgotten"
+    case markerDroppedEarly = "marker-dropped-early"
+    case abortedRecordSupersedes = "aborted-record-supersedes"
+    case abortedOffsetsCommitted = "aborted-offsets-committed"
+    case pendingOffsetsIgnored = "pending-offsets-ignored"
 
     /// Whether this build has it.
     package var isAvailable: Bool {
@@ -103,6 +112,15 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .rebuiltIndexNotWritten: .rebuiltIndexNotWritten
         case .repairLosesRecords: .repairLosesRecords
         case .repairIgnoresCleaningMarks: .repairIgnoresCleaningMarks
+        case .markersNotResumed: .markersNotResumed
+        case .zombieKeepsEpoch: .zombieKeepsEpoch
+        case .lateEndAccepted: .lateEndAccepted
+        case .produceNotVerified: .produceNotVerified
+        case .abortsForgotten: .abortsForgotten
+        case .markerDroppedEarly: .markerDroppedEarly
+        case .abortedRecordSupersedes: .abortedRecordSupersedes
+        case .abortedOffsetsCommitted: .abortedOffsetsCommitted
+        case .pendingOffsetsIgnored: .pendingOffsetsIgnored
         default: nil
         }
     }

@@ -13,7 +13,8 @@ final class Upsets {
         .electionWon, .voteGranted, .logTruncated, .snapshotInstalled, .snapshotSent,
         .walFileRecycled, .segmentRolled, .retentionDropped, .recordsDeleted, .coordinatorLoaded,
         .duplicateAnswered, .leadershipHandedOver, .partitionRetired, .cleaningFinished,
-        .segmentDamageFound, .rangeRepaired, .replicaQuarantined,
+        .segmentDamageFound, .rangeRepaired, .replicaQuarantined, .transactionTimedOut,
+        .transactionFenced, .transactionResumed,
     ]
     /// Those at which it is decided who leads.
     private static let elections = 2

@@ -1,6 +1,10 @@
 package import ClusterMetadata
 package import KafkaProtocol
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// The transactional ids of one partition of `__transaction_state`.
 ///
 /// Their metadata changes only by replay, and each id has at most one write in flight, so the
@@ -72,6 +76,9 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
             let progress = track(id)
             markOpen(id)
             if metadata.state.isPrepared {
+                #if CHRONIK_PLANT
+                if PlantedMistake.inForce == .markersNotResumed { progress.unmarked = [] }
+                #endif
                 observer.record(.resumed, id: id)
             } else {
                 // The start is by another node's clock: whatever it says, one timeout is the most.
@@ -132,6 +139,11 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         id: String,
         producer: ProducerIdentity
     ) -> [TopicPartition: ErrorCode] {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .produceNotVerified {
+            return Dictionary(partitions.map { ($0, ErrorCode.none) }) { first, _ in first }
+        }
+        #endif
         let metadata = transactions[id]
         var codes: [TopicPartition: ErrorCode] = [:]
         for partition in partitions {

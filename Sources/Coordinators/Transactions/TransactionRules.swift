@@ -1,6 +1,10 @@
 import KafkaMessages
 import KafkaProtocol
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// Decides one request on the state of its transactional id, which is never a prepared one.
 struct TransactionRules {
     enum Decision {
@@ -82,6 +86,11 @@ struct TransactionRules {
             next.previousProducerID = metadata.previousProducerID
             return .transition(next, TransactionReply(.none, producer: next.producer))
         }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .zombieKeepsEpoch, current == nil, metadata.state != .ongoing {
+            return .transition(next, TransactionReply(.none, producer: next.producer))
+        }
+        #endif
         if metadata.state == .ongoing {
             guard var aborted = metadata.fenced(freshID: freshID, at: timestamp) else {
                 return .needsProducerID
@@ -144,6 +153,13 @@ struct TransactionRules {
         _ outcome: TransactionMarker.Outcome,
         _ producer: ProducerIdentity
     ) -> Decision {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .lateEndAccepted, metadata.state == .ongoing,
+            metadata.producer.epoch - 1 == producer.epoch
+        {
+            return prepare(metadata, outcome, in: .epochPerTransaction)
+        }
+        #endif
         if let ended = metadata.state.outcome, metadata.transactionProtocol == .epochPerTransaction,
             metadata.succeeds(producer)
         {

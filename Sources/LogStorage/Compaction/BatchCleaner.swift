@@ -49,7 +49,13 @@ final class BatchCleaner: @unchecked Sendable {
 
     /// Adds the keys of the records in `range`; returns the offset of the first that does not fit.
     func map(_ batch: RecordBatch, in range: Range<Offset>) -> Offset? {
-        guard holdsData(batch), !aborted.contains(batch) else { return nil }
+        #if CHRONIK_PLANT
+        let isAborted =
+            PlantedMistake.inForce != .abortedRecordSupersedes && aborted.contains(batch)
+        #else
+        let isAborted = aborted.contains(batch)
+        #endif
+        guard holdsData(batch), !isAborted else { return nil }
         guard let records = records(of: batch) else {
             counts.unreadableBatches += 1
             return nil
@@ -94,6 +100,11 @@ final class BatchCleaner: @unchecked Sendable {
 
     private func thin(_ batch: RecordBatch) -> RecordBatch? {
         if let marker = TransactionMarker(batch) {
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .markerDroppedEarly, batch.baseOffset < dropBefore {
+                return nil
+            }
+            #endif
             if cleaned.end(marker) || batch.baseOffset >= dropBefore { return batch }
             counts.droppedMarkers += 1
             return nil

@@ -1,6 +1,10 @@
 import Bytes
 import KafkaProtocol
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// The checkpoint's section on transactions, decoded and not yet joined with its files.
 ///
 ///     version u8 = 1
@@ -41,7 +45,11 @@ struct TransactionSection {
                 out.write(number)
             }
         }
+        #if CHRONIK_PLANT
+        let aborted = PlantedMistake.inForce == .abortsForgotten ? AbortedIndex() : state.aborted
+        #else
         let aborted = state.aborted
+        #endif
         out.write(aborted.compactedBefore.rawValue)
         out.write(UInt16(isSelfContained ? 0 : aborted.skipped))
         let files = isSelfContained ? [] : aborted.files

@@ -2,7 +2,11 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 
-/// The committed offsets of a shard's groups, of whatever kind. They change only by replay.
+#if CHRONIK_PLANT
+import Platform
+#endif
+
+/// The committed offsets of a shard's groups, of whatever kind; they change only by replay.
 final class OffsetStore {
     /// Of the records that one request becomes: the group's name is in each.
     private static let maxCommitBytes = 16 << 20
@@ -203,6 +207,9 @@ final class OffsetStore {
     /// Per topic, the partitions whose offsets an open transaction may still change.
     func unstablePartitions(group: String) -> [String: Set<Int32>] {
         (table.groups[group] ?? [:]).compactMapValues { slots in
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .pendingOffsetsIgnored { return nil }
+            #endif
             let partitions = Set(slots.lazy.filter { !$0.value.pending.isEmpty }.map(\.key))
             return partitions.isEmpty ? nil : partitions
         }

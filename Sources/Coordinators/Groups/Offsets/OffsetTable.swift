@@ -1,5 +1,9 @@
 import KafkaProtocol
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// The committed offsets of a shard's groups, and those that open transactions would commit.
 ///
 /// Of two commits to one partition the one whose record is later in the log wins, whenever the
@@ -67,6 +71,11 @@ struct OffsetTable {
         for key in keys {
             update(key) { slot in
                 let entry = slot.pending.removeValue(forKey: marker.producer.id)
+                #if CHRONIK_PLANT
+                if PlantedMistake.inForce == .abortedOffsetsCommitted, let entry {
+                    slot.commit(entry)
+                }
+                #endif
                 if let entry, marker.outcome == .commit { slot.commit(entry) }
             }
         }
