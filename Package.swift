@@ -239,7 +239,10 @@ let package = Package(
         tests("KafkaHistoryTests", ["Bytes", "Platform", "KafkaProtocol", "KafkaHistory"]),
         tests(
             "ClusterSimulationTests",
-            ["Platform", "ClusterMetadata", "KafkaHistory", "Simulator", "ClusterSimulation"]
+            [
+                "Platform", "KafkaProtocol", "ClusterMetadata", "KafkaHistory", "Simulator",
+                "ClusterSimulation",
+            ]
         ),
         tests("ConfigurationTests", ["Platform", "Configuration"]),
         tests("AdminTests", ["Bytes", "Platform", "Admin", "AdminHTTP"]),

@@ -124,6 +124,8 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case notConverged = "not converged"
         /// What only a simulation can tell: a client got an answer that it should not get.
         case wrongAnswer = "wrong answer"
+        /// What only a simulation can tell: two members of a group owned a partition at once.
+        case twoOwners = "two owners"
     }
 
     package let rule: Rule

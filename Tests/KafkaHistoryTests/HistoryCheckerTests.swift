@@ -317,7 +317,7 @@ import Testing
 
     @Test func `every rule of a history has a test`() {
         // Those that only a simulation can break are reported by it.
-        let elsewhere: Set<HistoryViolation.Rule> = [.notConverged, .wrongAnswer]
+        let elsewhere: Set<HistoryViolation.Rule> = [.notConverged, .wrongAnswer, .twoOwners]
         #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 29)
     }
 }

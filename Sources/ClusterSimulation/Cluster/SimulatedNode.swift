@@ -173,6 +173,7 @@ struct ClusterShape {
     var walTotalBytes = 2 << 20
     var offsetsPartitions: Int32 = 2
     var groupSnapshotRecords: Int64 = 10_000
+    var groupSessionMilliseconds: Int64 = 2_000
     var memoryBytes = 32 << 20
     var raft = RaftConfig()
     /// `nil` for the usual.
@@ -208,6 +209,7 @@ struct ClusterShape {
         shape.raft.snapshotChunkBytes = generator.chance(1, in: 2) ? 8 << 10 : 1 << 20
         shape.raft.quiesceTicks = generator.chance(1, in: isLong ? 8 : 4) ? 0 : 10
         if isLong {
+            shape.groupSessionMilliseconds = 30_000
             let ticks =
                 plan.hasNights ? [200, 400, 1_000, 1_000, 1_000] : [50, 100, 200, 400, 1_000]
             shape.raft.tickMilliseconds = ticks[generator.below(ticks.count)]
@@ -253,6 +255,8 @@ struct ClusterShape {
         groups.minSessionTimeout = 1_000
         groups.snapshotRecords = groupSnapshotRecords
         groups.keptRecords = 0
+        groups.consumer.sessionTimeout = Int32(groupSessionMilliseconds)
+        groups.consumer.assignmentInterval = 200
         let raftAddress = { (id: Int) in SocketAddress(host: "node\(id)", port: 5001) }
         var cluster = ClusterSettings(
             clusterID: "simulated-cluster-0001",

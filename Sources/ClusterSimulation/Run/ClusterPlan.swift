@@ -11,6 +11,8 @@ package struct ClusterPlan: Sendable, Equatable {
     /// `nil`: the seed draws the mix.
     package var faults: ClusterFaults?
     package var plant: PlantedClusterBug?
+    /// For scripted runs; `nil`: the seed draws them.
+    var groupProtocols: GroupWorkload.Protocols?
     /// For scripted runs; `nil`: the seed draws whether there are transactions, and which.
     var transactions: TransactionPlan?
 

@@ -16,6 +16,7 @@ package final class ClusterRun {
     private var committers: [OffsetCommitter] = []
     private let operatorClient: Operator
     private let configurer: Configurer
+    private let groupWorkload: GroupWorkload
     private let transactions: TransactionWorkload
     private var generator: ClusterGenerator
     private var outcome = ClusterOutcome()
@@ -25,6 +26,7 @@ package final class ClusterRun {
         troubles = Troubles(world)
         operatorClient = Operator(in: world)
         configurer = Configurer(in: world)
+        groupWorkload = GroupWorkload("churn", in: world)
         transactions = TransactionWorkload(in: world)
         generator = world.simulation.makeGenerator()
     }
@@ -195,6 +197,8 @@ package final class ClusterRun {
         Task(executorPreference: loop) { await operatorClient.run() }
         Task(executorPreference: loop) { await configurer.run() }
         transactions.begin()
+        groups.append((groupWorkload.name, world.places))
+        groupWorkload.start()
         troubles.watchMarks()
     }
 
@@ -242,12 +246,16 @@ package final class ClusterRun {
         let workload = transactions
         guard perform("offsets are stable", seconds: 60, { await workload.readOffsets() })
         else { return }
+        guard waitForOwners() else { return }
         world.areGroupsEnding = true
         guard
             wait(
                 "members are done",
                 seconds: 120,
-                { members.allSatisfy(\.hasEnded) && committers.allSatisfy(\.hasEnded) }
+                {
+                    members.allSatisfy(\.hasEnded) && committers.allSatisfy(\.hasEnded)
+                        && groupWorkload.hasEnded
+                }
             )
         else { return }
         for loss in expected.compactMap(configurer.loss) { world.report(.wrongAnswer, loss) }
@@ -265,6 +273,15 @@ package final class ClusterRun {
         }
         if !isDone { world.report(.hangingTransaction, transactions.unfinished) }
         return isDone
+    }
+
+    private func waitForOwners() -> Bool {
+        let group = groupWorkload
+        let isStable = perform("all partitions have owners", seconds: group.secondsToStabilize) {
+            await group.waitUntilStable()
+        }
+        if !isStable, let reason = group.instability { world.tell(reason) }
+        return isStable
     }
 
     /// The nodes find and repair all damage by themselves, also where no client reads.

@@ -33,6 +33,8 @@ struct WorldCounts {
     var polled = 0
     var commits = 0
     var rebalances = 0
+    /// Assignments confirmed while their group had members of both protocols.
+    var mixedAssignments = 0
     var topics = 0
     var moves = 0
     var leaders = 0
@@ -259,8 +261,15 @@ final class ClusterWorld: @unchecked Sendable {
 
     /// Who has won an election, by group and term.
     private var winners: [[UInt64]: (node: Int32, life: Int)] = [:]
+    private var newestTerms: [UInt64: UInt64] = [:]
+
+    /// The node that has won the highest term of a Raft group.
+    func newestLeader(of group: UInt64) -> Int32? {
+        newestTerms[group].flatMap { winners[[group, $0]]?.node }
+    }
 
     func electionWon(by node: SimulatedNode, group: UInt64, term: UInt64) {
+        newestTerms[group] = max(term, newestTerms[group] ?? 0)
         let now = (node.id, node.incarnation)
         guard let before = winners.updateValue(now, forKey: [group, term]), before != now else {
             return

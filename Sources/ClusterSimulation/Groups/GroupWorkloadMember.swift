@@ -1,0 +1,253 @@
+import KafkaHistory
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// One life of a consumer process in one group protocol.
+protocol MemberSession {
+    var memberID: String { get }
+    /// The member epoch or generation; `nil` until the member has joined.
+    var epoch: Int32? { get }
+
+    /// Sends the next heartbeat, or joins.
+    mutating func step() async -> MemberStep
+    mutating func leave() async
+}
+
+enum MemberStep {
+    case proceed
+    /// A join got no response and may still arrive, where it would displace a successor with the
+    /// same ids. No coordinator can prevent that, so the member starts over with new ones.
+    case abandonIdentity
+}
+
+/// A consumer process that joins, commits, stalls, leaves, crashes and restarts.
+///
+/// It reads no records; ``GroupMember`` does that.
+final class GroupWorkloadMember: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    private enum Exit {
+        case leave, crash, abandonIdentity
+    }
+
+    let name: String
+    let client: KafkaClient
+    unowned let group: GroupWorkload
+    private(set) var subscription: MemberSubscription
+    /// The partitions that it believes it owns, even after its lease has ended.
+    private(set) var owned: Set<TopicPartition> = []
+    private(set) var usesConsumerProtocol = false
+    private(set) var hasEnded = false
+    private let isStatic: Bool
+    private var identities = 0
+    private var coordinator: Int32?
+
+    private var world: ClusterWorld { client.world }
+
+    init(_ name: String, of group: GroupWorkload, in world: ClusterWorld) {
+        self.name = name
+        self.group = group
+        let client = KafkaClient(name, in: world)
+        self.client = client
+        // A static member that restarts between the two rounds of a cooperative rebalance starts no
+        // second round, in Kafka too.
+        isStatic = !group.isCooperative && client.generator.chance(1, in: 3)
+        subscription = MemberSubscription(of: group.topics, allowsPattern: false, &client.generator)
+    }
+
+    var instanceID: String? { isStatic ? "\(name)-i\(identities)" : nil }
+
+    /// Whether the member misbehaves and changes; it stops when the faults do.
+    var isChurning: Bool { !world.isMended && !client.isCalm }
+
+    func run() async {
+        var lives = 0
+        while !world.areGroupsEnding {
+            lives += 1
+            usesConsumerProtocol = group.usesConsumerProtocol
+            resubscribe(allowsPattern: usesConsumerProtocol)
+            var session: any MemberSession =
+                usesConsumerProtocol
+                ? ConsumerProtocolSession(self, memberID: "\(name)-\(lives)")
+                : ClassicProtocolSession(self)
+            let exit = await work(&session)
+            loseAll()
+            tell("ends: \(exit)")
+            switch exit {
+            case .leave: await session.leave()
+            case .crash: client.closeAll()
+            case .abandonIdentity: identities += 1
+            }
+            await client.pause(upTo: .milliseconds(client.generator.chance(1, in: 4) ? 3_000 : 300))
+        }
+        hasEnded = true
+    }
+
+    private func work(_ session: inout any MemberSession) async -> Exit {
+        while !world.areGroupsEnding {
+            guard await session.step() == .proceed else { return .abandonIdentity }
+            await client.rest(upTo: .milliseconds(500), atMost: group.sessionTimeout / 3)
+            guard isChurning else { continue }
+            if usesConsumerProtocol != group.usesConsumerProtocol, client.generator.chance(1, in: 3)
+            {
+                return .leave
+            }
+            switch client.generator.below(60) {
+            case 0..<2: return .leave
+            case 2: return .crash
+            case 3..<5:
+                tell("stalls")
+                await client.pause(upTo: 2 * group.sessionTimeout)
+                await commit(as: session)
+            case 5..<8 where usesConsumerProtocol: resubscribe(allowsPattern: true)
+            case 8..<18: await commit(as: session)
+            default: break
+            }
+        }
+        return .leave
+    }
+
+    private func resubscribe(allowsPattern: Bool) {
+        subscription = MemberSubscription(
+            of: group.topics,
+            allowsPattern: allowsPattern,
+            &client.generator
+        )
+        tell("subscribes to \(subscription.names) and /\(subscription.pattern)/")
+    }
+
+    func tell(_ text: @autoclosure () -> String) { world.onTell?("\(name) \(text())") }
+
+    // MARK: The coordinator
+
+    enum Reply<Response> {
+        /// `leaseEnd` is `nil` if the node had been deposed as coordinator.
+        case response(Response, leaseEnd: Int64?)
+        case notSent
+        case unanswered
+    }
+
+    func ask<Request: KafkaRequest>(
+        _ request: Request,
+        version: Int16,
+        within timeout: Int64 = .seconds(3)
+    ) async -> Reply<Request.Response> {
+        guard let node = await findCoordinator(), let connection = await client.connection(to: node)
+        else {
+            coordinator = nil
+            return .notSent
+        }
+        let leaseEnd = group.leaseEnd(grantedBy: node)
+        guard
+            let response = await client.ask(
+                connection,
+                of: node,
+                request,
+                version: version,
+                within: timeout
+            )
+        else {
+            coordinator = nil
+            return .unanswered
+        }
+        return .response(response, leaseEnd: leaseEnd)
+    }
+
+    private func findCoordinator() async -> Int32? {
+        if let coordinator { return coordinator }
+        var request = FindCoordinatorRequest()
+        request.key = group.name
+        let response = await client.ask(client.anyNode, request, version: 2, within: .seconds(2))
+        if let response, response.errorCode == 0 { coordinator = response.nodeId }
+        return coordinator
+    }
+
+    /// Handles an error that says nothing about the member; any other is a violation.
+    func handleCoordinatorError(_ code: Int16, of api: APIKey) {
+        switch ErrorCode(rawValue: code) {
+        case .notCoordinator, .coordinatorNotAvailable: coordinator = nil
+        case .coordinatorLoadInProgress: break
+        default: report("got error \(code) from \(api)")
+        }
+    }
+
+    func report(_ what: String) { world.report(.wrongAnswer, "\(name) \(what)") }
+
+    // MARK: Partitions
+
+    /// Takes an assignment from which nothing is left to revoke.
+    func adopt(_ assigned: Set<TopicPartition>, leaseEnd: Int64?) async {
+        let gained = assigned.subtracting(owned)
+        owned = assigned
+        if let leaseEnd { group.grant(assigned, to: name, until: leaseEnd) }
+        guard !gained.isEmpty else { return }
+        tell("gains \(gained.sorted())")
+        guard let coordinator, client.generator.chance(1, in: 3) else { return }
+        let places = world.places.filter(gained.contains)
+        _ = await CommittedOffsets.ask(
+            client,
+            coordinator,
+            group: group.name,
+            places,
+            process: name
+        )
+    }
+
+    func revoke(_ partitions: Set<TopicPartition>) {
+        guard !partitions.isEmpty else { return }
+        tell("revokes \(partitions.sorted())")
+        owned.subtract(partitions)
+        group.release(partitions, of: name)
+    }
+
+    func loseAll() {
+        revoke(owned)
+        group.endLease(of: name)
+    }
+
+    /// Commits an offset for one partition, which must fail if another member has taken it over.
+    private func commit(as session: any MemberSession) async {
+        let places = world.places.filter(owned.contains)
+        guard let epoch = session.epoch, !places.isEmpty else { return }
+        let place = places[client.generator.below(places.count)]
+        var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
+        partition.partitionIndex = place.partition
+        partition.committedOffset = group.nextOffset()
+        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+        topic.name = place.topic
+        topic.partitions = [partition]
+        var request = OffsetCommitRequest()
+        request.groupId = group.name
+        request.generationIdOrMemberEpoch = epoch
+        request.memberId = session.memberID
+        request.groupInstanceId = instanceID
+        request.topics = [topic]
+        let offset = partition.committedOffset
+        let successor = group.ledger.successor(of: name, for: place)
+        world.record(.commit(.invoke, process: name, group: group.name, place, offset: offset))
+        var outcome = HistoryEvent.Phase.unknown
+        if case .response(let response, _) = await ask(request, version: 9) {
+            outcome = Self.outcome(ofCommit: response)
+        }
+        world.record(.commit(outcome, process: name, group: group.name, place, offset: offset))
+        guard outcome == .ok else { return }
+        world.counts.commits += 1
+        if let successor {
+            world.report(
+                .twoOwners,
+                "\(name) committed for \(place) after \(successor) took it over"
+            )
+        }
+    }
+
+    private static func outcome(ofCommit response: OffsetCommitResponse) -> HistoryEvent.Phase {
+        let code = response.topics.first?.partitions.first?.errorCode
+        switch code.flatMap(ErrorCode.init(rawValue:)) {
+        case .some(.none): return .ok
+        case .unknownMemberId, .illegalGeneration, .staleMemberEpoch, .fencedInstanceId,
+            .rebalanceInProgress:
+            return .fail
+        default: return .unknown
+        }
+    }
+}

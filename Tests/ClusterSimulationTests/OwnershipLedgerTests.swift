@@ -1,0 +1,42 @@
+import KafkaProtocol
+import Testing
+
+@testable import ClusterSimulation
+
+@Suite struct OwnershipLedgerTests {
+    private let first = TopicPartition(topic: "t", partition: 0)
+    private let second = TopicPartition(topic: "t", partition: 1)
+    private var ledger = OwnershipLedger()
+
+    init() { _ = ledger.grant([first, second], to: "a", until: 100, now: 0) }
+
+    @Test mutating func `a partition that is granted within another lease has two owners`() {
+        let conflicts = ledger.grant([second], to: "b", until: 200, now: 99)
+        #expect(conflicts == [OwnershipLedger.Conflict(partition: second, owner: "a")])
+    }
+
+    @Test mutating func `a released partition is free, and the others stay owned`() {
+        ledger.release([first], of: "a")
+        let conflicts = ledger.grant([first, second], to: "b", until: 200, now: 50)
+        #expect(conflicts.map(\.partition) == [second])
+        #expect(ledger.successor(of: "a", for: first) == nil)
+    }
+
+    @Test mutating func `a renewed lease lasts longer`() {
+        let renewal = ledger.grant([first], to: "a", until: 150, now: 50)
+        let conflicts = ledger.grant([first], to: "b", until: 200, now: 120)
+        #expect(renewal.isEmpty && conflicts.count == 1)
+    }
+
+    @Test mutating func `a member whose lease has ended has a successor and no conflict`() {
+        let conflicts = ledger.grant([first], to: "b", until: 200, now: 100)
+        #expect(conflicts.isEmpty && ledger.partitions(of: "a", now: 100) == nil)
+        #expect(ledger.successor(of: "a", for: first) == "b")
+        #expect(ledger.successor(of: "a", for: second) == nil)
+    }
+
+    @Test mutating func `an assignment that arrives after its lease has ended takes nothing`() {
+        let conflicts = ledger.grant([first], to: "b", until: 40, now: 50)
+        #expect(conflicts.isEmpty && ledger.successor(of: "a", for: first) == nil)
+    }
+}
