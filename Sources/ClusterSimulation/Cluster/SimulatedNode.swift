@@ -232,6 +232,7 @@ struct ClusterShape {
         broker.listen = SocketAddress(host: "node\(id)", port: 9092)
         broker.dataDirectory = "/data"
         broker.offsetsPartitions = offsetsPartitions
+        broker.transactionPartitions = min(2, offsetsPartitions)
         broker.memoryBytes = memoryBytes
         // After a start one node reads all its entries back, one some of them, and one the large.
         broker.recoveryBytes = [0, 16 << 10, nil][Int(id) % 3]
@@ -267,6 +268,9 @@ struct ClusterShape {
             raft: raft
         )
         cluster.makeWire = { [keepAlive] in FramedWire($0, keepAlive: keepAlive) }
-        return Node.Settings(broker: broker, wal: wal, groups: groups, cluster: cluster)
+        var settings = Node.Settings(broker: broker, wal: wal, groups: groups, cluster: cluster)
+        settings.transactions.snapshotRecords = groupSnapshotRecords
+        settings.transactions.keptRecords = 0
+        return settings
     }
 }

@@ -352,7 +352,7 @@ package final class ClusterRun {
         outcome.acknowledged = world.counts.acknowledged
         outcome.polled = world.counts.polled
         outcome.commits = world.counts.commits
-        outcome.transactions = transactions.applications.reduce(0) { $0 + $1.committed }
+        outcome.transactions = world.counts.transactions
         outcome.topics = world.counts.topics
         outcome.leaders = world.counts.reigns
         outcome.answered = world.counts.answered

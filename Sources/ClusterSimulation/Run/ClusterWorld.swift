@@ -32,6 +32,7 @@ struct WorldCounts {
     var acknowledged = 0
     var polled = 0
     var commits = 0
+    var transactions = 0
     var rebalances = 0
     /// Assignments confirmed while their group had members of both protocols.
     var mixedAssignments = 0
@@ -127,7 +128,7 @@ final class ClusterWorld: @unchecked Sendable {
         calmPace = .seconds(plan.isLong ? [5, 20, 60][generator.below(3)] : 0)
         course = Course(seconds: 0, from: 0, &generator)
         victimIndex = generator.below(plan.nodes)
-        transactions = plan.transactions
+        transactions = plan.transactions ?? TransactionPlan.draw(&generator, isLong: plan.isLong)
         self.generator = generator
         nodes = (1...plan.nodes).map {
             SimulatedNode(Int32($0), of: plan.nodes, simulation, shape)

@@ -22,11 +22,6 @@ final class RetryingClient: @unchecked Sendable {
     static let maxAttempts = 30
     /// The request had no effect, and the same node will take it soon.
     private static let busy: [ErrorCode] = [.concurrentTransactions, .unstableOffsetCommit]
-    private static let retriable: [ErrorCode] = [
-        .coordinatorLoadInProgress, .coordinatorNotAvailable, .notCoordinator, .requestTimedOut,
-        .notLeaderOrFollower, .leaderNotAvailable, .kafkaStorageError, .notEnoughReplicas,
-        .notEnoughReplicasAfterAppend, .unknownTopicOrPartition, .operationNotAttempted,
-    ]
 
     let client: KafkaClient
     private let requestTimeout: Int64
@@ -66,7 +61,7 @@ final class RetryingClient: @unchecked Sendable {
                     errorCode(response).flatMap { ErrorCode(rawValue: $0) } ?? .unknownServerError
                 if error == .none { return .done(response) }
                 if Self.busy.contains(error) { continue }
-                if !Self.retriable.contains(error) { return .refused(error, isCertain: isCertain) }
+                if !error.isRetriable { return .refused(error, isCertain: isCertain) }
             }
             isCertain = false
             unanswered += 1

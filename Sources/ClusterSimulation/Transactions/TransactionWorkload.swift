@@ -10,7 +10,7 @@ final class TransactionWorkload: @unchecked Sendable {
         "Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence",
     ]
 
-    let applications: [TransactionalApplication]
+    private let applications: [TransactionalApplication]
     private let auditor: RetryingClient
     /// What had not completed at the last look.
     private(set) var unfinished = ""

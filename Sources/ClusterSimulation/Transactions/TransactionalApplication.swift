@@ -15,9 +15,7 @@ final class TransactionalApplication: @unchecked Sendable {
     let plan: TransactionPlan.Application
     let input: TopicPartition?
     let outputs: [TopicPartition]
-    var committed = 0
-    /// Grows whenever one of its producers begins or ends an initialization.
-    private(set) var initializations = 0
+    private(set) var initializationsEnded = 0
     /// Those that are under way, or went unanswered and may take effect at any time.
     private var openInitializations = 0
     private var producerIDs: Set<Int64> = []
@@ -56,13 +54,10 @@ final class TransactionalApplication: @unchecked Sendable {
         isSupervising = false
     }
 
-    func beginInitialization() {
-        initializations += 1
-        openInitializations += 1
-    }
+    func beginInitialization() { openInitializations += 1 }
 
     func endInitialization(isAnswered: Bool) {
-        initializations += 1
+        initializationsEnded += 1
         if isAnswered { openInitializations -= 1 }
     }
 
@@ -70,8 +65,8 @@ final class TransactionalApplication: @unchecked Sendable {
         if producerIDs.insert(producerID).inserted { world.producerStarted(id, id: producerID) }
     }
 
-    /// Whether an InitProducerId can have taken effect since `initializations` had this value.
+    /// Whether an InitProducerId can have taken effect since `initializationsEnded` had this value.
     func mayHaveFenced(since seen: Int) -> Bool {
-        initializations > seen || openInitializations > 0
+        initializationsEnded > seen || openInitializations > 0
     }
 }

@@ -34,7 +34,7 @@ final class TransactionalProducer: @unchecked Sendable {
     private var input: PartitionReader?
     private var duplicates: [(producer: ProducerIdentity?, send: Duplicate)] = []
     private var began: Int64 = 0
-    /// The application's `initializations` when this producer got its epoch.
+    /// The application's `initializationsEnded`, had none overlapped or followed this producer's last.
     private var initializationsSeen = 0
     private(set) var hasEnded = false
 
@@ -78,6 +78,7 @@ final class TransactionalProducer: @unchecked Sendable {
     private func initialize() async -> Bool {
         record(.initialize(.invoke, process: client.name, transactionalID: application.id))
         let unanswered = main.unanswered
+        initializationsSeen = application.initializationsEnded + 1
         application.beginInitialization()
         let outcome = await requests.initialize(via: main)
         application.endInitialization(isAnswered: main.unanswered == unanswered)
@@ -89,7 +90,7 @@ final class TransactionalProducer: @unchecked Sendable {
                 epoch: response.producerEpoch
             )
             application.initialized(producerID: response.producerId)
-            (input, initializationsSeen) = (nil, application.initializations)
+            input = nil
             return true
         case .refused(let error, _):
             // A new instance fences others, and only the initial feature level may refuse it.
@@ -211,7 +212,7 @@ final class TransactionalProducer: @unchecked Sendable {
         switch outcome {
         case .done:
             record(.commit(.ok, process: client.name))
-            application.committed += 1
+            world.counts.transactions += 1
         case .refused(_, isCertain: true): record(.commit(.fail, process: client.name))
         case .refused, .unknown: record(.commit(.unknown, process: client.name))
         }

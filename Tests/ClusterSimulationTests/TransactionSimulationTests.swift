@@ -1,0 +1,40 @@
+import Platform
+import Testing
+
+@testable import ClusterSimulation
+
+extension ClusterSimulationTests {
+    /// Bufstream lost committed records this way; the run's checks say that each is read.
+    @Test(arguments: TransactionPlan.Version.allCases)
+    func `with short timeouts, tiny fetches and restarts every committed record is read`(
+        version: TransactionPlan.Version
+    ) {
+        var plan = ClusterPlan(seed: 21, faults: [.kills, .restarts])
+        plan.transactions = TransactionPlan(
+            applications: [true, false].map {
+                TransactionPlan.Application(
+                    version: version,
+                    consumes: $0,
+                    timeoutMilliseconds: 1_000
+                )
+            },
+            maxFetchBytes: 1
+        )
+        let outcome = ClusterRun.play(plan) { world, _ in
+            for node in world.nodes {
+                let before = world.counts.transactions
+                world.expect("transactions commit") { world.counts.transactions >= before + 4 }
+                if node.id == 2 { node.stop() } else { node.kill() }
+                world.expect("the node is down") { node.state == .down }
+                world.pass(.milliseconds(500))
+                node.start()
+                world.expect("the node is back") { node.isUp }
+            }
+            world.expect("a transaction times out") {
+                CoverageMark.tally.contains { $0.mark == .transactionTimedOut && $0.count > 0 }
+            }
+        }
+        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        #expect(outcome.transactions >= 12)
+    }
+}
