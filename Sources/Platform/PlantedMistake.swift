@@ -54,6 +54,14 @@ package enum PlantedMistake: Sendable {
     case followersDoNotReplay
     /// Groups are written to their log once more whatever is under way.
     case groupsNotAwaited
+    /// A heartbeat that does not list the member's partitions counts as their revocation.
+    case revocationAssumed
+    /// A consumer group accepts offsets from a member that it has removed.
+    case removedMemberCommits
+    /// A new coordinator starts no session for the members of consumer groups.
+    case sessionsNotStarted
+    /// The members of a classic group own nothing once it has become a consumer group.
+    case upgradeForgetsOwners
     /// Decisions on metadata are answered when the node that makes them has written them.
     case decisionNotAwaited
     /// A feature level is finalized as soon as one node supports it.

@@ -25,6 +25,10 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case offsetsNotAwaited = "offsets-not-awaited"
     case followersDoNotReplay = "followers-do-not-replay"
     case groupsNotAwaited = "groups-not-awaited"
+    case revocationAssumed = "revocation-assumed"
+    case removedMemberCommits = "removed-member-commits"
+    case sessionsNotStarted = "sessions-not-started"
+    case upgradeForgetsOwners = "upgrade-forgets-owners"
     case decisionNotAwaited = "decision-not-awaited"
     case levelFinalizedEarly = "level-finalized-early"
     case walBoundsIgnored = "wal-bounds-ignored"
@@ -95,6 +99,10 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .offsetsNotAwaited: .offsetsNotAwaited
         case .followersDoNotReplay: .followersDoNotReplay
         case .groupsNotAwaited: .groupsNotAwaited
+        case .revocationAssumed: .revocationAssumed
+        case .removedMemberCommits: .removedMemberCommits
+        case .sessionsNotStarted: .sessionsNotStarted
+        case .upgradeForgetsOwners: .upgradeForgetsOwners
         case .decisionNotAwaited: .decisionNotAwaited
         case .levelFinalizedEarly: .levelFinalizedEarly
         case .walBoundsIgnored: .walBoundsIgnored

@@ -2,6 +2,10 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// What the requests that do not change a consumer group ask of it.
 struct ConsumerGroupQueries {
     let group: ConsumerGroup
@@ -20,6 +24,12 @@ struct ConsumerGroupQueries {
         if (committer.epoch < 0 && group.members.isEmpty) || committer.isAnonymousProducer {
             return nil
         }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .removedMemberCommits, group.members[committer.memberID] == nil
+        {
+            return nil
+        }
+        #endif
         guard let member = group.members[committer.memberID] else { return .unknownMemberId }
         if case .offsetCommit(..<9) = committer.source, !member.isClassic {
             return .unsupportedVersion

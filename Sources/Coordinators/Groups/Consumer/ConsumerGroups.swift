@@ -269,6 +269,9 @@ final class ConsumerGroups {
     // MARK: Leadership
 
     func lead(now: Int64, _ effects: inout GroupEffects) {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .sessionsNotStarted { return }
+        #endif
         for id in entries.keys.sorted() {
             startSessions(of: id, now: now)
             followUp(id, now: now, &effects)

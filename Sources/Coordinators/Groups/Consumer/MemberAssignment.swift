@@ -1,5 +1,9 @@
 import KafkaMessages
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// A partition, by its topic's id.
 struct PartitionID: Hashable, Comparable {
     let topic: KafkaUUID
@@ -81,7 +85,10 @@ struct MemberAssignment: Equatable {
         any partitions: [PartitionID: Int32],
         _ reported: [PartitionID]?
     ) -> Bool {
-        !partitions.isEmpty && reported?.contains { partitions[$0] != nil } ?? true
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .revocationAssumed && reported == nil { return false }
+        #endif
+        return !partitions.isEmpty && reported?.contains { partitions[$0] != nil } ?? true
     }
 
     /// Adds to the revocation in progress, which stays pending (KAFKA-19974).

@@ -77,6 +77,9 @@ struct GroupMigration {
             claims.append((member.id, subscription.owned(in: image)))
             var assignment = MemberAssignment(epoch: epoch, previousEpoch: epoch)
             for partition in partitions { assignment.assigned[partition] = epoch }
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .upgradeForgetsOwners { assignment.assigned = [:] }
+            #endif
             let target = PartitionSet(uniqueKeysWithValues: partitions.byTopic.map { ($0, $1) })
             group.apply(.subscription(member: member.id, MemberSubscription(member, subscription)))
             group.apply(.target(member: member.id, target))
