@@ -19,6 +19,8 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
 
     /// Deadlines are kept that much late at most, so that many cost one call.
     private static var leastDelay: Int64 { .milliseconds(50) }
+    /// Between the failure of a sequential write and its report.
+    private static var failureDelay: Int64 { .milliseconds(1) }
 
     let index: Int32
     let replicatedLog: ReplicatedLog
@@ -161,6 +163,11 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
 
     private func append(_ write: CoordinatorWrite, with writer: CoordinatorWriter) async {
         let error = await writer.append(write)
+        // A refusal comes without suspending, and the shard may respond with its next write at once.
+        // Without the delay that recurses, and no timer or message can end the refusals.
+        if error != .none, write.kind == .sequential {
+            await loop.sleep(nanoseconds: Self.failureDelay)
+        }
         guard writer === self.writer, let shard else { return }
         run { $0.appendFinished(write.id, error, now: $1) }
         // What a later release wrote would be lost.

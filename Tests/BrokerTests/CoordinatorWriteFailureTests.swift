@@ -1,0 +1,44 @@
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Raft
+import RaftRuntime
+import Testing
+
+@testable import Broker
+
+/// A coordinator whose partition refuses writes at once, while it still leads.
+@Suite struct CoordinatorWriteFailureTests {
+    @Test(arguments: [false, true])
+    func `fencing a transaction during a leadership transfer is refused for now`(
+        bumpsEpoch: Bool
+    ) throws {
+        let cluster = try NodeCluster(3, seed: 1) { $0.broker.transactionPartitions = 1 }
+        let zombie = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
+        let coordinator = try zombie.coordinator()
+        try cluster.createTopic("a", on: [[coordinator.id]])
+        try zombie.send("1", to: "a")
+
+        // The transfer lasts until Raft gives it up, since its target is down.
+        let target = coordinator.id % 3 + 1
+        cluster.machine(target).kill()
+        let shards = try #require(coordinator.node).admin.shards
+        try cluster.perform { _ in
+            for shard in shards { try await shard.transferTransactionState(to: target) }
+        }
+        var request = InitProducerIdRequest()
+        (request.transactionalId, request.transactionTimeoutMs) = (zombie.id, 1_000)
+        let response = try cluster.ask(request, version: 5, of: coordinator)
+        #expect(response.errorCode == ErrorCode.concurrentTransactions.rawValue)
+
+        let successor = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
+        #expect(try successor.stableLog(of: "a") == ["1", "abort"])
+    }
+}
+
+extension PartitionShard {
+    fileprivate func transferTransactionState(to node: Int32) throws {
+        let id = TopicPartition(topic: "__transaction_state", partition: 0)
+        try partition(id)?.replica.transferLeadership(to: ReplicaID(UInt64(node)))
+    }
+}
