@@ -142,10 +142,15 @@ final class ReplicatedLog: @unchecked Sendable {
         }
         snapshotting = .running
         Task.immediate(executorPreference: shard.loop) {
-            if let start = await write(), start > self.policy.keptRecords {
-                _ = await partition.deleteRecords(before: start - self.policy.keptRecords)
+            var interval = self.policy.leastRecords
+            if let start = await write() {
+                if start > self.policy.keptRecords {
+                    _ = await partition.deleteRecords(before: start - self.policy.keptRecords)
+                }
+                // An open transaction keeps the log long, and so the next snapshot due at once.
+                if self.end - start >= length { interval = length }
             }
-            self.snapshotting = .idle(until: self.end + self.policy.leastRecords)
+            self.snapshotting = .idle(until: self.end + interval)
         }
     }
 }
