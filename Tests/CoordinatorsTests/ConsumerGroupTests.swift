@@ -57,6 +57,17 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         #expect(try coordinator.described().groupState == "Stable")
     }
 
+    @Test func `a member that missed a response within its epoch gets the assignment again`() throws
+    {
+        let kept = try startRevocation()
+        #expect(try coordinator.poll("a").assignment == kept)
+        try coordinator.poll("a", owning: kept)
+        let granted = try #require(try coordinator.poll("b").assignment)
+        #expect(try coordinator.poll("b").assignment == granted)
+        #expect(try coordinator.poll("b", owning: [:]).assignment == granted)
+        #expect(try coordinator.poll("b", owning: granted).assignment == nil)
+    }
+
     // KAFKA-19974
     @Test func `unsubscribing during a revocation releases nothing before it is confirmed`() throws
     {
@@ -214,10 +225,11 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         try coordinator.ask(.join("b"))
         try coordinator.settle("a", "b")
         let owned = try coordinator.owned(by: "a")
+        let others = try coordinator.owned(by: "b")
         #expect(try coordinator.ask(.join("x", instance: "i")).code == .unreleasedInstanceId)
         #expect(try coordinator.ask(.join("a", instance: "i")).assignment == owned)
         #expect(try coordinator.ask(Heartbeat(member: "a", epoch: -2, instance: "i")).epoch == -2)
-        #expect(try coordinator.poll("b").assignment == nil)
+        #expect(try coordinator.poll("b", owning: others).assignment == nil)
         #expect(try coordinator.ask(.join("b", instance: "i")).code == .invalidRequest)
         let back = try coordinator.ask(.join("x", instance: "i"))
         #expect(back.assignment == owned && back.epoch == 3)

@@ -108,6 +108,7 @@ struct ConsumerHeartbeat {
 
         var response = response(
             to: member,
+            reported: reported,
             before: before,
             after: draft.group.assignment(of: member)
         )
@@ -185,17 +186,23 @@ struct ConsumerHeartbeat {
 
     private func response(
         to member: String,
+        reported: [PartitionID]?,
         before: MemberAssignment,
         after: MemberAssignment
     ) -> ConsumerGroupHeartbeatResponse {
         var response = ConsumerGroupHeartbeatResponse()
         (response.memberId, response.memberEpoch) = (member, after.epoch)
-        // Clients send every field after an error, when they may have missed an assignment.
+        // Java's client sends every field after an error, when it may have missed an assignment.
         let isFull =
             request.rebalanceTimeoutMs != -1 && request.topicPartitions != nil
             && (request.subscribedTopicNames != nil || request.subscribedTopicRegex != nil)
-        guard isFull || request.memberEpoch != before.epoch || before.assigned != after.assigned
-        else { return response }
+        let isChanged = request.memberEpoch != before.epoch || before.assigned != after.assigned
+        // librdkafka gives no sign of a response that it missed, and an assignment can change within
+        // an epoch. Only a member that reports its assignment certainly knows it.
+        let mayHaveMissed =
+            reported.map { Set($0) != Set(after.assigned.keys) }
+            ?? !(after.assigned.isEmpty && after.revoking.isEmpty)
+        guard isFull || isChanged || mayHaveMissed else { return response }
         var assignment = ConsumerGroupHeartbeatResponse.Assignment()
         assignment.topicPartitions = after.assigned.keys.byTopic.map { topic, indexes in
             var entry = ConsumerGroupHeartbeatResponse.TopicPartitions()
