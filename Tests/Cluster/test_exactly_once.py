@@ -1,0 +1,162 @@
+"""Consume-transform-produce with each Python client, while brokers and clients are killed."""
+
+import collections
+import re
+
+import pytest
+from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
+
+from cluster import eventually
+from load import ProducerLoad, create_topic
+from transformer import LIBRARIES, PARTITIONS, SLOTS, Transformer, transform
+
+SECONDS = 120
+FENCED = re.compile(r"_FENCED|ProducerFenced")
+
+
+class Application:
+    """The transformers that copy one topic to another."""
+
+    def __init__(self, directory, library, cluster, source, sink):
+        self.transformers = [
+            Transformer(directory, library, cluster.bootstrap, source, sink, slot)
+            for slot in range(SLOTS)
+        ]
+
+    def wait(self, condition, what):
+        def supervised():
+            for transformer in self.transformers:
+                transformer.supervise()
+            return condition()
+
+        try:
+            return eventually(supervised, what, SECONDS)
+        except TimeoutError as error:
+            for transformer in self.transformers:
+                error.add_note(transformer.current.describe())
+            raise
+
+    def wait_for_commits(self, count):
+        wanted = [(one, one.count("committed") + count) for one in self.transformers]
+        self.wait(lambda: all(one.count("committed") >= least for one, least in wanted),
+                  f"each transformer commits {count} more transactions")
+
+    def hold(self, transformer):
+        """Its process, once that has written records and offsets and not yet committed them."""
+        self.wait(lambda: transformer.current.hold(), "a transformer holds a transaction")
+        return transformer.current
+
+    def close(self):
+        for transformer in self.transformers:
+            transformer.close()
+
+
+class Reader:
+    """Collects the records of a topic as partition, key and value."""
+
+    def __init__(self, cluster, topic, isolation):
+        self.records = []
+        self.consumer = Consumer({
+            "bootstrap.servers": cluster.bootstrap, "group.id": "unused", "log_level": 0,
+            "enable.auto.commit": False, "isolation.level": isolation,
+            "auto.offset.reset": "earliest", "fetch.wait.max.ms": 50,
+            "reconnect.backoff.max.ms": 200,
+        })
+        self.consumer.assign(
+            [TopicPartition(topic, number, OFFSET_BEGINNING) for number in range(PARTITIONS)])
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.consumer.close()
+
+    def poll(self):
+        for message in self.consumer.consume(1000, 0.05):
+            if message.error():
+                assert not message.error().fatal(), message.error()
+            else:
+                self.records.append((message.partition(), message.key(), message.value()))
+        return self.records
+
+
+@pytest.fixture
+def application(request, cluster_factory, transport, history, topic, tmp_path):
+    cluster = cluster_factory(transport=transport, options=[
+        "--set", "offsets.topic.num.partitions=3",
+        "--set", "transaction.state.log.num.partitions=3",
+    ]).start()
+    cluster.wait_leader()
+    create_topic(cluster, history, topic, PARTITIONS)
+    create_topic(cluster, history, f"{topic}-out", PARTITIONS)
+    application = Application(tmp_path, request.param, cluster, topic, f"{topic}-out")
+    yield cluster, application
+    application.close()
+
+
+def kill_brokers_and_clients(cluster, application):
+    """Kills each node in turn, and so each coordinator and leader, under open transactions."""
+    first, second = application.transformers
+    for node in cluster.nodes:
+        survivor = application.hold(first)
+        node.kill()
+        survivor.release()
+        application.wait_for_commits(2)
+        node.start()
+        # Once with its records and offsets written, else wherever it happens to be.
+        if node.number == 2:
+            application.hold(second)
+        second.crash()
+        node.wait_ready()
+        cluster.wait_healthy()
+        application.wait_for_commits(2)
+        first, second = second, first
+
+
+def fence_a_zombie(application):
+    transformer = application.transformers[0]
+    zombie = application.hold(transformer)
+    commits = zombie.count("committed")
+    transformer.start()
+    application.wait_for_commits(1)
+    zombie.release()
+    application.wait(lambda: zombie.failure or zombie.count("committed") > commits,
+                     "the zombie's commit is answered")
+    assert zombie.count("committed") == commits
+    assert FENCED.search(zombie.failure), zombie.describe()
+
+
+@pytest.mark.parametrize("application", LIBRARIES, indirect=True)
+def test_read_committed_sees_each_input_once(application, history, topic):
+    cluster, application = application
+    sink = f"{topic}-out"
+    load = ProducerLoad(cluster, history, topic, PARTITIONS, rate=100, sizes=(20,)).start()
+    # Reads all along: it must never be shown a record whose transaction is aborted later.
+    with Reader(cluster, sink, "read_committed") as committed:
+        application.wait_for_commits(3)
+        kill_brokers_and_clients(cluster, application)
+        fence_a_zombie(application)
+        total = load.finish()
+        with Reader(cluster, topic, "read_committed") as source:
+            application.wait(lambda: len(source.poll()) >= total, "the input is read")
+        expected = collections.Counter()
+        for _, key, value in source.records:
+            partition, transformed = transform(key, value)
+            expected[partition, key, transformed] += 1
+        assert len(expected) == total
+
+        application.wait(lambda: expected.keys() <= set(committed.poll()), "each input is copied")
+        application.close()
+        ends = cluster.wait_equal(sink, PARTITIONS)
+        places = [TopicPartition(sink, number) for number in range(PARTITIONS)]
+
+        def is_at_the_end():
+            committed.poll()
+            return [place.offset for place in committed.consumer.position(places)] == ends
+
+        eventually(is_at_the_end, "no transaction stays open", SECONDS)
+        assert collections.Counter(committed.records) == expected
+
+    # The log also holds what was aborted, which only the isolation level kept from that reader.
+    with Reader(cluster, sink, "read_uncommitted") as uncommitted:
+        eventually(lambda: len(uncommitted.poll()) > total, "aborted records are read", SECONDS)
