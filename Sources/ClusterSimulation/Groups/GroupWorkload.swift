@@ -93,7 +93,8 @@ final class GroupWorkload: @unchecked Sendable {
         let image = world.nodes.first { $0.id == node }?.image
         let offsets = image?.topic(InternalTopic.consumerOffsets.rawValue)
         guard let partition = offsets?.partitions[Int(index)],
-            world.newestLeader(of: partition.groupID) == node
+            // A sole voter holds no election that the world would hear of.
+            world.nodes.count == 1 || world.newestLeader(of: partition.groupID) == node
         else { return nil }
         return now + sessionTimeout * 8 / 10
     }
