@@ -82,28 +82,29 @@ import Testing
         }
     }
 
-    @Test func `groups that are founded one after another are elected together`() throws {
+    /// Campaigns are timed, not their outcomes: those wait for syncs of random duration.
+    @Test func `groups that are founded one after another campaign together`() throws {
         let cluster = try NodeCluster(seed: 5)
         let controller = try cluster.told(of: [], by: cluster.machine(1)).controllerId
+        let shards = try #require(cluster.machine(1).node).admin.shards
+        let loop = cluster.clients.loops[0]
+        let watcher = Task(executorPreference: loop) {
+            var campaigned: [TopicPartition: Int64] = [:]
+            while campaigned.count < 6 {
+                await loop.sleep(nanoseconds: .milliseconds(1))
+                for shard in shards {
+                    for (id, term) in await shard.readEach({ $0.replica.info.term })
+                    where term > WALRaftStorage.foundersBase.term && id.topic.hasPrefix("t") {
+                        campaigned[id] = campaigned[id] ?? loop.clock.monotonicNanoseconds
+                    }
+                }
+            }
+            return campaigned.values.map { $0 / 1_000_000 }.sorted()
+        }
         let names = (0..<6).map { "t\($0)" }
         try cluster.makeTopics(names, on: [[1, 2, 3]], through: cluster.machine(controller))
-        var elected: [TopicPartition: Int64] = [:]
-        let shards = try #require(cluster.machine(1).node).admin.shards
-        while elected.count < 6 {
-            _ = cluster.simulation.run(for: .milliseconds(1))
-            let led = try cluster.perform { _ in
-                var led: [TopicPartition] = []
-                for shard in shards {
-                    led += await shard.readEach { $0.leaderEpoch }.filter { $0.value != nil }.keys
-                }
-                return led
-            }
-            for id in led where elected[id] == nil && id.topic.hasPrefix("t") {
-                elected[id] = cluster.simulation.clock.monotonicNanoseconds / 1_000_000
-            }
-        }
+        let times = try cluster.perform { _ in await watcher.value }
         // The first of each of the node's two loops at once, the others after a rest.
-        let times = elected.values.sorted()
         #expect(times[1] - times[0] <= 2)
         #expect(times[2] - times[1] >= 10)
         #expect(times[5] - times[2] <= 2)
