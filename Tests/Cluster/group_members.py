@@ -37,9 +37,6 @@ def consume(path, topic, config, member, stopping):
         (consumer.assign if is_eager else consumer.incremental_assign)(places)
 
     consumer = Consumer({**config, "client.id": member})
-    # Until librdkafka knows a topic's id, it reports that it owns none of the partitions that it
-    # was assigned, and then takes them. The coordinator may have passed them on in between.
-    consumer.list_topics(topic)
     consumer.subscribe([topic], on_assign=assign, on_revoke=callback("revoked"),
                        on_lost=callback("lost"))
     while not stopping.is_set():

@@ -68,6 +68,16 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         #expect(try coordinator.poll("b", owning: granted).assignment == nil)
     }
 
+    @Test func `a member that has not taken its assignment yet confirms no revocation`() throws {
+        try coordinator.ask(.join("a"))
+        try coordinator.ask(.join("b"))
+        let kept = try #require(try coordinator.poll("a", owning: [:]).assignment)
+        try coordinator.poll("a", owning: [:])
+        #expect(try coordinator.poll("b").assignment == nil)
+        try coordinator.poll("a", owning: kept)
+        #expect(try coordinator.poll("b").assignment?["t"]?.count == 2)
+    }
+
     // KAFKA-19974
     @Test func `unsubscribing during a revocation releases nothing before it is confirmed`() throws
     {

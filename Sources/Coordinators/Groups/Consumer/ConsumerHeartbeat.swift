@@ -1,3 +1,4 @@
+import ClusterMetadata
 package import KafkaMessages
 package import KafkaProtocol
 import Patterns
@@ -104,7 +105,11 @@ struct ConsumerHeartbeat {
         }
         try groups.checkMemory(for: draft)
         let delay = groups.updateTarget(&draft, now: now)
-        draft.reconcile(member, reported: reported, resubscribed: resubscribed)
+        // A member that omits assigned partitions may be about to take them: librdkafka does so
+        // while it looks up a topic's id. Such a report confirms no revocation.
+        let omitted = reported.map { Set(before.assigned.keys).subtracting($0) } ?? []
+        let isComplete = isJoin || omitted.allSatisfy { draft.image.topic($0.topic) == nil }
+        draft.reconcile(member, reported: isComplete ? reported : nil, resubscribed: resubscribed)
 
         var response = response(
             to: member,
