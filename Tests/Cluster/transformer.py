@@ -128,6 +128,9 @@ class KafkaPython:
             session_timeout_ms=SESSION_MS, heartbeat_interval_ms=200,
             request_timeout_ms=SESSION_MS + 10_000, enable_auto_commit=False,
             auto_offset_reset="earliest", isolation_level="read_committed")
+        # A group leader that assigns before it has the topic's metadata assigns nothing, for good.
+        while not self.consumer.partitions_for_topic(source):
+            pass
 
     @staticmethod
     def fail_on_dropped_request(record):
