@@ -187,6 +187,18 @@ private let all: NamedPartitions = ["t": [0, 1, 2, 3]]
         #expect(try coordinator.ask(Heartbeat(member: "a", epoch: 2)).code == .unknownMemberId)
     }
 
+    @Test func `a group has its own session timeout`() throws {
+        coordinator.image.replay(
+            .entityConfig(.group("g"), key: "consumer.session.timeout.ms", value: "50000")
+        )
+        try coordinator.ask(.join("a"))
+        try coordinator.ask(.join("b"))
+        coordinator.wait(49_950)
+        #expect(try coordinator.poll("b").assignment == nil)
+        coordinator.wait(50)
+        #expect(try coordinator.poll("b").assignment == all)
+    }
+
     @Test(arguments: [false, true])
     func `a member that does not revoke in time is removed`(afterFailover: Bool) throws {
         _ = try startRevocation()
