@@ -111,6 +111,8 @@ def test_the_level_is_finalized_only_after_the_last_node(loaded, verify):
         loaded.work_under(last)
     # Nor while the last old node is down: it may come back.
     assert last.terminate() == 0
+    # The admin client asks any listed node, and gives up if that one is down.
+    eventually(lambda: last.number not in first.metadata().brokers, "the stopped node is unlisted")
     loaded.assert_level_cannot_rise(first)
     last.start().wait_ready()
     loaded.cluster.wait_healthy()
