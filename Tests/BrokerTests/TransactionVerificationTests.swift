@@ -212,6 +212,22 @@ import Testing
         #expect(held.calls.isEmpty)
     }
 
+    @Test func `a node that may lag behind level 2 makes no client give up`() throws {
+        let world = try World { if $0.broker.nodeID == 3 { $0.broker.maxFeatureLevel = .initial } }
+        #expect(try world.produce(World.request()) == [.failed(.notEnoughReplicas)])
+        var find = FindCoordinatorRequest()
+        (find.key, find.keyType) = ("id", 1)
+        func found() throws -> ErrorCode? {
+            let response = try world.cluster.ask(find, version: 3, of: world.cluster.machine(2))
+            return ErrorCode(rawValue: response.errorCode)
+        }
+        #expect(try found() == .clusterAuthorizationFailed)
+        for other in ["node1", "node3"] {
+            world.cluster.simulation.network.partition("node2", other)
+        }
+        #expect(try found() == .coordinatorNotAvailable)
+    }
+
     @Test(arguments: [FeatureLevel.initial, .level2])
     func `clients learn of transactions and the new groups with level 2`(level: FeatureLevel) throws
     {

@@ -126,6 +126,14 @@ final class AppendPlan: @unchecked Sendable {
                 targets[index].place = .loop(
                     Placement.loop(of: group.id, of: broker.shards.count)
                 )
+            } catch .transactional
+                where request.transactionalId != nil && broker.settings.maxFeatureLevel >= .level2
+            {
+                // This node's image may lag behind the one that let the transaction begin.
+                targets[index].result = AppendResult(
+                    error: .notEnoughReplicas,
+                    message: "this node has not seen level 2 of \(FeatureLevel.featureName) yet"
+                )
             } catch {
                 targets[index].result = AppendResult(error)
             }

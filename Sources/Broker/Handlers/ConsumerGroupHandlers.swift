@@ -13,7 +13,14 @@ struct ConsumerGroupHeartbeatHandler: RequestHandler {
         _ context: RequestContext
     ) async -> ConsumerGroupHeartbeatResponse? {
         // A node of release 0.1.0 would skip the group's records.
-        guard broker.image.featureLevel >= .level2 else {
+        switch await broker.status(of: .level2) {
+        case .reached: break
+        case .unknown:
+            return ConsumerGroupHeartbeatResponse(
+                .coordinatorNotAvailable,
+                "the metadata has no leader at the moment"
+            )
+        case .notReached:
             return ConsumerGroupHeartbeatResponse(
                 .unsupportedVersion,
                 "the consumer protocol needs \(FeatureLevel.featureName) 2; "

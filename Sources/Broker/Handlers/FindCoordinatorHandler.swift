@@ -85,8 +85,15 @@ struct FindCoordinatorHandler: RequestHandler {
         let topic: InternalTopic
         switch KeyType(rawValue: keyType) {
         case .group: topic = .consumerOffsets
-        case .transaction where broker.image.featureLevel >= .level2: topic = .transactionState
         case .transaction:
+            topic = .transactionState
+            let status = await broker.status(of: .level2)
+            if status == .reached { break }
+            guard status == .notReached else {
+                return .failure(
+                    .init(.coordinatorNotAvailable, "the metadata has no leader at the moment")
+                )
+            }
             // Of all refusals the one that librdkafka does not take for a reason to ask again.
             return .failure(
                 .init(

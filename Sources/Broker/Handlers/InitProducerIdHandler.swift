@@ -33,8 +33,10 @@ struct InitProducerIdHandler: RequestHandler {
             }
             return TransactionReply(.none, producer: ProducerIdentity(id: producerID, epoch: 0))
         }
-        guard broker.image.featureLevel >= .level2 else {
-            return TransactionReply(.transactionalIdAuthorizationFailed)
+        switch await broker.status(of: .level2) {
+        case .reached: break
+        case .notReached: return TransactionReply(.transactionalIdAuthorizationFailed)
+        case .unknown: return TransactionReply(.coordinatorNotAvailable)
         }
         let stated = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
         return await broker.transactions.submit(

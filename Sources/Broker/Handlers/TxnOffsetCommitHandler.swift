@@ -14,7 +14,7 @@ struct TxnOffsetCommitHandler: RequestHandler {
     ) async -> TxnOffsetCommitResponse? {
         let version = context.apiVersion
         let commit = OffsetCommitRequest(request)
-        if let refusal = refusal(of: request) {
+        if let refusal = await refusal(of: request) {
             return .init(OffsetCommitResponse(commit, [:], else: refusal), version: version)
         }
         let kind = CoordinatorWrite.Kind.transactional(
@@ -27,8 +27,12 @@ struct TxnOffsetCommitHandler: RequestHandler {
         return .init(response, version: version)
     }
 
-    private func refusal(of request: TxnOffsetCommitRequest) -> ErrorCode? {
-        if broker.image.featureLevel < .level2 { return .transactionalIdAuthorizationFailed }
+    private func refusal(of request: TxnOffsetCommitRequest) async -> ErrorCode? {
+        switch await broker.status(of: .level2) {
+        case .reached: break
+        case .notReached: return .transactionalIdAuthorizationFailed
+        case .unknown: return .coordinatorNotAvailable
+        }
         if request.groupId.isEmpty { return .invalidGroupId }
         if request.transactionalId.isEmpty { return .invalidRequest }
         if request.producerId < 0 { return .invalidProducerIdMapping }
