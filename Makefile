@@ -10,7 +10,7 @@ SIMULATION_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/simulation \
 PLANTED_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
 SOURCES := Package.swift Sources Tests Examples
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
-INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
+INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
 # The integration tests that play many seeds, which `make check` leaves to `make test`.
 MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
 FUZZ_TARGETS := requests batches groups log segments frames

@@ -86,6 +86,13 @@ let package = Package(
         module("LogStorage", ["Bytes", "Platform", "KafkaProtocol"]),
         module("ClusterMetadata", ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol"]),
         module(
+            "ObjectStorage",
+            [
+                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "LogStorage",
+                "ClusterMetadata",
+            ]
+        ),
+        module(
             "Coordinators",
             ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "ClusterMetadata", "Patterns"]
         ),
@@ -95,7 +102,7 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "RaftTransport", "LogStorage", "ClusterMetadata", "Coordinators",
-                "Admin", "Patterns",
+                "Admin", "Patterns", "ObjectStorage",
             ]
         ),
         module(
@@ -119,7 +126,7 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "Admin", "ClusterMetadata", "Coordinators", "Broker", "Simulator",
-                "KafkaHistory", "Inspection",
+                "KafkaHistory", "Inspection", "LogStorage", "ObjectStorage",
             ]
         ),
         module("Configuration", ["Platform", "CTOML"]),
@@ -130,6 +137,7 @@ let package = Package(
                 "Bytes", "Platform", "Admin", "AdminHTTP", "Broker", "ClusterMetadata",
                 "Configuration", "Coordinators", "KafkaMessages", "KafkaProtocol", "Raft",
                 "RaftGRPC", "RaftRuntime", "RaftTransport", "TLS", "WriteAheadLog", "Inspection",
+                "ObjectStorage",
             ]
         ),
         program(
@@ -214,6 +222,13 @@ let package = Package(
             ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "ClusterMetadata"]
         ),
         tests(
+            "ObjectStorageTests",
+            [
+                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "LogStorage",
+                "ClusterMetadata", "ObjectStorage", "Simulator",
+            ]
+        ),
+        tests(
             "CoordinatorsTests",
             [
                 "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "ClusterMetadata",
@@ -226,7 +241,7 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "LogStorage", "ClusterMetadata", "Coordinators", "Broker",
-                "Simulator", "Admin", "Inspection",
+                "Simulator", "Admin", "Inspection", "ObjectStorage",
             ]
         ),
         tests(

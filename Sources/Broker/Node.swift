@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 package import Coordinators
 import KafkaProtocol
+package import ObjectStorage
 package import Platform
 import Raft
 import RaftRuntime
@@ -17,6 +18,7 @@ package final class Node: Sendable {
         package var transactions = TransactionSettings()
         /// The other nodes; `nil` for a node that is its whole cluster.
         package var cluster: ClusterSettings?
+        package var objectStorage: ObjectStorageSettings?
 
         package init(
             broker: BrokerSettings,

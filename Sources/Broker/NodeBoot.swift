@@ -133,7 +133,8 @@ struct NodeBoot {
                 published: published,
                 loop: platform.loops[0],
                 calls: { [weak link] in link }
-            )
+            ),
+            objectStorage: NodeObjectStorage(settings, on: platform, metrics: metrics)
         )
     }
 

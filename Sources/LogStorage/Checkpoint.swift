@@ -48,6 +48,7 @@ package struct Checkpoint: Sendable, Equatable {
     package var producers: [Int64: ProducerTable.Producer] = [:]
     package var forgottenThrough = ProducerTable.noneForgotten
     package var transactions = TransactionState()
+    package var remote = RemoteLog()
     /// Those that other types own; the checkpoint's own are decoded into the properties above.
     package var sections = CheckpointSections()
 
@@ -139,6 +140,7 @@ package struct Checkpoint: Sendable, Equatable {
         let producers = producers.sorted { $0.key < $1.key }
         var sections = sections
         sections[.generations] = Self.section(segments.map(\.generation), unless: 0)
+        sections[.remote] = remote.encoded()
         sections[.transactions] = TransactionSection.encoded(
             transactions,
             producers: producers,
@@ -344,6 +346,8 @@ package struct Checkpoint: Sendable, Equatable {
                 producers[id] = producer
             }
         }
+        if let section = sections[.remote] { remote = try RemoteLog(decoding: section) }
+        sections[.remote] = nil
         sections[.generations] = nil
         sections[.logAppendTimes] = nil
     }

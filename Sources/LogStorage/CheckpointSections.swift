@@ -13,6 +13,8 @@ package struct CheckpointSections: Sendable, Equatable {
         case compaction = 3
         /// A ``TransactionSection``.
         case transactions = 4
+        /// A ``RemoteLog``.
+        case remote = 5
     }
 
     private var contents: [UInt16: ByteSlice] = [:]

@@ -15,6 +15,7 @@ package final class PartitionLog: @unchecked Sendable {
     package private(set) var logEndOffset: Offset
     package private(set) var epochs: LeaderEpochs
     package var producers = ProducerTable()
+    package private(set) var remote: RemoteLog
     /// The last Raft entry taken in, and its term.
     package private(set) var appliedRaftIndex: UInt64
     package private(set) var appliedTerm: LeaderEpoch
@@ -103,6 +104,7 @@ package final class PartitionLog: @unchecked Sendable {
         appliedTerm = checkpoint.raftTerm
         flushedRaftIndex = checkpoint.raftIndex
         sections = checkpoint.sections
+        remote = checkpoint.remote
         manifest = SegmentManifest(checkpoint.segments)
         lastGeneration = checkpoint.segments.map(\.generation).max() ?? 0
         for damage in found.damage { _ = manifest.record(damage) }
@@ -154,6 +156,18 @@ package final class PartitionLog: @unchecked Sendable {
         epochs.truncate(before: offset)
         pruneAborted()
         needsCheckpoint = true
+    }
+
+    /// Applies a committed report of an upload.
+    package func apply(_ upload: UploadCommand, raftIndex: UInt64, term: LeaderEpoch) {
+        remote.apply(upload, raftIndex: raftIndex, term: term, logEnd: logEndOffset)
+        deleteRecords(before: remote.start ?? .zero)
+        needsCheckpoint = true
+    }
+
+    /// Below this offset records are only in the bucket.
+    package var localStartOffset: Offset {
+        max(logStartOffset, segments.first?.baseOffset ?? flushedOffset)
     }
 
     private func pruneAborted() {
@@ -322,6 +336,7 @@ package final class PartitionLog: @unchecked Sendable {
         checkpoint.segments = segments
         producers.store(in: &checkpoint)
         checkpoint.sections = sections
+        checkpoint.remote = remote
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .producersForgotten {
             checkpoint.producers = checkpoint.producers.filter { $0.value.transactionStart != nil }
@@ -346,6 +361,7 @@ package final class PartitionLog: @unchecked Sendable {
         checkpoint.segments = segments
         // They describe those segments. Applying a decision in them again changes nothing.
         checkpoint.sections = sections
+        checkpoint.remote = remote
         checkpoint.logStartOffset = min(
             max(logStartOffset, checkpoint.logStartOffset),
             checkpoint.logEndOffset
@@ -523,6 +539,7 @@ package final class PartitionLog: @unchecked Sendable {
         appliedTerm = checkpoint.raftTerm
         flushedRaftIndex = checkpoint.raftIndex
         sections = checkpoint.sections
+        remote = checkpoint.remote
         manifest = SegmentManifest(checkpoint.segments)
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .logStartGoesBack {

@@ -63,6 +63,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
             var state = CompactionState(log.sections)
             state.apply(command, logEnd: log.logEndOffset)
             state.store(in: &log.sections)
+        case .uploaded(let command): log.apply(command, raftIndex: index, term: epoch)
         case nil: preconditionFailure("entry \(index) is neither a batch nor a known command")
         }
         log.advance(raftIndex: index, term: epoch)
@@ -91,41 +92,5 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         wantsWholeSnapshots = false
         log.finishReplacing(with: replacement)
         begin()
-    }
-}
-
-/// What a partition's Raft log carries beside batches.
-///
-/// Layout: tag u8, then for 1 (delete records) an offset i64, for 2 a ``CompactionCommand``.
-enum PartitionCommand: Equatable {
-    case deleteRecords(before: Int64)
-    /// From feature level 2 on.
-    case compact(CompactionCommand)
-
-    func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 16)
-        switch self {
-        case .deleteRecords(let before):
-            writer.write(UInt8(1))
-            writer.write(before)
-        case .compact(let command):
-            writer.write(UInt8(2))
-            command.write(to: &writer)
-        }
-        return writer.finishContiguous()
-    }
-
-    init?(decoding slice: ByteSlice) {
-        var reader = ByteReader(slice)
-        switch try? reader.read(UInt8.self) {
-        case 1:
-            guard let before = try? reader.readInt64() else { return nil }
-            self = .deleteRecords(before: before)
-        case 2:
-            guard let command = try? CompactionCommand(from: &reader) else { return nil }
-            self = .compact(command)
-        default: return nil
-        }
-        guard reader.remaining == 0 else { return nil }
     }
 }

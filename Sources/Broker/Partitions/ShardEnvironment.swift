@@ -55,6 +55,8 @@ struct ShardEnvironment: Sendable {
     var repairMetrics = RepairMetrics()
     /// Without one, no transaction can begin.
     var verifier: TransactionVerifier?
+    /// `nil` without `object.store.url`.
+    var objectStorage: NodeObjectStorage?
 
     var coldReader: Worker { coldReaders[0] }
 

@@ -1,0 +1,121 @@
+package import Bytes
+package import KafkaProtocol
+
+/// A leader's report that extents are in the bucket, as a Raft entry carries it.
+///
+///     term i32, log start i64, extents
+package struct UploadCommand: Sendable, Equatable {
+    /// The term in which the upload began.
+    package var term: LeaderEpoch
+    /// The leader's; before a log is tiered, each replica applies retention by itself.
+    package var logStart: Offset
+    /// They continue the remote log, or replace what it has for their offsets.
+    package var extents: [RemoteExtent]
+
+    package init(term: LeaderEpoch, logStart: Offset, extents: [RemoteExtent]) {
+        self.term = term
+        self.logStart = logStart
+        self.extents = extents
+    }
+
+    package func write(to out: inout ByteWriter) {
+        out.write(term.rawValue)
+        out.write(logStart.rawValue)
+        extents.write(to: &out)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        term = LeaderEpoch(try reader.read())
+        logStart = Offset(try reader.read())
+        extents = try [RemoteExtent](from: &reader)
+    }
+}
+
+/// What the bucket holds of a partition: the same on every replica at the same Raft index.
+///
+/// A checkpoint may hold it as of a later entry than its segments, so it ignores entries that it has
+/// applied before.
+///
+///     version u8 = 1, Raft index u64, start i64 (-1: not tiered), extents
+package struct RemoteLog: Sendable, Equatable {
+    /// The last entry that changed it.
+    package private(set) var raftIndex: UInt64 = 0
+    /// The replicated start of the log; `nil` before the first upload, and after tiering has ended.
+    package private(set) var start: Offset?
+    /// Without a gap from ``start`` on; the first may begin below it.
+    package private(set) var extents: [RemoteExtent] = []
+
+    package init() {}
+
+    package var isTiered: Bool { start != nil }
+
+    /// Below this offset every record is in the bucket or deleted.
+    package var end: Offset { extents.last?.offsets.upperBound ?? start ?? .zero }
+
+    package var byteCount: Int { extents.reduce(0) { $0 + $1.byteCount } }
+
+    /// The extents from the one that holds `offset` on.
+    package func extents(from offset: Offset) -> ArraySlice<RemoteExtent> {
+        extents[extents.firstPlace { $0.offsets.upperBound > offset }...]
+    }
+
+    /// Takes the extents if the entry's leader uploaded them, and they leave no gap.
+    mutating func apply(
+        _ command: UploadCommand,
+        raftIndex index: UInt64,
+        term: LeaderEpoch,
+        logEnd: Offset
+    ) {
+        guard index > raftIndex, command.term == term,
+            let base = command.extents.first?.offsets.lowerBound,
+            let next = command.extents.last?.offsets.upperBound,
+            next <= logEnd, (.zero...logEnd).contains(command.logStart),
+            base <= max(end, command.logStart)
+        else { return }
+        let first = extents.firstPlace { $0.offsets.upperBound > base }
+        let last = extents.firstPlace { $0.offsets.lowerBound >= next }
+        let replaced = extents[first..<last]
+        let before = replaced.first?.clamped(to: .zero..<base)
+        let after = replaced.last?.clamped(to: next..<Offset(.max))
+        extents.replaceSubrange(
+            first..<last,
+            with: (before.map { [$0] } ?? []) + command.extents + (after.map { [$0] } ?? [])
+        )
+        moveStart(to: command.logStart, raftIndex: index)
+    }
+
+    mutating func deleteRecords(before offset: Offset, raftIndex index: UInt64) {
+        if isTiered, index > raftIndex { moveStart(to: offset, raftIndex: index) }
+    }
+
+    private mutating func moveStart(to offset: Offset, raftIndex index: UInt64) {
+        let moved = max(start ?? .zero, offset)
+        extents.removeFirst(extents.firstPlace { $0.offsets.upperBound > moved })
+        (start, raftIndex) = (moved, index)
+    }
+
+    /// `nil` for a log that was never tiered.
+    func encoded() -> ByteSlice? {
+        guard raftIndex > 0 else { return nil }
+        var out = ByteWriter(capacity: 32 + 72 * extents.count)
+        out.write(UInt8(1))
+        out.write(raftIndex)
+        out.write(start?.rawValue ?? -1)
+        extents.write(to: &out)
+        return out.finishContiguous()
+    }
+
+    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+        var reader = ByteReader(bytes)
+        let version: UInt8 = try reader.read()
+        guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
+        raftIndex = try reader.read()
+        let stated = Offset(try reader.read())
+        start = stated >= .zero ? stated : nil
+        extents = try [RemoteExtent](from: &reader)
+        guard extents.first?.offsets.contains(stated) ?? true, stated.rawValue < 1 << 62 else {
+            throw .invalidLength(stated.rawValue)
+        }
+        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+    }
+}

@@ -1,0 +1,19 @@
+package import Platform
+
+/// Where a node keeps tiered records and recovery points, and when it writes them.
+package struct ObjectStorageSettings: Sendable {
+    package var store: any ObjectStore
+    /// A partition with so many new bytes uploads them at once; also the size of packed objects.
+    package var uploadBytes = 16 << 20
+    /// Time between two uploads of what all other partitions have.
+    package var uploadIntervalMilliseconds: Int64 = 60_000
+    /// The unit in which objects are checked and cached.
+    package var blockBytes = 1 << 20
+    /// Memory for blocks that were read; `nil`: an eighth of `memory.bytes`.
+    package var cacheBytes: Int?
+    package var recoveryIntervalMilliseconds: Int64 = 300_000
+    /// How many of the newest recovery points are kept.
+    package var keptRecoveryPoints = 12
+
+    package init(store: any ObjectStore) { self.store = store }
+}

@@ -1,0 +1,177 @@
+package import Bytes
+package import Platform
+import Synchronization
+
+/// Repeats requests that found the store unavailable, counts them, and keeps the last failure.
+package final class RetryingStore: ObjectStore {
+    private enum Operation: String, CaseIterable { case put, get, list, delete }
+
+    private struct State {
+        var generator: SeededGenerator
+        /// Per operation, the failure that no success has followed yet.
+        var failures: [Operation: (error: ObjectStoreError, time: Int64)] = [:]
+    }
+
+    private static let firstBackoff = Int64.milliseconds(50)
+    private static let longestBackoff = Int64.seconds(5)
+    /// An operation that is not tried again for so long no longer counts as failing.
+    private static let failureLifetime = Int64.seconds(600)
+
+    private let store: any ObjectStore
+    private let attempts: Int
+    private let loop: EventLoop
+    private let counters: [Operation: (requests: Counter, failures: Counter)]
+    private let writtenBytes: Counter
+    private let readBytes: Counter
+    private let state: Mutex<State>
+
+    package init(
+        _ store: any ObjectStore,
+        attempts: Int,
+        loop: EventLoop,
+        generator: SeededGenerator,
+        metrics: MetricsRegistry
+    ) {
+        self.store = store
+        self.attempts = attempts
+        self.loop = loop
+        state = Mutex(State(generator: generator))
+        var counters: [Operation: (requests: Counter, failures: Counter)] = [:]
+        for operation in Operation.allCases {
+            counters[operation] = (
+                metrics.counter(
+                    "chronik_object_store_requests_total",
+                    "Requests sent to the object store, retries included.",
+                    labels: ["operation": operation.rawValue]
+                ),
+                metrics.counter(
+                    "chronik_object_store_failures_total",
+                    "Requests to the object store that failed.",
+                    labels: ["operation": operation.rawValue]
+                )
+            )
+        }
+        self.counters = counters
+        writtenBytes = metrics.counter(
+            "chronik_object_store_written_bytes_total",
+            "Bytes of objects that the store has accepted."
+        )
+        readBytes = metrics.counter(
+            "chronik_object_store_read_bytes_total",
+            "Bytes read from the object store."
+        )
+    }
+
+    package var url: String { store.url }
+
+    /// Why the store does not work; `nil` if the last request of each kind succeeded.
+    package var failure: ObjectStoreError? {
+        let oldest = loop.clock.monotonicNanoseconds - Self.failureLifetime
+        return state.withLock { state in
+            Operation.allCases.compactMap { state.failures[$0] }.first { $0.time > oldest }?.error
+        }
+    }
+
+    /// A conditional write also succeeds if the object has this body: a response may have been lost.
+    package func put(
+        _ key: String,
+        _ body: ByteSlice,
+        checksum: UInt32,
+        _ condition: PutCondition
+    ) async throws(ObjectStoreError) {
+        do {
+            try await retry(.put) { () async throws(ObjectStoreError) in
+                try await store.put(key, body, checksum: checksum, condition)
+            }
+            writtenBytes.increment(by: body.count)
+        } catch {
+            guard error.reason == .alreadyExists, try await holds(body, at: key) else {
+                throw error
+            }
+        }
+    }
+
+    private func holds(_ body: ByteSlice, at key: String) async throws(ObjectStoreError) -> Bool {
+        do {
+            return try await get(key, .whole(limit: body.count)) == body
+        } catch {
+            guard error.reason == .damaged else { throw error }
+            return false
+        }
+    }
+
+    package func get(_ key: String, _ part: ObjectPart) async throws(ObjectStoreError) -> ByteSlice
+    {
+        let bytes = try await retry(.get) { () async throws(ObjectStoreError) in
+            try await store.get(key, part)
+        }
+        readBytes.increment(by: bytes.count)
+        return bytes
+    }
+
+    package func list(
+        prefix: String,
+        after token: String?
+    ) async throws(ObjectStoreError) -> ObjectPage {
+        try await retry(.list) { () async throws(ObjectStoreError) in
+            try await store.list(prefix: prefix, after: token)
+        }
+    }
+
+    package func delete(_ keys: [String]) async throws(ObjectStoreError) -> [ObjectStoreError] {
+        try await retry(.delete) { () async throws(ObjectStoreError) in
+            try await store.delete(keys)
+        }
+    }
+
+    private func retry<T>(
+        _ operation: Operation,
+        _ request: () async throws(ObjectStoreError) -> T
+    ) async throws(ObjectStoreError) -> T {
+        var (attempt, backoff) = (1, Self.firstBackoff)
+        while true {
+            counters[operation]?.requests.increment()
+            do {
+                let result = try await request()
+                record(nil, of: operation)
+                return result
+            } catch {
+                // These are responses of a store that works.
+                let isResponse = [.notFound, .alreadyExists, .damaged].contains(error.reason)
+                if !isResponse { counters[operation]?.failures.increment() }
+                guard error.reason == .unavailable, attempt < attempts else {
+                    record(isResponse ? nil : error, of: operation)
+                    throw error
+                }
+            }
+            let jitter = state.withLock { [backoff] in $0.generator.below(Int(backoff)) }
+            await loop.sleep(nanoseconds: backoff / 2 + Int64(jitter))
+            (attempt, backoff) = (attempt + 1, min(2 * backoff, Self.longestBackoff))
+        }
+    }
+
+    private func record(_ error: ObjectStoreError?, of operation: Operation) {
+        let now = loop.clock.monotonicNanoseconds
+        state.withLock { $0.failures[operation] = error.map { ($0, now) } }
+    }
+}
+
+extension ObjectSource {
+    /// All objects under a prefix, sorted by key; more than `limit` are an error.
+    package func listAll(
+        prefix: String,
+        limit: Int
+    ) async throws(ObjectStoreError) -> [ObjectPage.Entry] {
+        var entries: [ObjectPage.Entry] = []
+        var token: String?
+        // Pages may be empty, so they are limited too.
+        for _ in 0...limit {
+            let page = try await list(prefix: prefix, after: token)
+            entries += page.entries
+            token = page.nextToken
+            guard entries.count <= limit else { break }
+            if token == nil { return entries.sorted { $0.key < $1.key } }
+        }
+        throw error(.damaged, prefix, "more than \(limit) objects; remove those of other programs")
+    }
+}
