@@ -92,6 +92,34 @@ package enum PlantedMistake: Sendable {
     case abortedOffsetsCommitted
     /// `require_stable` does not wait for the offsets of open transactions.
     case pendingOffsetsIgnored
+    /// An upload is committed although its PUT has failed.
+    case uploadNotAwaited
+    /// Local retention drops segments that are not in the bucket yet.
+    case localDroppedBeforeUpload
+    /// A replica that installs a snapshot keeps its own list of extents.
+    case snapshotOmitsRemote
+    /// A block from the bucket is served without a look at its checksum.
+    case remoteReadNotChecked
+    /// A remote read serves batches beyond the offsets of their extent.
+    case extentEndIgnored
+    /// The cleaner passes the end of the remote log.
+    case cleanedBeforeUpload
+    /// Coordinators write commit markers while a recovery point is cut.
+    case commitMarkersNotHeld
+    /// A recovery point is written without uploading the records up to its cut.
+    case pointNotUploaded
+    /// The collector keeps only the objects that the newest recovery point names.
+    case collectorIgnoresOlderPoints
+    /// The collector deletes objects whose upload is not committed yet.
+    case collectorIgnoresUploads
+    /// A cluster writes and deletes without looking for a later owner.
+    case ownershipNotChecked
+    /// A restore commits the transactions that were open at its point.
+    case openTransactionsCommitted
+    /// A restored cluster hands out producer ids from zero.
+    case producerIDsReused
+    /// A restored cluster serves groups without their saved offsets.
+    case offsetsNotRestored
 
     // Set once, before the first node is made.
     nonisolated(unsafe) package static var inForce: PlantedMistake?

@@ -83,6 +83,45 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case transactionFenced = "transaction-fenced"
     case transactionResumed = "transaction-resumed"
     case markersRetried = "markers-retried"
+    // Tiering.
+    case uploadCommitted = "upload-committed"
+    case uploadFailed = "upload-failed"
+    case uploadPacked = "upload-packed"
+    case uploadOutlivedTerm = "upload-outlived-term"
+    case extentsAbsorbed = "extents-absorbed"
+    case localSegmentDropped = "local-segment-dropped"
+    case remoteRetentionApplied = "remote-retention-applied"
+    case snapshotSkipsRemote = "snapshot-skips-remote"
+    case damageLeftToBucket = "damage-left-to-bucket"
+    case tieringEnded = "tiering-ended"
+    // Remote reads.
+    case remoteRead = "remote-read"
+    case remoteReadFailed = "remote-read-failed"
+    case remoteReadDeferred = "remote-read-deferred"
+    case remoteBlockEvicted = "remote-block-evicted"
+    case remoteTimestampFound = "remote-timestamp-found"
+    case remoteGapRead = "remote-gap-read"
+    // Tiered compaction, and repacking.
+    case generationUploaded = "generation-uploaded"
+    case prefixDownloaded = "prefix-downloaded"
+    case objectRepacked = "object-repacked"
+    // Recovery points.
+    case commitMarkersHeld = "commit-markers-held"
+    case commitHoldBroken = "commit-hold-broken"
+    case cutCaptured = "cut-captured"
+    case recoveryPointSkipped = "recovery-point-skipped"
+    case recoveryPointWritten = "recovery-point-written"
+    case recoveryPointDeleted = "recovery-point-deleted"
+    case objectsCollected = "objects-collected"
+    // Ownership and restores.
+    case prefixClaimed = "prefix-claimed"
+    case ownershipDenied = "ownership-denied"
+    case restoreClaimed = "restore-claimed"
+    case restoreResumed = "restore-resumed"
+    case partitionRestored = "partition-restored"
+    case restoredTransactionAborted = "restored-transaction-aborted"
+    case offsetsRestored = "offsets-restored"
+    case restoredOffsetClamped = "restored-offset-clamped"
 
     private static let isCounting = Atomic(false)
     private static let counts = Mutex<[CoverageMark: Int]>([:])
