@@ -235,6 +235,9 @@ struct NodeBoot {
             isCurrent: { [weak metadata] in await metadata?.isCurrent() ?? true }
         )
         try await join(metadata, follower, shards, advertised: advertised)
+        if let bucket = environment.objectStorage?.bucket {
+            BucketClaimFollower(bucket: bucket, metadata: metadata, published: published).start()
+        }
         let admin = NodeAdmin(
             nodeID: settings.broker.nodeID,
             clusterID: directory.clusterID,

@@ -1,3 +1,4 @@
+import Bytes
 package import KafkaMessages
 
 /// A cluster's claim to its prefix in the object store, replicated before it is written there.
@@ -10,5 +11,16 @@ package struct BucketClaim: Sendable, Equatable {
     package init(incarnation: UInt32, token: KafkaUUID) {
         self.incarnation = incarnation
         self.token = token
+    }
+
+    /// Layout: incarnation u32 | token, 16 bytes.
+    func write(to writer: inout ByteWriter) {
+        writer.write(incarnation)
+        writer.write(token)
+    }
+
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        incarnation = try reader.read()
+        token = try reader.readUUID()
     }
 }

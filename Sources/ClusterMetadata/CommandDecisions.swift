@@ -8,7 +8,10 @@ extension MetadataController {
     /// Each topic or partition named succeeds or fails by itself, as in Kafka's own requests; all
     /// that succeed are one batch of records, so they take effect together.
     package mutating func handle(_ command: MetadataCommand) -> Decision<MetadataAnswer> {
-        switch command.request {
+        if let refusal = refusalDuringRestore(of: command.request) {
+            return Decision(records: [], answer: .refused(refusal.outcome))
+        }
+        return switch command.request {
         case .createTopics(let topics, let validateOnly):
             create(topics, validateOnly: validateOnly)
         case .deleteTopics(let ids):
@@ -59,6 +62,8 @@ extension MetadataController {
                     isRetry: command.isRetry
                 )
             }
+        case .bucket(let command):
+            one { (controller) throws(MetadataProblem) in try controller.handle(command) }
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships:
             handleBroker(command)

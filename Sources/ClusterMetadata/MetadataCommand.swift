@@ -25,6 +25,8 @@ package struct MetadataCommand: Sendable, Equatable {
         case reportLeaderships(broker: Int32, epoch: Int64, [GroupLeadership])
         case reportMembers([GroupMembersReport])
         case reassign([PartitionReassignment])
+        /// Needs ``FeatureLevel/level2``.
+        case bucket(BucketCommand)
     }
 
     package var request: Request

@@ -26,6 +26,7 @@ extension MetadataCommand {
         case reportMembers = 12
         case reassign = 13
         case alterEntityConfigs = 14
+        case bucket = 15
     }
 
     private var kind: Kind {
@@ -44,6 +45,7 @@ extension MetadataCommand {
         case .reportMembers: .reportMembers
         case .reassign: .reassign
         case .alterEntityConfigs: .alterEntityConfigs
+        case .bucket: .bucket
         }
     }
 
@@ -92,6 +94,7 @@ extension MetadataCommand {
             writer.write(list: reports) { $0.write($1) }
         case .reportMembers(let reports): writer.write(list: reports) { $0.write($1) }
         case .reassign(let reassignments): writer.write(list: reassignments) { $0.write($1) }
+        case .bucket(let command): command.write(to: &writer)
         }
     }
 
@@ -109,6 +112,7 @@ extension MetadataCommand {
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships:
             request = try Self.readBroker(kind, &reader)
+        case .bucket: request = .bucket(try BucketCommand(from: &reader))
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
@@ -186,7 +190,7 @@ extension MetadataCommand {
 }
 
 extension ByteWriter {
-    fileprivate mutating func write(_ topic: MetadataCommand.TopicCreation) {
+    mutating func write(_ topic: MetadataCommand.TopicCreation) {
         write(topic.id)
         write(text: topic.name)
         write(topic.partitions)
@@ -248,7 +252,7 @@ extension ByteReader {
         }
     }
 
-    fileprivate static func readTopicCreation(
+    static func readTopicCreation(
         _ reader: inout ByteReader
     ) throws(MalformedBytes) -> MetadataCommand.TopicCreation {
         MetadataCommand.TopicCreation(

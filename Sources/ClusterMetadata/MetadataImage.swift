@@ -51,6 +51,10 @@ package struct MetadataImage: Sendable {
     package private(set) var removedTopics: [KafkaUUID] = []
     /// The finalized level: every node reads its formats.
     package private(set) var featureLevel = FeatureLevel.initial
+    /// `nil` until a node with an object store has proposed one.
+    package private(set) var bucketClaim: BucketClaim?
+    /// `nil` for a cluster that began empty.
+    package private(set) var restore: ClusterRestore?
     private var removedNames = RemovedTopicNames()
 
     static let rememberedRemovals = 256
@@ -151,6 +155,8 @@ package struct MetadataImage: Sendable {
             for id in ids { remember(removed: id) }
             removedNames.addUnknown(nextProducerID: nextProducerID)
         case .featureLevel(let level): featureLevel = max(featureLevel, level)
+        case .bucketClaim(let claim): bucketClaim = claim
+        case .restore(let restore): self.restore = restore
         case .snapshot: return
         }
     }

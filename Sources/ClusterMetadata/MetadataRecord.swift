@@ -36,6 +36,10 @@ package enum MetadataRecord: Equatable, Sendable {
     case assignment(groupID: UInt64, ReplicaAssignment)
     /// Precedes every record of that level, so a node that cannot read them stops here.
     case featureLevel(FeatureLevel)
+    /// Needs ``FeatureLevel/level2``.
+    case bucketClaim(BucketClaim)
+    /// Needs ``FeatureLevel/level2``.
+    case restore(ClusterRestore)
 
     // Of snapshots alone.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)

@@ -23,6 +23,8 @@ extension MetadataRecord {
         case snapshot = 18
         case featureLevel = 19
         case entityConfig = 20
+        case bucketClaim = 21
+        case restore = 22
     }
 
     private var tag: Tag {
@@ -47,6 +49,8 @@ extension MetadataRecord {
         case .snapshot: .snapshot
         case .featureLevel: .featureLevel
         case .entityConfig: .entityConfig
+        case .bucketClaim: .bucketClaim
+        case .restore: .restore
         }
     }
 
@@ -94,6 +98,8 @@ extension MetadataRecord {
             writer.write(nextBrokerEpoch)
         case .removedTopics(let ids): writer.write(list: ids) { $0.write($1) }
         case .featureLevel(let level): writer.write(level.rawValue)
+        case .bucketClaim(let claim): claim.write(to: &writer)
+        case .restore(let restore): restore.write(to: &writer)
         case .snapshot(let piece):
             writer.write(UInt32(piece.count))
             writer.write(piece)
@@ -150,6 +156,8 @@ extension MetadataRecord {
         case .leaderships, .assignment, .partitionState, .counters, .removedTopics, .snapshot:
             self = try Self.readState(tag, &reader)
         case .featureLevel: self = .featureLevel(try reader.readFeatureLevel())
+        case .bucketClaim: self = .bucketClaim(try BucketClaim(from: &reader))
+        case .restore: self = .restore(try ClusterRestore(from: &reader))
         case .entityConfig:
             self = .entityConfig(
                 try reader.readConfigEntity(),

@@ -78,7 +78,7 @@ extension MetadataCommand {
             .alterEntityConfigs:
             true
         case .deleteTopics, .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
-            .allocateProducerIDs, .reportLeaderships, .reportMembers, .reassign:
+            .allocateProducerIDs, .reportLeaderships, .reportMembers, .reassign, .bucket:
             false
         }
     }

@@ -1,0 +1,128 @@
+import KafkaMessages
+import KafkaProtocol
+
+/// The claim to the object store's prefix, and the metadata's part of a restore.
+extension MetadataController {
+    mutating func handle(_ command: BucketCommand) throws(MetadataProblem) -> Decision<Void> {
+        guard decided.featureLevel >= .level2 else {
+            throw .init(
+                .invalidRequest,
+                "an object store",
+                needs: .level2,
+                at: decided.featureLevel
+            )
+        }
+        switch command {
+        case .claim(let claim):
+            return decide(decided.bucketClaim == nil ? [.bucketClaim(claim)] : [], ())
+        case .beginRestore(let claim, let restore): return try begin(restore, claim: claim)
+        case .restoreConfigs(let records): return try restoreConfigs(records)
+        case .restoreTopics(let topics): return try restoreTopics(topics)
+        case .advanceRestore(let stage):
+            var restore = try currentRestore()
+            guard restore.stage < stage else { return decide([], ()) }
+            restore.stage = stage
+            return decide([.restore(restore)], ())
+        }
+    }
+
+    /// Why a request must wait: it could take the place of something that is yet to be restored.
+    func refusalDuringRestore(of request: MetadataCommand.Request) -> MetadataProblem? {
+        guard decided.restore?.stage == .metadata else { return nil }
+        switch request {
+        case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
+            .alterBrokerConfigs, .alterEntityConfigs, .reassign:
+            return .init(.requestTimedOut, "the cluster's topics are being restored; try again")
+        case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker, .allocateProducerIDs,
+            .reportLeaderships, .reportMembers, .bucket:
+            return nil
+        }
+    }
+
+    private func currentRestore() throws(MetadataProblem) -> ClusterRestore {
+        guard let restore = decided.restore else {
+            throw .init(.invalidRequest, "the cluster is not being restored")
+        }
+        return restore
+    }
+
+    /// Replaces the claim that a node which was not prepared may have made: an owner had that number
+    /// before, so nothing was written under it.
+    private mutating func begin(
+        _ restore: ClusterRestore,
+        claim: BucketClaim
+    ) throws(MetadataProblem) -> Decision<Void> {
+        if let begun = decided.restore {
+            guard begun.point != restore.point else { return decide([], ()) }
+            throw .init(
+                .invalidRequest,
+                "the cluster is restored from recovery point \(begun.point), and this node was"
+                    + " prepared for \(restore.point); empty its data directory and run"
+                    + " `chronik-server restore --point \(begun.point)`"
+            )
+        }
+        guard decided.topicCount == 0 else {
+            throw .init(
+                .invalidRequest,
+                "the cluster has topics already, and only a new one can be restored; stop all its"
+                    + " nodes and run `chronik-server restore` for an empty data directory on each"
+            )
+        }
+        return decide(
+            [.bucketClaim(claim), .restore(restore), .producerIDs(next: restore.firstProducerID)],
+            ()
+        )
+    }
+
+    private mutating func restoreConfigs(
+        _ records: [MetadataRecord]
+    ) throws(MetadataProblem) -> Decision<Void> {
+        guard try currentRestore().stage == .metadata else { return decide([], ()) }
+        var missing: [MetadataRecord] = []
+        for record in records {
+            switch record {
+            case .brokerConfig(let key, let value):
+                if decided.brokerConfigs[key] != value { missing.append(record) }
+            case .entityConfig(let entity, let key, let value):
+                if case .broker(let id) = entity, decided.broker(id) == nil { continue }
+                if decided.configs(of: entity)[key] != value { missing.append(record) }
+            default: throw .init(.invalidRequest, "a restored record is no configuration")
+            }
+        }
+        return decide(missing, ())
+    }
+
+    private mutating func restoreTopics(
+        _ topics: [MetadataCommand.TopicCreation]
+    ) throws(MetadataProblem) -> Decision<Void> {
+        var restore = try currentRestore()
+        guard restore.stage == .metadata else { return decide([], ()) }
+        // A refusal must leave nothing decided.
+        var preview = self
+        var records: [MetadataRecord] = []
+        for topic in topics where preview.decided.topic(topic.id) == nil {
+            let new = NewTopic(
+                name: topic.name,
+                partitions: topic.partitions,
+                replicationFactor: topic.replicationFactor
+            )
+            records += try preview.createTopic(new, id: topic.id).records
+            let configs = topic.configs.map {
+                MetadataRecord.topicConfig(topicID: topic.id, key: $0.key, value: $0.value)
+            }
+            records += preview.decide(configs, ()).records
+        }
+        guard !records.isEmpty else { return decide([], ()) }
+        self = preview
+        restore.endGroupID = decided.nextGroupID
+        // In one batch, so that no node starts such a partition as an ordinary one.
+        return Decision(records: decide([.restore(restore)], ()).records + records, answer: ())
+    }
+}
+
+extension MetadataImage {
+    /// The configurations of brokers and groups, as ``BucketCommand/restoreConfigs(_:)`` takes them.
+    package var configRecords: [MetadataRecord] {
+        entityConfigs.defaultRecords { _ in true } + entityConfigs.entityRecords
+    }
+}
