@@ -2,7 +2,15 @@
 
 import os
 import pathlib
+import shutil
 import subprocess
+import uuid
+
+import pytest
+
+import s3_servers
+from ports import free_port
+from s3_proxy import FaultProxy
 
 COMMIT_SEED = pathlib.Path(__file__).resolve().parents[1] / "scripts/commit-seed"
 
@@ -12,3 +20,26 @@ if "CHRONIK_SEED" not in os.environ:
     os.environ["CHRONIK_SEED"] = (
         os.environ.get("COMMIT_SEED") or subprocess.check_output([COMMIT_SEED], text=True).strip()
     )
+
+
+@pytest.fixture(scope="session")
+def s3_endpoint(tmp_path_factory):
+    """An S3 server on loopback: moto, unless CHRONIK_S3_SERVER is seaweedfs or minio."""
+    kind = os.environ.get("CHRONIK_S3_SERVER", "moto")
+    directory = tmp_path_factory.mktemp(kind)
+    with s3_servers.running(kind, directory, free_port) as endpoint:
+        yield endpoint
+    shutil.rmtree(directory)
+
+
+@pytest.fixture
+def bucket(s3_endpoint):
+    return s3_servers.Bucket(s3_endpoint, f"test-{uuid.uuid4().hex}")
+
+
+@pytest.fixture
+def s3_proxy(s3_endpoint):
+    """Nodes reach their bucket through it with `bucket.options(s3_proxy.endpoint)`."""
+    proxy = FaultProxy(s3_endpoint)
+    yield proxy
+    proxy.close()
