@@ -212,10 +212,11 @@ package struct Checkpoint: Sendable, Equatable {
 
     /// Decodes a self-contained checkpoint.
     ///
-    /// One of another node becomes that of the snapshot at `snapshotIndex`.
+    /// One of another node becomes that of the snapshot at `snapshotIndex`. Without a directory
+    /// it must name no segment.
     package init(
         decoding slice: ByteSlice,
-        in directory: PartitionDirectory,
+        in directory: PartitionDirectory?,
         snapshotIndex: UInt64? = nil
     ) throws(MalformedBytes) {
         let section = try decode(slice, in: directory, snapshotIndex: snapshotIndex)
@@ -225,7 +226,7 @@ package struct Checkpoint: Sendable, Equatable {
     /// Fills an empty checkpoint, but for its transactions.
     private mutating func decode(
         _ slice: ByteSlice,
-        in directory: PartitionDirectory,
+        in directory: PartitionDirectory?,
         snapshotIndex: UInt64?
     ) throws(MalformedBytes) -> TransactionSection? {
         guard slice.count > 4 else { throw .truncated(needed: 5, available: slice.count) }
@@ -246,7 +247,7 @@ package struct Checkpoint: Sendable, Equatable {
             membership = try reader.readSlice(Int(count))
         }
         if let snapshotIndex { self.snapshotIndex = snapshotIndex }
-        let home = directory.segments(ofSnapshot: self.snapshotIndex)
+        let home = directory?.segments(ofSnapshot: self.snapshotIndex)
         raftIndex = try reader.read()
         raftTerm = LeaderEpoch(try reader.read())
         logStartOffset = Offset(try reader.read())
@@ -257,7 +258,10 @@ package struct Checkpoint: Sendable, Equatable {
             epochs.append(epoch, startingAt: Offset(try reader.read()))
         }
         let segmentCount: UInt32 = try reader.read()
-        for _ in 0..<segmentCount { try readSegment(&reader, home) }
+        for _ in 0..<segmentCount {
+            guard let home else { throw .invalidLength(Int64(segmentCount)) }
+            try readSegment(&reader, home)
+        }
         let producerCount: UInt32 = try reader.read()
         for _ in 0..<producerCount { try readProducer(&reader) }
         forgottenThrough = version > 2 ? try reader.read() : .max
@@ -329,8 +333,8 @@ package struct Checkpoint: Sendable, Equatable {
         producers[id] = producer
     }
 
-    private mutating func takeOwnSections(_ directory: SegmentDirectory) throws(MalformedBytes) {
-        if let section = sections[.generations] {
+    private mutating func takeOwnSections(_ directory: SegmentDirectory?) throws(MalformedBytes) {
+        if let directory, let section = sections[.generations] {
             var reader = ByteReader(section)
             for place in segments.indices {
                 let base = segments[place].baseOffset

@@ -1,0 +1,90 @@
+package import Bytes
+package import KafkaProtocol
+
+/// A partition as a recovery point has it: its state at one offset, and where its records are.
+///
+///     version u8 = 1, is complete u8, extents, a self-contained ``Checkpoint`` without segments
+package struct PartitionManifest: Sendable, Equatable {
+    private static let version: UInt8 = 1
+
+    /// Offsets, epochs, producers, transactions and sections; its Raft index and `remote` are empty.
+    package private(set) var state = Checkpoint()
+    /// Exactly ``offsets``, without a break; offsets that were not uploaded have no content.
+    package private(set) var extents: [RemoteExtent] = []
+    /// False if the partition did not upload, so that its records, or the newest, are not there.
+    package let isComplete: Bool
+
+    package var offsets: Range<Offset> { state.logStartOffset..<state.logEndOffset }
+
+    package var byteCount: Int { extents.reduce(0) { $0 + $1.byteCount } }
+
+    /// A log's state at the moment of a cut, while the records below its end may still be uploading.
+    package struct Capture: Sendable {
+        fileprivate var state = Checkpoint()
+        fileprivate let isUploading: Bool
+
+        /// Copies nothing: the log's tables are shared until the log changes them.
+        package init(of log: PartitionLog, isUploading: Bool) {
+            self.isUploading = isUploading
+            state.raftTerm = log.appliedTerm
+            state.logStartOffset = log.logStartOffset
+            state.logEndOffset = log.logEndOffset
+            state.epochs = log.epochs
+            state.sections = log.sections
+            log.producers.store(in: &state)
+        }
+
+        package var end: Offset { state.logEndOffset }
+    }
+
+    /// Joins a capture with what the same log has in the bucket now.
+    ///
+    /// `nil` while an uploading log has records below the captured end that the bucket lacks.
+    package init?(_ capture: Capture, of log: PartitionLog, now: Int64) {
+        state = capture.state
+        isComplete = capture.isUploading
+        let end = state.logEndOffset
+        var start = min(max(state.logStartOffset, log.logStartOffset), end)
+        extents = log.remote.extents(from: start).compactMap { $0.clamped(to: start..<end) }
+        let uploaded = extents.last?.offsets.upperBound ?? start
+        guard extents.first?.offsets.lowerBound ?? start == start else { return nil }
+        if uploaded < end, isComplete { return nil }
+        if extents.isEmpty, !isComplete {
+            start = end
+            forgetRecords()
+        } else if uploaded < end {
+            extents.append(.gap(uploaded..<end, at: now))
+        }
+        state.logStartOffset = start
+        state.epochs.truncate(before: start)
+    }
+
+    /// Keeps only what continues the offsets and epochs of a log that has no record in the bucket.
+    private mutating func forgetRecords() {
+        state.forgottenThrough = state.producers.keys.reduce(state.forgottenThrough, max)
+        state.producers = [:]
+        state.transactions = TransactionState()
+        state.sections = CheckpointSections()
+    }
+
+    package func encoded() -> ByteSlice {
+        var out = ByteWriter(capacity: 256 + 72 * extents.count)
+        out.write(Self.version)
+        out.write(UInt8(isComplete ? 1 : 0))
+        extents.write(to: &out)
+        out.write(state.encoded(.level2, isSelfContained: true))
+        return out.finishContiguous()
+    }
+
+    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+        var reader = ByteReader(bytes)
+        let version: UInt8 = try reader.read()
+        guard version == Self.version else { throw .unsupportedVersion(Int16(version)) }
+        isComplete = try reader.read(UInt8.self) != 0
+        extents = try [RemoteExtent](from: &reader)
+        state = try Checkpoint(decoding: try reader.readSlice(reader.remaining), in: nil)
+        guard extents.first?.offsets.lowerBound ?? state.logEndOffset == state.logStartOffset,
+            extents.last?.offsets.upperBound ?? state.logStartOffset == state.logEndOffset
+        else { throw .invalidLength(state.logEndOffset.rawValue) }
+    }
+}

@@ -1,0 +1,87 @@
+package import Bytes
+package import LogStorage
+package import Platform
+
+/// A root's reference to one of its objects under `data/`, with the checksums to read it by.
+///
+///     name, bytes u32, CRC-32C u32, bytes of the head u32, CRC-32C of the head u32
+package struct PartReference: Sendable, Equatable {
+    package let name: ObjectName
+    package let byteCount: Int
+    private let checksum: UInt32
+    /// A part begins with its ``ObjectUsage``, which is all that collection reads.
+    private let headBytes: Int
+    private let headChecksum: UInt32
+
+    init(_ name: ObjectName, _ body: ObjectBody, headBytes: Int) {
+        self.name = name
+        byteCount = body.bytes.count
+        checksum = body.checksum
+        self.headBytes = headBytes
+        headChecksum = ObjectBody(body.bytes.prefix(headBytes)).checksum
+    }
+
+    /// The object's bytes, checked.
+    package func download(
+        from source: any ObjectSource
+    ) async throws(ObjectStoreError) -> ByteSlice {
+        try await get(.whole(limit: byteCount), checksum: checksum, from: source)
+    }
+
+    /// Downloads and decodes a part, on `worker` if there is one.
+    package func read(
+        from source: any ObjectSource,
+        on worker: Worker? = nil
+    ) async throws(ObjectStoreError) -> RecoveryPart {
+        let bytes = try await download(from: source)
+        let decode: @Sendable () -> Result<RecoveryPart, MalformedBytes> = {
+            Result { () throws(MalformedBytes) in try RecoveryPart(decoding: bytes) }
+        }
+        let result = if let worker { await worker.run(decode) } else { decode() }
+        return try result.mapError { source.error(malformed: $0, name.key) }.get()
+    }
+
+    package func readUsage(
+        from source: any ObjectSource
+    ) async throws(ObjectStoreError) -> ObjectUsage {
+        guard headBytes > 0 else { return ObjectUsage() }
+        var reader = ByteReader(
+            try await get(.range(0..<headBytes), checksum: headChecksum, from: source)
+        )
+        do {
+            return try ObjectUsage(from: &reader)
+        } catch {
+            throw source.error(malformed: error, name.key)
+        }
+    }
+
+    private func get(
+        _ part: ObjectPart,
+        checksum: UInt32,
+        from source: any ObjectSource
+    ) async throws(ObjectStoreError) -> ByteSlice {
+        let bytes = try await source.get(name.key, part)
+        guard ObjectBody(bytes).checksum == checksum else {
+            throw source.error(.damaged, name.key, "a part of a recovery point fails its checksum")
+        }
+        return bytes
+    }
+
+    package func write(to out: inout ByteWriter) {
+        name.write(to: &out)
+        for number in [UInt32(byteCount), checksum, UInt32(headBytes), headChecksum] {
+            out.write(number)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        name = try ObjectName(from: &reader)
+        byteCount = Int(try reader.readUInt32())
+        checksum = try reader.read()
+        headBytes = Int(try reader.readUInt32())
+        headChecksum = try reader.read()
+        guard byteCount <= RecoveryPart.maxBytes, headBytes <= byteCount else {
+            throw .invalidLength(Int64(byteCount))
+        }
+    }
+}

@@ -1,0 +1,205 @@
+package import Bytes
+package import ClusterMetadata
+package import KafkaMessages
+package import LogStorage
+package import Platform
+
+/// The root of a recovery point, `points/<id>`: written last, so the point exists once it does.
+///
+///     magic u32 "CHRP", version u8 = 1, id, time i64, cluster id text, nodes u32, highest epoch i32,
+///     predecessors: list of ids
+///     topics: list of name text, id, partitions u32, is tiered flag, bytes i64
+///     metadata: a ``PartReference``; parts: list of those
+///     CRC-32C u32 of all before it
+package struct RecoveryPoint: Sendable, Equatable {
+    package struct Topic: Sendable, Equatable {
+        package var name: String
+        package var id: KafkaUUID
+        package var partitions: Int
+        /// Whether the point has all records of all its partitions.
+        package var isTiered: Bool
+        /// Of the batches that the point names.
+        package var byteCount: Int
+
+        package init(name: String, id: KafkaUUID, partitions: Int, isTiered: Bool, byteCount: Int) {
+            self.name = name
+            self.id = id
+            self.partitions = partitions
+            self.isTiered = isTiered
+            self.byteCount = byteCount
+        }
+    }
+
+    private static let magic: UInt32 = 0x4348_5250
+    private static let version: UInt8 = 1
+    private static let maxBytes = 256 << 20
+    /// Keys under `points/`.
+    private static let maxListed = 100_000
+
+    package var id: RecoveryPointID
+    /// When the cut began, in milliseconds since 1970.
+    package var time: Int64
+    package var clusterID: String
+    package var nodeCount: Int
+    /// No partition had a higher leader epoch.
+    package var highestEpoch: Int32 = 0
+    /// The earlier points that are kept with this one, oldest first; any other has expired.
+    package var predecessors: [RecoveryPointID] = []
+    /// Sorted by name, without the internal ones.
+    package var topics: [Topic] = []
+    package var metadata: PartReference
+    /// A partition of the metadata that none of them has was created during the cut, and is empty.
+    /// They may also have partitions and offsets of topics that were deleted during the cut.
+    package var parts: [PartReference] = []
+
+    package init(
+        id: RecoveryPointID,
+        time: Int64,
+        clusterID: String,
+        nodeCount: Int,
+        metadata: PartReference
+    ) {
+        self.id = id
+        self.time = time
+        self.clusterID = clusterID
+        self.nodeCount = nodeCount
+        self.metadata = metadata
+    }
+
+    // MARK: Reading
+
+    /// The points under a prefix, oldest first.
+    package static func list(
+        in source: any ObjectSource
+    ) async throws(ObjectStoreError) -> [RecoveryPointID] {
+        try await source.listAll(prefix: RecoveryPointID.prefix, limit: maxListed)
+            .compactMap { RecoveryPointID(key: $0.key) }.sorted()
+    }
+
+    package static func read(
+        _ id: RecoveryPointID,
+        from source: any ObjectSource
+    ) async throws(ObjectStoreError) -> RecoveryPoint {
+        let bytes = try await source.get(id.key, .whole(limit: maxBytes))
+        let point: RecoveryPoint
+        do {
+            point = try RecoveryPoint(decoding: bytes)
+        } catch {
+            throw source.error(malformed: error, id.key)
+        }
+        guard point.id == id else {
+            throw source.error(.damaged, id.key, "the object holds recovery point \(point.id)")
+        }
+        return point
+    }
+
+    package func readMetadata(
+        from source: any ObjectSource
+    ) async throws(ObjectStoreError) -> MetadataImage {
+        var reader = ByteReader(try await metadata.download(from: source))
+        var snapshot = MetadataSnapshotReader()
+        do {
+            while reader.remaining > 0 { _ = try snapshot.append(try reader.readSized()) }
+            return try snapshot.finish().image
+        } catch {
+            throw source.error(.damaged, metadata.name.key, "unreadable metadata (\(error))")
+        }
+    }
+
+    // MARK: Coding
+
+    /// The object of a point's metadata: the pieces of its snapshot, each after a u32 length.
+    package static func encode(
+        _ image: MetadataImage,
+        as name: ObjectName
+    ) -> (body: ObjectBody, reference: PartReference) {
+        var snapshot = MetadataSnapshotWriter(image, at: .init(index: 0, term: 0))
+        var out = ByteWriter(capacity: MetadataSnapshot.pieceBytes)
+        while let piece = snapshot.next() { out.write(sized: piece) }
+        let body = ObjectBody(out.finishContiguous())
+        return (body, PartReference(name, body, headBytes: 0))
+    }
+
+    package func encoded() -> ObjectBody {
+        var out = ByteWriter(capacity: 1024)
+        out.write(Self.magic)
+        out.write(Self.version)
+        id.write(to: &out)
+        out.write(time)
+        out.write(text: clusterID)
+        out.write(UInt32(nodeCount))
+        out.write(highestEpoch)
+        out.write(list: predecessors) { $1.write(to: &$0) }
+        out.write(list: topics) { out, topic in
+            out.write(text: topic.name)
+            out.write(topic.id)
+            out.write(UInt32(topic.partitions))
+            out.write(flag: topic.isTiered)
+            out.write(Int64(topic.byteCount))
+        }
+        metadata.write(to: &out)
+        out.write(list: parts) { $1.write(to: &$0) }
+        let checked = ObjectBody(out.finishContiguous())
+        var whole = ByteWriter(capacity: checked.bytes.count + 4)
+        whole.write(checked.bytes)
+        whole.write(checked.checksum)
+        return ObjectBody(whole.finishContiguous())
+    }
+
+    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+        guard bytes.count > 4 else { throw .truncated(needed: 5, available: bytes.count) }
+        let checked = ObjectBody(bytes.prefix(bytes.count - 4))
+        var reader = ByteReader(checked.bytes)
+        guard checked.checksum == bytes.loadBigEndian(at: bytes.count - 4),
+            try reader.readUInt32() == Self.magic
+        else { throw .invalidLength(Int64(bytes.count)) }
+        let version: UInt8 = try reader.read()
+        guard version == Self.version else { throw .unsupportedVersion(Int16(version)) }
+        id = try RecoveryPointID(from: &reader)
+        time = try reader.read()
+        guard time.magnitude < 1 << 62 else { throw .invalidLength(time) }
+        clusterID = try reader.readText()
+        nodeCount = Int(try reader.readUInt32())
+        highestEpoch = try reader.read()
+        predecessors = try reader.readList(elementBytes: 12, RecoveryPointID.init(from:))
+        topics = try reader.readList(elementBytes: 31) { (reader) throws(MalformedBytes) in
+            Topic(
+                name: try reader.readText(),
+                id: try reader.readUUID(),
+                partitions: Int(try reader.readUInt32()),
+                isTiered: try reader.readFlag(),
+                byteCount: Int(try reader.readInt64())
+            )
+        }
+        metadata = try PartReference(from: &reader)
+        parts = try reader.readList(elementBytes: 36, PartReference.init(from:))
+        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+    }
+}
+
+extension ObjectSource {
+    /// The error for an object of a recovery point that cannot be decoded.
+    func error(malformed: MalformedBytes, _ key: String) -> ObjectStoreError {
+        guard case .unsupportedVersion(let version) = malformed else {
+            return error(.damaged, key, "the recovery point is damaged (\(malformed))")
+        }
+        return error(
+            .damaged,
+            key,
+            "the recovery point has format version \(version); use the release that wrote it"
+        )
+    }
+}
+
+extension ByteWriter {
+    mutating func write(sized bytes: ByteSlice) {
+        write(UInt32(bytes.count))
+        write(bytes)
+    }
+}
+
+extension ByteReader {
+    mutating func readSized() throws(MalformedBytes) -> ByteSlice {
+        try readSlice(Int(try readUInt32()))
+    }
+}

@@ -1,0 +1,50 @@
+package import Bytes
+
+/// Names a recovery point, as `<incarnation>-<number>`; a later point has a larger one.
+///
+///     incarnation u32, number u64
+package struct RecoveryPointID: Sendable, Hashable, Comparable, LosslessStringConvertible {
+    package static let prefix = "points/"
+
+    package let incarnation: UInt32
+    /// Counts an incarnation's points from 1.
+    package let number: UInt64
+
+    package init(incarnation: UInt32, number: UInt64) {
+        self.incarnation = incarnation
+        self.number = number
+    }
+
+    package init?(_ text: String) {
+        let fields = text.split(separator: "-")
+        guard fields.count == 2, let incarnation = UInt32(fields[0]),
+            let number = UInt64(fields[1]), number < 1 << 62
+        else { return nil }
+        self.init(incarnation: incarnation, number: number)
+        guard description == text else { return nil }
+    }
+
+    /// `nil` for a key that no node has written.
+    package init?(key: String) {
+        guard key.hasPrefix(Self.prefix) else { return nil }
+        self.init(String(key.dropFirst(Self.prefix.count)))
+    }
+
+    package var description: String { "\(incarnation)-\(number)" }
+
+    package var key: String { Self.prefix + description }
+
+    package static func < (left: Self, right: Self) -> Bool {
+        (left.incarnation, left.number) < (right.incarnation, right.number)
+    }
+
+    package func write(to out: inout ByteWriter) {
+        out.write(incarnation)
+        out.write(number)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        incarnation = try reader.read()
+        number = try reader.read()
+    }
+}
