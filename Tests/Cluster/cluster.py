@@ -408,6 +408,17 @@ class Cluster:
             shutil.copy(history, target)
 
 
+def stand_alone(cluster):
+    for node in cluster.nodes:
+        node.command = lambda node=node: [
+            *cluster.prefix(node), SERVER, "standalone",
+            "--node-id", str(node.number), "--listen-addr", node.address,
+            "--admin-addr", node.admin_address, "--data-dir", str(node.data_dir),
+            *cluster.options, *node.extra,
+        ]
+    return cluster
+
+
 def say(text):
     """A line for whoever reads the test's output."""
     os.write(1, (text + "\n").encode())

@@ -6,49 +6,12 @@ import re
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 
+from application import SECONDS, Application
 from cluster import eventually
 from load import ProducerLoad, create_topic
-from transformer import LIBRARIES, PARTITIONS, SLOTS, Transformer, transform
+from transformer import LIBRARIES, PARTITIONS, transform
 
-SECONDS = 120
 FENCED = re.compile(r"_FENCED|ProducerFenced")
-
-
-class Application:
-    """The transformers that copy one topic to another."""
-
-    def __init__(self, directory, library, cluster, source, sink):
-        self.transformers = [
-            Transformer(directory, library, cluster.bootstrap, source, sink, slot)
-            for slot in range(SLOTS)
-        ]
-
-    def wait(self, condition, what):
-        def supervised():
-            for transformer in self.transformers:
-                transformer.supervise()
-            return condition()
-
-        try:
-            return eventually(supervised, what, SECONDS)
-        except TimeoutError as error:
-            for transformer in self.transformers:
-                error.add_note(transformer.current.describe())
-            raise
-
-    def wait_for_commits(self, count):
-        wanted = [(one, one.count("committed") + count) for one in self.transformers]
-        self.wait(lambda: all(one.count("committed") >= least for one, least in wanted),
-                  f"each transformer commits {count} more transactions")
-
-    def hold(self, transformer):
-        """Its process, once that has written records and offsets and not yet committed them."""
-        self.wait(lambda: transformer.current.hold(), "a transformer holds a transaction")
-        return transformer.current
-
-    def close(self):
-        for transformer in self.transformers:
-            transformer.close()
 
 
 class Reader:

@@ -3,22 +3,10 @@
 import pytest
 
 import history_check
-from broker import SERVER
-from cluster import METADATA
+from cluster import METADATA, stand_alone
 from load import ConsumerLoad, ProducerLoad, create_topic
 
 PARTITIONS = 3
-
-
-def stand_alone(cluster):
-    for node in cluster.nodes:
-        node.command = lambda node=node: [
-            *cluster.prefix(node), SERVER, "standalone",
-            "--node-id", str(node.number), "--listen-addr", node.address,
-            "--admin-addr", node.admin_address, "--data-dir", str(node.data_dir),
-            *cluster.options, *node.extra,
-        ]
-    return cluster
 
 
 @pytest.fixture(params=["loopback", "namespaces"])
