@@ -81,7 +81,10 @@ final class CompactionPlanner {
         }
         if let reports, !reports.isIncomplete {
             let clean = reports.offsets.reduce(partition.reportedClean) { min($0, $1.clean) }
-            command.cleanEverywhere = max(state.cleanEverywhere, clean)
+            command.cleanEverywhere = max(
+                state.cleanEverywhere,
+                min(clean, log.remote.cleanedThrough)
+            )
         }
         if mayDrop { command.dropBefore = policy.dropBefore(state: state, now: now) }
         guard command != current else { return false }
@@ -94,7 +97,7 @@ final class CompactionPlanner {
     private func firstUncleanableOffset(of partition: Partition) -> Offset {
         let active = partition.log.segments.last?.baseOffset ?? .zero
         let closed = max(active, partition.cleanerProgress.closedThrough)
-        return min(closed, partition.log.firstUnstableOffset)
+        return min(closed, partition.log.firstUnstableOffset, partition.cleanerProgress.holds.limit)
     }
 
     /// Closes the active segment when it is due, also if nothing more is produced.
@@ -119,7 +122,9 @@ final class CompactionPlanner {
         guard partition.leaderEpoch != nil else { return false }
         let state = partition.compactionState
         return state.isStale
-            || partition.isCompacted && partition.reportedClean > state.cleanEverywhere
+            || partition.isCompacted
+                && min(partition.reportedClean, partition.log.remote.cleanedThrough)
+                    > state.cleanEverywhere
     }
 
     /// Asks each live node once for all partitions that it has a replica of.

@@ -12,6 +12,7 @@ struct CleanerProgress {
     var servesUntil = Int64.min
     /// From this monotonic time on, a fetch renews that lease.
     var renewsAt = Int64.max
+    var holds = CompactionHolds()
 }
 
 extension Partition {
@@ -22,6 +23,9 @@ extension Partition {
     var usesCompaction: Bool { isCompacted || log.sections[.compaction] != nil }
 
     var compactionState: CompactionState { CompactionState(log.sections) }
+
+    /// The cleaner reads segments only, so local retention must leave them.
+    var keepsWholeLog: Bool { isCompacted || compactionState.needsCleaning }
 
     /// How far the replica is clean, leaving out a pass whose checkpoint is not yet written.
     var reportedClean: Offset {

@@ -59,11 +59,9 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         }
         switch PartitionCommand(decoding: payload) {
         case .deleteRecords(let before): log.deleteRecords(before: Offset(before))
-        case .compact(let command):
-            var state = CompactionState(log.sections)
-            state.apply(command, logEnd: log.logEndOffset)
-            state.store(in: &log.sections)
-        case .uploaded(let command): log.apply(command, raftIndex: index, term: epoch)
+        case .compact(let command): log.apply(command, raftIndex: index)
+        case .uploaded(let command):
+            if log.isCleanEnough(command) { log.apply(command, raftIndex: index, term: epoch) }
         case nil: preconditionFailure("entry \(index) is neither a batch nor a known command")
         }
         log.advance(raftIndex: index, term: epoch)

@@ -3,7 +3,8 @@ package import KafkaProtocol
 
 /// A range of a partition's offsets, and where in the bucket its batches are.
 ///
-///     base offset i64, next offset i64, largest timestamp i64, uploaded i64, has content u8,
+///     base offset i64, next offset i64, largest timestamp i64, uploaded i64, cleaned through i64,
+///     has content u8,
 ///     content: ``ObjectName``, position u32, index bytes u32, index CRC-32C u32, batch bytes u32
 package struct RemoteExtent: Sendable, Equatable {
     /// An ``ExtentIndex`` followed by its batches; an object may hold those of many partitions.
@@ -24,6 +25,8 @@ package struct RemoteExtent: Sendable, Equatable {
     package let maxTimestamp: Int64
     /// Milliseconds since 1970, by the leader's clock; no record was written later.
     package let uploaded: Int64
+    /// How far the segments that it was read from were compacted.
+    package var cleanedThrough = Offset.zero
     /// `nil` for offsets whose records were not in the bucket when the cluster was restored.
     package let content: Content?
 
@@ -55,6 +58,7 @@ extension [RemoteExtent] {
             out.write(extent.offsets.upperBound.rawValue)
             out.write(extent.maxTimestamp)
             out.write(extent.uploaded)
+            out.write(extent.cleanedThrough.rawValue)
             out.write(UInt8(extent.content == nil ? 0 : 1))
             guard let content = extent.content else { continue }
             content.object.write(to: &out)
@@ -74,6 +78,7 @@ extension [RemoteExtent] {
             guard base >= .zero, next > base, next.rawValue < 1 << 62, uploaded.magnitude < 1 << 62,
                 base == last?.offsets.upperBound ?? base
             else { throw .invalidLength(base.rawValue) }
+            let cleanedThrough = Offset(try reader.read())
             var content: RemoteExtent.Content?
             if try reader.read(UInt8.self) != 0 {
                 content = RemoteExtent.Content(
@@ -90,6 +95,7 @@ extension [RemoteExtent] {
                     offsets: base..<next,
                     maxTimestamp: maxTimestamp,
                     uploaded: uploaded,
+                    cleanedThrough: cleanedThrough,
                     content: content
                 )
             )

@@ -1,0 +1,75 @@
+package import KafkaProtocol
+
+// For compaction the bucket is one more replica, and one that is never stale: every extent is clean
+// below `cleanEverywhere`. So no extent holds an older value of a dropped tombstone, or a record of
+// a forgotten aborted transaction (docs/decisions/0050-the-bucket-is-a-replica-for-compaction.md).
+
+extension Sequence<RemoteExtent> {
+    /// Below this offset, no record from `start` on is aborted or superseded by one below it.
+    func cleanedThrough(from start: Offset) -> Offset {
+        reduce(Offset(.max)) { clean, extent in
+            guard extent.content != nil, extent.offsets.upperBound > start else { return clean }
+            return Swift.min(
+                clean,
+                Swift.max(extent.cleanedThrough, extent.offsets.lowerBound, start)
+            )
+        }
+    }
+}
+
+extension RemoteLog {
+    /// How far all extents are clean; unbounded if there are none.
+    package var cleanedThrough: Offset { extents.cleanedThrough(from: start ?? .zero) }
+}
+
+extension PartitionLog {
+    /// Applies a committed decision, as far as the bucket is clean.
+    package func apply(_ decision: CompactionCommand, raftIndex: UInt64) {
+        // A checkpoint has both as of one entry; later extents would let the decision go further.
+        guard raftIndex > remote.raftIndex else { return }
+        var (state, decision) = (CompactionState(sections), decision)
+        decision.cleanEverywhere = min(decision.cleanEverywhere, remote.cleanedThrough)
+        state.apply(decision, logEnd: logEndOffset)
+        state.store(in: &sections)
+    }
+
+    /// False for an upload that a decision has overtaken; it is not to be applied.
+    package func isCleanEnough(_ upload: UploadCommand) -> Bool {
+        let start = max(remote.start ?? .zero, upload.logStart)
+        return upload.extents.cleanedThrough(from: start)
+            >= CompactionState(sections).cleanEverywhere
+    }
+
+    /// The ``RemoteExtent/cleanedThrough`` of what the log holds now from `base` on; `nil` if this
+    /// replica must clean before it uploads that.
+    package func cleanedThrough(ofUploadFrom base: Offset) -> Offset? {
+        let state = CompactionState(sections)
+        return state.isStale && base < state.cleanEverywhere ? nil : state.cleanedThrough
+    }
+
+    /// The aborted transactions that go with the current extents.
+    ///
+    /// The leader that uploaded them may have dropped markers that this replica still has.
+    package var abortedInBucket: AbortedIndex {
+        var aborted = producers.transactions.aborted
+        aborted.removeCompacted(before: CompactionState(sections).dropBefore)
+        return aborted
+    }
+
+    /// Whether some of the log's records are in the bucket alone.
+    package var lacksPrefix: Bool { remote.isTiered && localStartOffset > logStartOffset }
+
+    /// The sections of a log that is restored from the current extents, and has no segments yet.
+    ///
+    /// `nil` once compaction has passed `stableEnd`: a value may be gone for a record that the
+    /// restored log lacks or aborts.
+    package func sections(restorableTo stableEnd: Offset) -> CheckpointSections? {
+        guard sections[.compaction] != nil else { return sections }
+        var (state, restored) = (CompactionState(sections), sections)
+        guard state.upTo <= stableEnd else { return nil }
+        state.cleanedThrough = state.upTo
+        state.tombstonesDroppedBefore = state.dropBefore
+        state.store(in: &restored)
+        return restored
+    }
+}
