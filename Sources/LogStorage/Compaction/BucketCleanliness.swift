@@ -63,7 +63,7 @@ extension PartitionLog {
     ///
     /// `nil` once compaction has passed `stableEnd`: a value may be gone for a record that the
     /// restored log lacks or aborts.
-    package func sections(restorableTo stableEnd: Offset) -> CheckpointSections? {
+    func sections(restorableTo stableEnd: Offset) -> CheckpointSections? {
         guard sections[.compaction] != nil else { return sections }
         var (state, restored) = (CompactionState(sections), sections)
         guard state.upTo <= stableEnd else { return nil }

@@ -22,15 +22,16 @@ package struct PartitionManifest: Sendable, Equatable {
     package struct Capture: Sendable {
         fileprivate var state = Checkpoint()
         fileprivate let isUploading: Bool
+        let hold: CompactionHold
 
         /// Copies nothing: the log's tables are shared until the log changes them.
         package init(of log: PartitionLog, isUploading: Bool) {
             self.isUploading = isUploading
+            hold = CompactionHold(stableEnd: log.firstUnstableOffset)
             state.raftTerm = log.appliedTerm
             state.logStartOffset = log.logStartOffset
             state.logEndOffset = log.logEndOffset
             state.epochs = log.epochs
-            state.sections = log.sections
             log.producers.store(in: &state)
         }
 
@@ -39,9 +40,12 @@ package struct PartitionManifest: Sendable, Equatable {
 
     /// Joins a capture with what the same log has in the bucket now.
     ///
-    /// `nil` while an uploading log has records below the captured end that the bucket lacks.
+    /// `nil` while an uploading log has records below the captured end that the bucket lacks, and
+    /// once compaction has passed the capture, which ``CompactionHolds`` prevent.
     package init?(_ capture: Capture, of log: PartitionLog, now: Int64) {
+        guard let sections = log.sections(restorableTo: capture.hold.stableEnd) else { return nil }
         state = capture.state
+        state.sections = sections
         isComplete = capture.isUploading
         let end = state.logEndOffset
         var start = min(max(state.logStartOffset, log.logStartOffset), end)

@@ -1,0 +1,27 @@
+package import KafkaProtocol
+
+/// While it lives, the leader decides no compaction beyond the stable end of a captured log.
+final class CompactionHold: Sendable {
+    let stableEnd: Offset
+
+    init(stableEnd: Offset) { self.stableEnd = stableEnd }
+}
+
+/// The captures of one partition that still exist; one that was given up may overlap with the next.
+package struct CompactionHolds {
+    private struct Reference {
+        weak var hold: CompactionHold?
+    }
+
+    private var references: [Reference] = []
+
+    package init() {}
+
+    /// The highest `upTo` that leaves all of them restorable.
+    package var limit: Offset { references.compactMap(\.hold?.stableEnd).min() ?? Offset(.max) }
+
+    package mutating func add(_ capture: PartitionManifest.Capture) {
+        references.removeAll { $0.hold == nil }
+        references.append(Reference(hold: capture.hold))
+    }
+}
