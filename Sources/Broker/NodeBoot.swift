@@ -174,7 +174,8 @@ struct NodeBoot {
                 defaultPartitions: settings.broker.defaultPartitions,
                 defaultReplicationFactor: settings.cluster?.defaultReplicationFactor ?? 1,
                 maxPartitions: settings.broker.maxPartitions,
-                brokerConfigs: settings.broker.brokerConfigs
+                brokerConfigs: settings.broker.brokerConfigs,
+                hasObjectStore: settings.objectStorage != nil
             ),
             incarnation: incarnation,
             isNew: !recovered.has(MetadataService.groupID),

@@ -15,6 +15,7 @@ extension MetadataController {
 
     /// The overrides of a new topic as they are stored; of a repeated key the last value counts.
     func overrides(
+        of topic: String,
         from configs: [(key: String, value: String?)]
     ) throws(MetadataProblem) -> [String: String] {
         var overrides: [String: String] = [:]
@@ -26,6 +27,7 @@ extension MetadataController {
             overrides[key] = try Self.topicKey(key).validated(value, at: decided.featureLevel)
         }
         try checkCompactionLags(topic: overrides, broker: decided.brokerConfigs)
+        try checkTiering(of: topic, from: nil, to: overrides)
         return overrides
     }
 
@@ -58,6 +60,7 @@ extension MetadataController {
             records.append(.topicConfig(topicID: topic.id, key: key, value: value))
         }
         try checkCompactionLags(topic: configs, broker: decided.brokerConfigs)
+        try checkTiering(of: name, from: topic.configs, to: configs)
         return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
     }
 
@@ -154,6 +157,9 @@ extension MetadataController {
             if change == .delete && old == nil { continue }
             let value = try changed(try definition(key), change, old: old, badValue: code)
             guard value != old else { continue }
+            if key == "log.remote.storage.enable", value == "true" {
+                try settings.requireObjectStore(for: key, or: code)
+            }
             configs[key] = value
             keys.append(key)
         }
@@ -220,6 +226,20 @@ extension MetadataController {
         } catch {
             throw .init(code, error.message)
         }
+    }
+
+    private func checkTiering(
+        of topic: String,
+        from old: [String: String]?,
+        to new: [String: String]
+    ) throws(MetadataProblem) {
+        try TopicTiering.Change(
+            topic: topic,
+            old: old,
+            new: new,
+            defaults: decided.brokerConfigs,
+            settings: settings
+        ).check()
     }
 
     /// The one rule of Kafka's that spans two keys of a topic without tiered storage.

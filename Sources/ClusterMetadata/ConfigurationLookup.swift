@@ -77,7 +77,9 @@ package struct ConfigurationLookup {
     }
 
     package var effective: EffectiveTopicConfiguration {
-        EffectiveTopicConfiguration { value(of: $0) }
+        var effective = EffectiveTopicConfiguration { value(of: $0) }
+        if TopicTiering.deletesRemote(overrides) { effective.tiering.mode = .deletingRemote }
+        return effective
     }
 
     /// The layers that set the key, until `body` has seen enough.

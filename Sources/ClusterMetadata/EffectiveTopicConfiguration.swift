@@ -37,6 +37,7 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var compression: TopicCompression
     /// `nil` unless the topic is compacted.
     package var compaction: TopicCompaction?
+    package var tiering: TopicTiering
 
     package init(_ lookup: (TopicConfigurationKey) -> String) {
         func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }
@@ -64,6 +65,7 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
         timestampAfterMaxMilliseconds = long(Keys.timestampAfterMax)
         indexBytes = Int(long(Keys.indexBytes))
         minInSyncReplicas = Int(long(Keys.minInSyncReplicas))
+        tiering = TopicTiering(lookup)
         compression =
             switch lookup(Keys.compressionType) {
             case "uncompressed": .uncompressed
@@ -99,11 +101,6 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
         static let lz4Level = key("compression.lz4.level")
         static let zstdLevel = key("compression.zstd.level")
 
-        private static func key(_ name: String) -> TopicConfigurationKey {
-            guard let key = TopicConfigurationKey.named(name) else {
-                preconditionFailure("there is no key \(name)")
-            }
-            return key
-        }
+        private static func key(_ name: String) -> TopicConfigurationKey { .known(name) }
     }
 }

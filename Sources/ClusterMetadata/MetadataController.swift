@@ -29,6 +29,7 @@ package struct MetadataController: Sendable {
         package var maxPartitions: Int
         /// Broker-wide values that are set in the broker's own configuration.
         package var brokerConfigs: [String: String]
+        package var hasObjectStore: Bool
 
         package init(
             nodeID: Int32,
@@ -36,7 +37,8 @@ package struct MetadataController: Sendable {
             defaultPartitions: Int32 = 1,
             defaultReplicationFactor: Int16 = 1,
             maxPartitions: Int = 100_000,
-            brokerConfigs: [String: String] = [:]
+            brokerConfigs: [String: String] = [:],
+            hasObjectStore: Bool = false
         ) {
             self.nodeID = nodeID
             self.clusterID = clusterID
@@ -44,6 +46,7 @@ package struct MetadataController: Sendable {
             self.defaultReplicationFactor = defaultReplicationFactor
             self.maxPartitions = maxPartitions
             self.brokerConfigs = brokerConfigs
+            self.hasObjectStore = hasObjectStore
         }
     }
 

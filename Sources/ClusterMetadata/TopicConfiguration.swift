@@ -56,6 +56,12 @@ package struct ConfigurationKey: Sendable {
         all.first { $0.name == name }
     }
 
+    /// A key that the broker's own code names.
+    static func known(_ name: String) -> TopicConfigurationKey {
+        guard let key = named(name) else { preconditionFailure("there is no key \(name)") }
+        return key
+    }
+
     /// The keys described for a topic with these overrides: an internal key only where it is set.
     package static func listed(for overrides: [String: String]) -> [TopicConfigurationKey] {
         all.filter { !$0.name.hasPrefix("internal.") || overrides[$0.name] != nil }
@@ -106,8 +112,6 @@ extension MetadataProblem {
 }
 
 extension ConfigurationKey {
-    private static let noTiers = Support.noEffect(reason: "there is no tiered storage")
-
     private static let positiveLong: ConfigurationValueType = .long(0...Int64.max)
 
     /// Sorted by name.
@@ -210,7 +214,6 @@ extension ConfigurationKey {
             .long(-2...Int64.max),
             "-2",
             broker: "log.local.retention.bytes",
-            support: noTiers,
             "Bytes kept on the local disk when object storage holds the rest; -2: retention.bytes."
         ),
         .init(
@@ -218,7 +221,6 @@ extension ConfigurationKey {
             .long(-2...Int64.max),
             "-2",
             broker: "log.local.retention.ms",
-            support: noTiers,
             "Time kept on the local disk when object storage holds the rest; -2: retention.ms."
         ),
         .init(
@@ -289,25 +291,21 @@ extension ConfigurationKey {
             "remote.log.copy.disable",
             .boolean,
             "false",
-            support: noTiers,
-            "Stops copying segments to object storage."
+            "Stops uploading; what object storage holds stays readable."
         ),
         .init(
             "remote.log.delete.on.disable",
             .boolean,
             "false",
-            support: noTiers,
-            "Deletes what object storage holds when it is switched off."
+            "Deletes what only object storage holds once the topic has remote.storage.enable=false."
         ),
         .init(
             "remote.storage.enable",
             .boolean,
             "false",
-            support: .refusing(
-                "true",
-                remedy: "there is no tiered storage; size retention.bytes for the local disk"
-            ),
-            "Whether old segments move to object storage."
+            broker: "log.remote.storage.enable",
+            support: .since(.level2),
+            "Whether records are uploaded to object storage; needs object.store.url."
         ),
         .init(
             "retention.bytes",

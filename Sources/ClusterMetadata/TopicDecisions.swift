@@ -45,7 +45,7 @@ extension MetadataController {
         guard decided.topicNames[id] == nil, !decided.removedTopics.contains(id) else {
             throw .init(.unknownTopicId, "the id \(id) was that of a topic removed meanwhile")
         }
-        let configs = try overrides(from: topic.configs)
+        let configs = try overrides(of: topic.name, from: topic.configs)
         let placement = try placement(of: topic, seed: id.low)
         try checkRoom(for: placement.count)
         var records: [MetadataRecord] = [.topic(id: id, name: topic.name)]

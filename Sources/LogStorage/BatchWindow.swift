@@ -104,6 +104,14 @@ struct BatchWindow {
             .map { RecordBatch(committed: $0.bytes) }
     }
 
+    /// The batches from the one that holds an offset to the one that takes them to `maxBytes`.
+    func batches(from offset: Offset, maxBytes: Int) -> [RecordBatch] {
+        let start = end - bytes(from: offset)
+        return slots[place(of: offset.rawValue)...]
+            .prefix { $0.end - $0.bytes.count - start < maxBytes }
+            .map { RecordBatch(committed: $0.bytes) }
+    }
+
     var unflushed: [RecordBatch] {
         slots[firstUnflushed...].map { RecordBatch(committed: $0.bytes) }
     }

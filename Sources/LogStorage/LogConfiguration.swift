@@ -7,6 +7,17 @@ package enum LogFormat: Sendable {
 
 /// What a topic's configuration says about its partitions' files.
 package struct LogConfiguration: Sendable, Equatable {
+    /// What stays on the disk of the records that are in the bucket; -1: no limit.
+    package struct LocalRetention: Sendable, Equatable {
+        package var bytes: Int64
+        package var milliseconds: Int64
+
+        package init(bytes: Int64, milliseconds: Int64) {
+            self.bytes = bytes
+            self.milliseconds = milliseconds
+        }
+    }
+
     package var segmentBytes: Int
     package var segmentMilliseconds: Int64
     package var indexIntervalBytes: Int
@@ -18,6 +29,11 @@ package struct LogConfiguration: Sendable, Equatable {
     package var retentionMilliseconds: Int64
     /// How long an idle producer is remembered.
     package var producerMilliseconds: Int64
+    /// `nil` for a log that does not upload.
+    package var localRetention: LocalRetention?
+    /// The time that merged extents may span: `segment.ms`, before local retention shortens it.
+    package var extentMilliseconds: Int64
+    package var isCompacted = false
 
     package init(
         segmentBytes: Int = 1 << 30,
@@ -30,6 +46,7 @@ package struct LogConfiguration: Sendable, Equatable {
     ) {
         self.segmentBytes = segmentBytes
         self.segmentMilliseconds = segmentMilliseconds
+        extentMilliseconds = segmentMilliseconds
         self.indexIntervalBytes = indexIntervalBytes
         self.indexBytes = indexBytes
         self.retentionBytes = retentionBytes

@@ -55,11 +55,11 @@ package final class PartitionLog: @unchecked Sendable {
     private var flush = Flush.idle(nil)
     private var rewrite: SegmentRewrite?
     private var lastGeneration: UInt32
-    private var retention = RetentionClock()
+    private var retention = LogRetention()
     private var needsCheckpoint = false
     /// As found when the log was opened; to be cleared before the first flush.
     package let leftovers: Leftovers
-    private var tail = BatchWindow()
+    private(set) var tail = BatchWindow()
     /// The last checkpoint that was written.
     private(set) var checkpoint: Checkpoint
 
@@ -158,16 +158,33 @@ package final class PartitionLog: @unchecked Sendable {
         needsCheckpoint = true
     }
 
+    /// Applies a committed command that moves the start, in the bucket too.
+    package func deleteRecords(before offset: Offset, raftIndex: UInt64) {
+        guard offset <= logEndOffset else { return }
+        deleteRecords(before: offset)
+        guard remote.isTiered else { return }
+        remote.deleteRecords(before: offset, raftIndex: raftIndex)
+        remoteChanged()
+    }
+
     /// Applies a committed report of an upload.
     package func apply(_ upload: UploadCommand, raftIndex: UInt64, term: LeaderEpoch) {
         remote.apply(upload, raftIndex: raftIndex, term: term, logEnd: logEndOffset)
-        deleteRecords(before: remote.start ?? .zero)
+        remoteChanged()
+    }
+
+    /// Applies a committed command that gives up the bucket: the log starts where it is local, on the
+    /// leader and here.
+    package func endTiering(logStart: Offset, raftIndex: UInt64) {
+        remote.endTiering(raftIndex: raftIndex)
+        deleteRecords(before: remote.isTiered ? logStart : max(logStart, localStartOffset))
         needsCheckpoint = true
     }
 
-    /// Below this offset records are only in the bucket.
-    package var localStartOffset: Offset {
-        max(logStartOffset, segments.first?.baseOffset ?? flushedOffset)
+    private func remoteChanged() {
+        deleteRecords(before: remote.start ?? .zero)
+        needsCheckpoint = true
+        deferLocalRetention()
     }
 
     private func pruneAborted() {
@@ -225,7 +242,10 @@ package final class PartitionLog: @unchecked Sendable {
             let limit = min(maxBytes, end.map { bytesInMemory(from: offset, before: $0) } ?? .max)
             return .bytes(tail.read(from: offset, maxBytes: limit, minOneBatch: minOneBatch))
         }
-        guard let segment = manifest.segment(reaching: offset) else { return .offsetOutOfRange }
+        // The first local batch must not pass for the next after records that are in the bucket.
+        guard offset >= localStartOffset || !remote.isTiered,
+            let segment = manifest.segment(reaching: offset)
+        else { return .offsetOutOfRange }
         CoverageMark.coldRead.hit()
         return .cold(
             ColdRead(
@@ -305,7 +325,7 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Flushing
 
-    private var isFlushing: Bool { if case .underWay = flush { true } else { false } }
+    var isFlushing: Bool { if case .underWay = flush { true } else { false } }
 
     private var mayFlush: Bool { !isFlushing && lifecycle == .open }
 
@@ -325,23 +345,8 @@ package final class PartitionLog: @unchecked Sendable {
     ) -> FlushWork? {
         guard mayFlush, appliedRaftIndex > flushedRaftIndex || needsCheckpoint else { return nil }
         needsCheckpoint = false
-        var checkpoint = Checkpoint()
-        checkpoint.snapshotIndex = self.checkpoint.snapshotIndex
+        var checkpoint = Checkpoint(of: self)
         checkpoint.membership = membership()
-        checkpoint.raftIndex = appliedRaftIndex
-        checkpoint.raftTerm = appliedTerm
-        checkpoint.logStartOffset = logStartOffset
-        checkpoint.logEndOffset = logEndOffset
-        checkpoint.epochs = epochs
-        checkpoint.segments = segments
-        producers.store(in: &checkpoint)
-        checkpoint.sections = sections
-        checkpoint.remote = remote
-        #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .producersForgotten {
-            checkpoint.producers = checkpoint.producers.filter { $0.value.transactionStart != nil }
-        }
-        #endif
         retention.segmentGrowth.observe(logEndOffset, at: now)
         var work = begin(checkpoint, format, now: now)
         work.batches = tail.unflushed
@@ -357,17 +362,7 @@ package final class PartitionLog: @unchecked Sendable {
     /// It takes next to no space. What is not yet in segments stays due.
     package func beginRemoval(now: Int64, format: LogFormat = .level2) -> FlushWork? {
         guard mayFlush else { return nil }
-        var checkpoint = checkpoint
-        checkpoint.segments = segments
-        // They describe those segments. Applying a decision in them again changes nothing.
-        checkpoint.sections = sections
-        checkpoint.remote = remote
-        checkpoint.logStartOffset = min(
-            max(logStartOffset, checkpoint.logStartOffset),
-            checkpoint.logEndOffset
-        )
-        checkpoint.epochs.truncate(before: checkpoint.logStartOffset)
-        return begin(checkpoint, format, now: now)
+        return begin(Checkpoint(afterRemovalsOf: self), format, now: now)
     }
 
     private func begin(_ checkpoint: Checkpoint, _ format: LogFormat, now: Int64) -> FlushWork {
@@ -415,6 +410,7 @@ package final class PartitionLog: @unchecked Sendable {
         let count = tail.markFlushed(through: flushedOffset)
         guard count > 0 else { return }
         retention.unflushedSince = nil
+        deferLocalRetention()
         flushedBytes += count
         let end = flushedOffset
         cache.flushed(memory - tail.unflushedMemory, of: ObjectIdentifier(self)) { [unowned self] in
@@ -552,60 +548,41 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Retention
 
-    /// Drops what is too old, too much, or below the log's start.
-    ///
-    /// What is in memory alone is a segment in the making: it grows old as one, and is written when
-    /// one would be closed. Otherwise new records would keep old ones there for ever.
+    /// Drops what is too old, too much, or below the log's start (``LogRetention``).
     ///
     /// - Parameters:
     ///   - now: Milliseconds since 1970.
     ///   - expires: Whether anything may grow old: not while the clock may be wrong.
     /// - Returns: Whether a flush is due, which also removes the files.
     package func applyRetention(now: Int64, expires: Bool = true) -> Bool {
-        var configuration = configuration
-        if !expires { configuration.retentionMilliseconds = -1 }
         guard lifecycle == .open else { return false }
-        if tail.unflushedBytes > 0, retention.unflushedSince == nil {
-            retention.unflushedSince = now
-        }
-        var drop = Retention.segmentsToDrop(
-            segments,
-            logStart: logStartOffset,
-            total: byteCount,
-            configuration,
-            lastWritten: isFlushing ? now : retention.segmentGrowth.observe(flushedOffset, at: now),
-            now: now
-        )
-        // The flush may append to the newest.
-        let isDeferred = isFlushing && drop == segments.count
-        if isDeferred { drop = max(0, drop - 1) }
-        retention.deferred = isDeferred ? (expires ? .all : .withoutExpiry) : nil
-        retention.logGrowth.observe(logEndOffset, at: now)
+        let decision = retention.decide(for: self, now: now, expires ? .all : .withoutExpiry)
         if expires { producers.expire(before: now - configuration.producerMilliseconds) }
-        manifest.apply(.dropPrefix(count: drop))
-        let start = logStartOffset
-        deleteRecords(
-            before: segments.first?.baseOffset ?? startWithoutSegments(configuration, now)
-        )
-        let age = abs(now - (retention.unflushedSince ?? now))
-        let hasDropped = drop > 0 || logStartOffset > start
-        guard hasDropped || age > configuration.segmentMilliseconds else { return false }
+        manifest.apply(.dropPrefix(count: decision.drop))
+        let hasDropped = decision.drop > 0 || decision.logStart > logStartOffset
+        deleteRecords(before: decision.logStart)
+        guard hasDropped || decision.flushes else { return false }
         if hasDropped { CoverageMark.retentionDropped.hit() }
+        if hasDropped, localStartOffset > logStartOffset { CoverageMark.localSegmentDropped.hit() }
         needsCheckpoint = true
         return true
     }
 
-    /// Completes a check that a flush had limited; returns whether another flush is due.
+    /// Whether ``applyDeferredRetention(now:)`` has something to check.
+    package var isRetentionDue: Bool { retention.deferred != nil && !isFlushing }
+
+    /// Makes a check that a flush had limited, or that an upload or a flush of a tiered log calls
+    /// for; returns whether another flush is due.
     package func applyDeferredRetention(now: Int64) -> Bool {
-        retention.deferred.map { applyRetention(now: now, expires: $0 == .all) } ?? false
+        retention.deferred.take().map { applyRetention(now: now, expires: $0 == .all) } ?? false
     }
 
-    private func startWithoutSegments(_ configuration: LogConfiguration, _ now: Int64) -> Offset {
-        let newest = tail.batchOfMaxTimestamp(from: max(flushedOffset, logStartOffset))
-        let written = retention.logGrowth.observe(logEndOffset, at: now)
-        guard let newest,
-            Retention.isTooOld(newest.maxTimestamp, lastWritten: written, configuration, now: now)
-        else { return flushedOffset }
-        return logEndOffset
+    private func deferLocalRetention() {
+        if remote.isTiered, retention.deferred == nil { retention.deferred = .withoutExpiry }
+    }
+
+    /// Where retention puts the start of a tiered log; the leader replicates that.
+    package func tieredStart(now: Int64, expires: Bool = true) -> Offset {
+        retention.tieredStart(of: self, now: now, expires ? .all : .withoutExpiry)
     }
 }

@@ -54,18 +54,6 @@ enum Retention {
     }
 }
 
-/// What retention has observed of when a log was written.
-struct RetentionClock {
-    enum Check { case all, withoutExpiry }
-
-    /// A check that had to spare the segment that a flush was appending to.
-    var deferred: Check?
-    /// Milliseconds since 1970 at which retention first met what is in memory alone.
-    var unflushedSince: Int64?
-    var segmentGrowth = LastGrowth()
-    var logGrowth = LastGrowth()
-}
-
 /// An upper bound for when a log last grew, kept without reading a clock per append.
 struct LastGrowth {
     private var last: (end: Offset, time: Int64)?

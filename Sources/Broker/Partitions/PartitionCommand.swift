@@ -4,13 +4,15 @@ import LogStorage
 /// What a partition's Raft log carries beside batches.
 ///
 /// Layout: tag u8, then for 1 (delete records) an offset i64, for 2 a ``CompactionCommand``, for
-/// 3 an ``UploadCommand``.
+/// 3 an ``UploadCommand``, for 4 (end tiering) an offset i64.
 enum PartitionCommand: Equatable {
     case deleteRecords(before: Int64)
     /// From feature level 2 on.
     case compact(CompactionCommand)
     /// From feature level 2 on.
     case uploaded(UploadCommand)
+    /// From feature level 2 on.
+    case endTiering(logStart: Int64)
 
     func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 16)
@@ -24,6 +26,9 @@ enum PartitionCommand: Equatable {
         case .uploaded(let command):
             writer.write(UInt8(3))
             command.write(to: &writer)
+        case .endTiering(let logStart):
+            writer.write(UInt8(4))
+            writer.write(logStart)
         }
         return writer.finishContiguous()
     }
@@ -40,6 +45,9 @@ enum PartitionCommand: Equatable {
         case 3:
             guard let command = try? UploadCommand(from: &reader) else { return nil }
             self = .uploaded(command)
+        case 4:
+            guard let logStart = try? reader.readInt64() else { return nil }
+            self = .endTiering(logStart: logStart)
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }

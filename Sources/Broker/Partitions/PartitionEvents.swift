@@ -3,24 +3,29 @@ import Platform
 import Raft
 import WriteAheadLog
 
-/// Passes the events of a shard's partitions to the leader table, the flusher and the logger.
+/// Passes the events of a shard's partitions to the leader table, the flusher, the uploader and the logger.
 ///
 /// Confined to the shard's loop. Not the shard itself, so that a commit enters no actor.
 struct PartitionEvents {
     unowned let shard: PartitionShard
     unowned let flusher: SegmentFlusher
+    unowned let uploader: Uploader?
     let leaders: LeaderTable
     let logger: Logger
 
     func leadershipChanged(of partition: Partition, to epoch: Int32?) {
         leaders.set(partition.groupID, epoch: epoch)
+        uploader?.leadershipChanged(of: partition, to: epoch)
     }
 
     func leaderChanged(of partition: Partition, to leader: KnownLeader) {
         leaders.follow(partition.groupID, leader)
     }
 
-    func committed(_ partition: Partition) { flusher.committed(partition) }
+    func committed(_ partition: Partition) {
+        flusher.committed(partition)
+        uploader?.committed(partition)
+    }
 
     func releaseWanted(_ partition: Partition) { flusher.releaseWanted(partition) }
 

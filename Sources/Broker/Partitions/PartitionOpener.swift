@@ -120,11 +120,7 @@ struct PartitionOpener: Sendable {
 
     private func read() async throws -> OpenedPartition {
         let directory = ClaimedDirectory(place, topicID: "\(start.topicID)")
-        let configuration = LogConfiguration(
-            start.configuration,
-            of: start.id,
-            producerMilliseconds: environment.producerMilliseconds
-        )
+        let configuration = LogConfiguration(start.configuration, of: start.id, in: environment)
         let log = try await onWriter { [cache] in
             try PartitionLog.open(directory: directory, configuration: configuration, cache: cache)
         }

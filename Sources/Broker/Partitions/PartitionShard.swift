@@ -37,6 +37,8 @@ actor PartitionShard: LoopActor {
         shard: self
     )
     private(set) lazy var cleaner = LogCleaner(of: self)
+    /// `nil` on a node without an object store.
+    private(set) lazy var uploader = Uploader(of: self)
     private(set) lazy var repairs = RepairCoordinator(shard: self)
     private let firstCampaigns: FirstCampaigns
     private let diskMonitor: DiskMonitor
@@ -85,6 +87,7 @@ actor PartitionShard: LoopActor {
     /// Produce timeouts, retention, what a full disk asks for.
     func startSweeping() {
         cleaner.start()
+        uploader?.start()
         retentionDue = loop.clock.monotonicNanoseconds + environment.retentionNanoseconds
         planSweep(after: Self.sweepInterval)
     }
@@ -124,6 +127,11 @@ actor PartitionShard: LoopActor {
             after: rests
                 ? min(Self.restingInterval, max(0, retentionDue - now)) : Self.sweepInterval
         )
+    }
+
+    func applyLocalRetention() {
+        let tiered = partitions.values.filter(\.log.remote.isTiered)
+        retention.runLocal(on: tiered.sorted { $0.groupID < $1.groupID }, flusher: flusher)
     }
 
     /// Whether the log and segments find room.
@@ -185,6 +193,7 @@ actor PartitionShard: LoopActor {
             events: PartitionEvents(
                 shard: self,
                 flusher: flusher,
+                uploader: uploader,
                 leaders: environment.leaders,
                 logger: environment.log
             ),
@@ -265,11 +274,9 @@ actor PartitionShard: LoopActor {
     func configure(_ id: TopicPartition, _ configuration: EffectiveTopicConfiguration) {
         guard let partition = partitions[id] else { return }
         partition.configuration = configuration
-        partition.log.configuration = LogConfiguration(
-            configuration,
-            of: id,
-            producerMilliseconds: environment.producerMilliseconds
-        )
+        partition.log.configuration = LogConfiguration(configuration, of: id, in: environment)
+        partition.proposeEndOfTiering()
+        uploader?.configurationChanged(of: partition)
     }
 
     func partition(_ id: TopicPartition) -> Partition? { partitions[id] }
@@ -290,6 +297,7 @@ actor PartitionShard: LoopActor {
     /// Ends background work, and flushes what the time allows.
     func stop(within nanoseconds: Int64) async {
         cleaner.stop()
+        uploader?.stop()
         scheduler.stop()
         await flushAll(within: nanoseconds)
     }

@@ -58,10 +58,13 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
             return ByteSlice()
         }
         switch PartitionCommand(decoding: payload) {
-        case .deleteRecords(let before): log.deleteRecords(before: Offset(before))
+        case .deleteRecords(let before): log.deleteRecords(before: Offset(before), raftIndex: index)
         case .compact(let command): log.apply(command, raftIndex: index)
         case .uploaded(let command):
             if log.isCleanEnough(command) { log.apply(command, raftIndex: index, term: epoch) }
+        case .endTiering(let logStart):
+            CoverageMark.tieringEnded.hit()
+            log.endTiering(logStart: Offset(logStart), raftIndex: index)
         case nil: preconditionFailure("entry \(index) is neither a batch nor a known command")
         }
         log.advance(raftIndex: index, term: epoch)

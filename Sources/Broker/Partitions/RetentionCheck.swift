@@ -21,10 +21,26 @@ struct RetentionCheck {
         }
         let now = clock.wallMilliseconds
         for partition in partitions {
-            let isDue = partition.log.applyRetention(now: now, expires: expires)
-            if isDue || flusher.isDiskFull && partition.log.hasRetiredSegments {
-                flusher.requestFlush(partition)
-            }
+            partition.proposeRetention(now: now, expires: expires)
+            apply(to: partition, now: now, expires: expires, flusher)
+        }
+    }
+
+    /// Only what concerns the local copies of tiered logs, which is due more often.
+    func runLocal(on partitions: [Partition], flusher: SegmentFlusher) {
+        let now = clock.wallMilliseconds
+        for partition in partitions { apply(to: partition, now: now, expires: false, flusher) }
+    }
+
+    private func apply(
+        to partition: Partition,
+        now: Int64,
+        expires: Bool,
+        _ flusher: SegmentFlusher
+    ) {
+        let isDue = partition.log.applyRetention(now: now, expires: expires)
+        if isDue || flusher.isDiskFull && partition.log.hasRetiredSegments {
+            flusher.requestFlush(partition)
         }
     }
 }

@@ -118,6 +118,11 @@ final class SegmentFlusher: @unchecked Sendable {
         guard let entry = entries[partition.groupID] else { return }
         reportMemory()
         if partition.log.unflushedBytes >= Self.flushBytes { request(entry) }
+        if partition.log.isRetentionDue,
+            partition.log.applyDeferredRetention(now: loop.clock.wallMilliseconds)
+        {
+            requestFlush(partition)
+        }
         if isDiskFull || entry.hasFailed { updatePressure(entry) }
         if cache.isOverBudget(without: flushingBytes) { flushLargest() }
     }

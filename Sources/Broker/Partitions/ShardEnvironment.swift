@@ -82,7 +82,7 @@ extension LogConfiguration {
     init(
         _ topic: EffectiveTopicConfiguration,
         of id: TopicPartition,
-        producerMilliseconds: Int64
+        in environment: ShardEnvironment
     ) {
         let isKeptWhole = InternalTopic(rawValue: id.topic) != nil
         self.init(
@@ -92,7 +92,12 @@ extension LogConfiguration {
             indexBytes: topic.indexBytes,
             retentionBytes: isKeptWhole ? -1 : topic.retentionBytes,
             retentionMilliseconds: isKeptWhole ? -1 : topic.retentionMilliseconds,
-            producerMilliseconds: producerMilliseconds
+            producerMilliseconds: environment.producerMilliseconds
         )
+        guard !isKeptWhole else { return }
+        isCompacted = topic.compaction != nil
+        if topic.tiering.mode == .uploading, let storage = environment.objectStorage {
+            upload(topic.tiering, to: storage.settings)
+        }
     }
 }

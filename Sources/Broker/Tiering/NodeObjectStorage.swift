@@ -5,11 +5,20 @@ import Platform
 struct NodeObjectStorage: Sendable {
     let settings: ObjectStorageSettings
     let bucket: Bucket
+    /// Reads batches and lays out objects for the uploaders.
+    let uploadWorker: Worker
+    /// Objects that one loop may be writing at once: together about an eighth of `memory.bytes`.
+    let writesPerLoop: Int
+    let uploadMetrics: UploadMetrics
 
     /// `nil` for a node without an object store.
     init?(_ node: Node.Settings, on platform: any HostPlatform, metrics: MetricsRegistry) {
         guard let settings = node.objectStorage else { return nil }
         self.settings = settings
+        uploadWorker = platform.makeWorker(name: "uploads")
+        let share = node.broker.memoryBytes / 8 / platform.loops.count
+        writesPerLoop = min(4, max(1, share / settings.uploadBytes))
+        uploadMetrics = UploadMetrics(in: metrics)
         bucket = Bucket(
             settings.store,
             loop: platform.loops[0],

@@ -38,6 +38,9 @@ package struct UploadCommand: Sendable, Equatable {
 ///
 ///     version u8 = 1, Raft index u64, start i64 (-1: not tiered), extents
 package struct RemoteLog: Sendable, Equatable {
+    /// A leader uploads no more to a log that has so many: each checkpoint lists them all.
+    package static let maxExtents = 1 << 17
+
     /// The last entry that changed it.
     package private(set) var raftIndex: UInt64 = 0
     /// The replicated start of the log; `nil` before the first upload, and after tiering has ended.
@@ -86,6 +89,11 @@ package struct RemoteLog: Sendable, Equatable {
 
     mutating func deleteRecords(before offset: Offset, raftIndex index: UInt64) {
         if isTiered, index > raftIndex { moveStart(to: offset, raftIndex: index) }
+    }
+
+    /// Forgets all extents.
+    mutating func endTiering(raftIndex index: UInt64) {
+        if isTiered, index > raftIndex { (start, extents, raftIndex) = (nil, [], index) }
     }
 
     private mutating func moveStart(to offset: Offset, raftIndex index: UInt64) {

@@ -1,0 +1,76 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+import Raft
+import RaftRuntime
+
+extension Partition {
+    /// Whether this replica uploads when it leads: the topic asks for it and the node has a store.
+    var isUploading: Bool { log.configuration.localRetention != nil }
+
+    /// On the leader of a tiered log, proposes what retention or the end of tiering deletes.
+    ///
+    /// A proposal that is refused or lost is made again by the next check.
+    func proposeRetention(now: Int64, expires: Bool) {
+        guard leaderEpoch != nil, let current = log.remote.start else { return }
+        proposeEndOfTiering()
+        let start = log.tieredStart(now: now, expires: expires)
+        guard start > current else { return }
+        CoverageMark.remoteRetentionApplied.hit()
+        propose(.deleteRecords(before: start.rawValue))
+    }
+
+    func proposeEndOfTiering() {
+        guard leaderEpoch != nil, log.remote.isTiered, configuration.tiering.mode == .deletingRemote
+        else { return }
+        propose(.endTiering(logStart: log.localStartOffset.rawValue))
+    }
+
+    private func propose(_ command: PartitionCommand) {
+        _ = try? replica.propose(RaftPayload(command.encoded()))
+    }
+}
+
+extension PartitionShard {
+    /// Returns once the bucket has each partition's records below an offset; they share objects.
+    ///
+    /// - Throws: ``UploadError`` if this node stops leading one of them, or an upload fails.
+    func upload(_ targets: [(partition: Partition, through: Offset)]) async throws(UploadError) {
+        guard let uploader else {
+            guard let first = targets.first else { return }
+            throw .notUploading(first.partition.id)
+        }
+        try await uploader.upload(targets)
+    }
+
+    /// The objects that this leader may still commit to the partition's remote log.
+    func objectsInFlight(of partition: Partition) -> [ObjectName] {
+        uploader?.objectsInFlight(of: partition) ?? []
+    }
+}
+
+extension LogConfiguration {
+    /// A segment holds at most so many uploads: a snapshot carries the segments that are not wholly
+    /// in the bucket.
+    private static let uploadsPerSegment = 4
+
+    /// Makes it that of a log that uploads, whose segments roll early enough for the local limits.
+    mutating func upload(_ tiering: TopicTiering, to store: ObjectStorageSettings) {
+        localRetention = LocalRetention(
+            bytes: tiering.localBytes,
+            milliseconds: tiering.localMilliseconds
+        )
+        guard !isCompacted else { return }
+        segmentBytes = min(segmentBytes, Self.uploadsPerSegment * store.uploadBytes)
+        if tiering.localBytes >= 0 {
+            let smallest = min(store.uploadBytes, store.blockBytes)
+            segmentBytes = min(segmentBytes, max(smallest, Int(tiering.localBytes / 4)))
+        }
+        if tiering.localMilliseconds >= 0 {
+            let shortest = store.uploadIntervalMilliseconds
+            segmentMilliseconds = min(segmentMilliseconds, max(shortest, tiering.localMilliseconds))
+        }
+    }
+}

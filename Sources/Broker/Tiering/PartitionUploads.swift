@@ -1,0 +1,184 @@
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+import RaftRuntime
+
+/// The uploads of one partition in one term of its leader; confined to the partition's loop.
+///
+/// Several may be in flight. Each continues the one before, so they are proposed in order, and one
+/// that fails takes the later ones with it. Their objects become orphans.
+final class PartitionUploads: @unchecked Sendable {
+    // Unchecked: confined to the partition's loop.
+    private enum Stage {
+        case reading
+        case writing(RemoteExtent)
+        case stored(RemoteExtent)
+        case proposed(RemoteExtent)
+
+        var extent: RemoteExtent? {
+            switch self {
+            case .reading: nil
+            case .writing(let extent), .stored(let extent), .proposed(let extent): extent
+            }
+        }
+    }
+
+    enum Scheduling {
+        case idle
+        case queued
+        /// Until its retry, for a reason that concerns no other partition.
+        case suspended
+        /// The term is over.
+        case ended
+    }
+
+    let partition: Partition
+    let term: Int32
+    var scheduling = Scheduling.idle
+    /// Records below this offset are uploaded, however few they are.
+    var wanted = Offset.zero
+    /// The log's `appendedBytes` at which enough may wait for an upload.
+    var checksAt = Int.max
+    /// Its share of the node's gauges.
+    var reported = (pending: 0, remote: 0)
+    /// Why its last attempt failed, if the store was not the reason.
+    var failure: UploadError?
+    private var inFlight: [(object: ObjectName, stage: Stage)] = []
+    private var waiters: [(through: Offset, wait: UploadWait)] = []
+
+    init(_ partition: Partition, term: Int32) {
+        self.partition = partition
+        self.term = term
+    }
+
+    var log: PartitionLog { partition.log }
+
+    var objects: [ObjectName] { inFlight.map(\.object) }
+
+    var isReading: Bool { inFlight.last.map { $0.stage.extent == nil } ?? false }
+
+    /// Below this offset every record is in the bucket or deleted.
+    var committedEnd: Offset { max(log.remote.end, log.logStartOffset) }
+
+    /// Where the next upload continues.
+    var nextOffset: Offset {
+        let sent = inFlight.compactMap(\.stage.extent).last?.offsets.upperBound ?? .zero
+        return max(sent, committedEnd, log.localStartOffset)
+    }
+
+    // MARK: Stages
+
+    func begin(_ object: ObjectName, absorbing maxBytes: Int, now: Int64) -> UploadPlan {
+        var plan = UploadPlan(log, from: nextOffset)
+        if inFlight.isEmpty { plan.absorbExtents(of: log, maxBytes: maxBytes, now: now) }
+        inFlight.append((object, .reading))
+        return plan
+    }
+
+    func read(_ extent: RemoteExtent, into object: ObjectName) {
+        if let place = place(of: object) { inFlight[place].stage = .writing(extent) }
+    }
+
+    func stored(_ object: ObjectName) {
+        guard let place = place(of: object), let extent = inFlight[place].stage.extent else {
+            return
+        }
+        inFlight[place].stage = .stored(extent)
+    }
+
+    /// Gives up an upload that was not proposed, and those that continue it.
+    func abandon(_ object: ObjectName) {
+        if let place = place(of: object) { inFlight.removeSubrange(place...) }
+    }
+
+    /// Proposes the uploads that are stored and whose turn it is; false if Raft refuses one.
+    ///
+    /// `applied` is called with each once its entry is applied.
+    func proposeStored(applied: @escaping (RemoteExtent) -> Void) -> Bool {
+        while let next = inFlight.firstIndex(where: {
+            if case .proposed = $0.stage { false } else { true }
+        }), case (let object, .stored(let extent)) = inFlight[next] {
+            let command = UploadCommand(
+                term: LeaderEpoch(term),
+                logStart: log.remote.isTiered ? log.logStartOffset : log.localStartOffset,
+                extents: [extent]
+            )
+            guard partition.isUploading, partition.replica.takesProposals(in: Term(UInt64(term)))
+            else {
+                abandon(object)
+                return false
+            }
+            inFlight[next].stage = .proposed(extent)
+            var isRefused = false
+            let payload = RaftPayload(PartitionCommand.uploaded(command).encoded())
+            partition.replica.propose(payload) { [self] result in
+                switch result {
+                case .success:
+                    inFlight.removeAll { $0.object == object }
+                    applied(extent)
+                // The entry may still be committed, and the term is over.
+                case .failure(.outcomeUnknown): break
+                case .failure: isRefused = true
+                }
+            }
+            if isRefused {
+                abandon(object)
+                return false
+            }
+        }
+        return true
+    }
+
+    private func place(of object: ObjectName) -> Int? {
+        inFlight.firstIndex { $0.object == object }
+    }
+
+    // MARK: Waiting
+
+    func add(_ wait: UploadWait, through offset: Offset) {
+        wait.expect()
+        waiters.append((offset, wait))
+        wanted = max(wanted, offset)
+    }
+
+    func finishWaiters() {
+        let end = committedEnd
+        let done = waiters.filter { $0.through <= end }
+        waiters.removeAll { $0.through <= end }
+        for waiter in done { waiter.wait.succeed() }
+    }
+
+    func failWaiters(with error: UploadError) {
+        finishWaiters()
+        for waiter in waiters { waiter.wait.fail(with: error) }
+        waiters = []
+    }
+}
+
+/// Ends when all of its partitions have uploaded, or the first has failed; confined to one loop.
+final class UploadWait: @unchecked Sendable {
+    // Unchecked: confined to the uploader's loop.
+    private let signal = FetchSignal()
+    /// One more until ``wait()``, so that it does not end while partitions are added.
+    private var remaining = 1
+    private var failure: UploadError?
+
+    fileprivate func expect() { remaining += 1 }
+
+    fileprivate func succeed() {
+        remaining -= 1
+        if remaining == 0 { signal.fire() }
+    }
+
+    func fail(with error: UploadError) {
+        failure = failure ?? error
+        signal.fire()
+    }
+
+    func wait() async throws(UploadError) {
+        succeed()
+        await signal.wait()
+        if let failure { throw failure }
+    }
+}

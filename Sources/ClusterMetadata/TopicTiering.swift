@@ -1,0 +1,127 @@
+import KafkaProtocol
+
+/// What a topic's configuration says about the object store.
+package struct TopicTiering: Sendable, Equatable {
+    package enum Mode: Sendable {
+        /// Nothing is uploaded; what the bucket has stays readable until retention deletes it.
+        case notUploading
+        case uploading
+        /// The log is cut to what is local, and its objects are collected.
+        case deletingRemote
+    }
+
+    /// The value of a local limit that stands for the limit of the whole log.
+    private static let sameAsTotal: Int64 = -2
+    private static let enable = "remote.storage.enable"
+
+    package var mode: Mode
+    /// -1: no limit.
+    package var localBytes: Int64
+    /// -1: no limit.
+    package var localMilliseconds: Int64
+
+    /// Never `deletingRemote`: only a topic's own values may delete records.
+    init(_ lookup: (TopicConfigurationKey) -> String) {
+        func limit(_ local: TopicConfigurationKey, or total: TopicConfigurationKey) -> Int64 {
+            let value = Int64(lookup(local)) ?? -1
+            return max(-1, value == Self.sameAsTotal ? Int64(lookup(total)) ?? -1 : value)
+        }
+        let uploads = lookup(Keys.enable) == "true" && lookup(Keys.copyDisable) != "true"
+        mode = uploads ? .uploading : .notUploading
+        localBytes = limit(Keys.localBytes, or: Keys.bytes)
+        localMilliseconds = limit(Keys.localMilliseconds, or: Keys.milliseconds)
+    }
+
+    /// Whether a topic's own values ask for the deletion of its remote records.
+    static func deletesRemote(_ topic: [String: String]) -> Bool {
+        topic[enable] == "false" && topic[Keys.deleteOnDisable.name] == "true"
+    }
+
+    private enum Keys {
+        static let enable = ConfigurationKey.known(TopicTiering.enable)
+        static let copyDisable = ConfigurationKey.known("remote.log.copy.disable")
+        static let deleteOnDisable = ConfigurationKey.known("remote.log.delete.on.disable")
+        static let localBytes = ConfigurationKey.known("local.retention.bytes")
+        static let localMilliseconds = ConfigurationKey.known("local.retention.ms")
+        static let bytes = ConfigurationKey.known("retention.bytes")
+        static let milliseconds = ConfigurationKey.known("retention.ms")
+    }
+
+    /// Kafka's rules for a change of a topic's values (KIP-405, KIP-950).
+    ///
+    /// A local limit that the topic inherits is not checked: the smaller limit applies anyway, and a
+    /// broker-wide default must not fail the creation of a topic with short retention.
+    struct Change {
+        let topic: String
+        /// `nil` for a new topic.
+        let old: [String: String]?
+        let new: [String: String]
+        let defaults: [String: String]
+        let settings: MetadataController.Settings
+
+        func check() throws(MetadataProblem) {
+            let isSwitchedOn = new[enable] == "true" && old?[enable] != "true"
+            guard InternalTopic(rawValue: topic) == nil else {
+                guard isSwitchedOn else { return }
+                throw .init(
+                    .invalidConfig,
+                    "'\(topic)' is the broker's own topic and is never tiered;"
+                        + " recovery points save the committed offsets"
+                )
+            }
+            if isSwitchedOn { try settings.requireObjectStore(for: enable, or: .invalidConfig) }
+            if value(Keys.enable, new) == "true" {
+                try checkLimit(Keys.localBytes, within: Keys.bytes)
+                try checkLimit(Keys.localMilliseconds, within: Keys.milliseconds)
+            } else if let old, value(Keys.enable, old) == "true", !deletesRemote(new) {
+                throw .init(
+                    .invalidConfig,
+                    "switching \(enable) off deletes the records that only the object store has."
+                        + " To keep them and stop uploading, set remote.log.copy.disable=true. To"
+                        + " delete them, set \(enable)=false and remote.log.delete.on.disable=true"
+                )
+            }
+        }
+
+        private func value(_ key: TopicConfigurationKey, _ own: [String: String]) -> String {
+            ConfigurationLookup(
+                topic: own,
+                dynamicBroker: defaults,
+                staticBroker: settings.brokerConfigs
+            ).value(of: key)
+        }
+
+        private func checkLimit(
+            _ localKey: TopicConfigurationKey,
+            within totalKey: TopicConfigurationKey
+        ) throws(MetadataProblem) {
+            guard let local = new[localKey.name].flatMap({ Int64($0) }), local != sameAsTotal,
+                let total = Int64(value(totalKey, new))
+            else { return }
+            if total >= 0, !(0...total).contains(local) {
+                throw .init(
+                    .invalidConfig,
+                    "\(localKey.name) is \(local); expected -2, or 0 to \(totalKey.name), \(total)"
+                )
+            }
+            if value(Keys.copyDisable, new) == "true", local != total {
+                throw .init(
+                    .invalidConfig,
+                    "\(localKey.name) is \(local); with remote.log.copy.disable=true it must be -2"
+                        + " or equal \(totalKey.name), \(total)"
+                )
+            }
+        }
+    }
+}
+
+extension MetadataController.Settings {
+    func requireObjectStore(for key: String, or code: ErrorCode) throws(MetadataProblem) {
+        guard !hasObjectStore else { return }
+        throw .init(
+            code,
+            "\(key)=true needs an object store; set object.store.url on every node"
+                + " (node \(nodeID) has none)"
+        )
+    }
+}

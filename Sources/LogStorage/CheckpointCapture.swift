@@ -1,0 +1,37 @@
+import Bytes
+import KafkaProtocol
+import Platform
+
+/// The checkpoints that a log's state makes.
+extension Checkpoint {
+    /// The log as of its last applied entry, with the segments that it has so far.
+    package init(of log: PartitionLog) {
+        self.init()
+        snapshotIndex = log.checkpoint.snapshotIndex
+        raftIndex = log.appliedRaftIndex
+        raftTerm = log.appliedTerm
+        logStartOffset = log.logStartOffset
+        logEndOffset = log.logEndOffset
+        epochs = log.epochs
+        segments = log.segments
+        log.producers.store(in: &self)
+        sections = log.sections
+        remote = log.remote
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .producersForgotten {
+            producers = producers.filter { $0.value.transactionStart != nil }
+        }
+        #endif
+    }
+
+    /// The log's last checkpoint without the segments that were dropped or rewritten since.
+    init(afterRemovalsOf log: PartitionLog) {
+        self = log.checkpoint
+        segments = log.segments
+        // They describe those segments. Applying a decision in them again changes nothing.
+        sections = log.sections
+        remote = log.remote
+        logStartOffset = min(max(log.logStartOffset, logStartOffset), logEndOffset)
+        epochs.truncate(before: logStartOffset)
+    }
+}

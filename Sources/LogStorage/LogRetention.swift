@@ -1,0 +1,153 @@
+package import KafkaProtocol
+import Platform
+
+/// Decides what one replica's log drops, and remembers when the log was seen to grow.
+///
+/// | log | a replica drops | the log's start |
+/// |---|---|---|
+/// | not tiered | segments by `retention.*` | follows its segments |
+/// | tiered | uploaded segments by `local.retention.*`, and those below the start | moves by the leader's command |
+///
+/// What is in memory alone is a segment in the making: it grows old as one, and is written when one
+/// would be closed. Otherwise new records would keep old ones there for ever.
+struct LogRetention {
+    enum Check { case all, withoutExpiry }
+
+    struct Decision {
+        /// How many of the oldest segments go.
+        var drop: Int
+        var logStart: Offset
+        /// Whether the batches in memory should become a segment.
+        var flushes: Bool
+    }
+
+    /// A check that is due once no flush is under way: one that had to spare the segment being
+    /// appended to, or one that an upload or a flush has made worthwhile.
+    var deferred: Check?
+    /// Milliseconds since 1970 at which retention first met what is in memory alone.
+    var unflushedSince: Int64?
+    var segmentGrowth = LastGrowth()
+    private var logGrowth = LastGrowth()
+
+    /// `now` is in milliseconds since 1970.
+    mutating func decide(for log: PartitionLog, now: Int64, _ check: Check) -> Decision {
+        let isTiered = log.remote.isTiered
+        let limits = isTiered ? Self.localLimits(of: log) : Self.limits(of: log, check)
+        if log.unflushedBytes > 0, unflushedSince == nil { unflushedSince = now }
+        var drop = segmentsToDrop(of: log, limits, now: now)
+        if isTiered { drop = min(drop, Self.segmentsNotNeeded(of: log)) }
+        // The flush may append to the newest.
+        let isDeferred = log.isFlushing && drop == log.segments.count
+        if isDeferred { drop = max(0, drop - 1) }
+        deferred = isDeferred ? check : nil
+        logGrowth.observe(log.logEndOffset, at: now)
+        let isOld = abs(now - (unflushedSince ?? now)) > limits.segmentMilliseconds
+        guard isTiered else {
+            let start = start(of: log, without: drop, limits, now: now)
+            return Decision(drop: drop, logStart: start, flushes: isOld)
+        }
+        let isOverLimit = limits.retentionBytes >= 0 && log.byteCount > limits.retentionBytes
+        let isFull = isOverLimit && log.unflushedBytes >= limits.segmentBytes
+        return Decision(drop: drop, logStart: log.logStartOffset, flushes: isOld || isFull)
+    }
+
+    /// Where `retention.*` puts the start of a tiered log.
+    ///
+    /// Records that are both local and remote count once, as their segments.
+    mutating func tieredStart(of log: PartitionLog, now: Int64, _ check: Check) -> Offset {
+        let limits = Self.limits(of: log, check)
+        let localStart = log.localStartOffset
+        let remoteOnly = log.remote.extents(from: log.logStartOffset)
+            .prefix { $0.offsets.lowerBound < localStart && log.logStartOffset < localStart }
+        // An extent that is partly local counts for nothing: too much must never be deleted.
+        func size(_ extent: RemoteExtent) -> Int {
+            extent.offsets.upperBound <= localStart ? extent.byteCount : 0
+        }
+        var left = remoteOnly.reduce(log.byteCount) { $0 + size($1) }
+        for extent in remoteOnly {
+            left -= size(extent)
+            let isNewest = extent.offsets.upperBound >= log.logEndOffset && log.byteCount == 0
+            let isTooMuch = !isNewest && limits.retentionBytes >= 0 && left >= limits.retentionBytes
+            let written = min(extent.uploaded, now)
+            guard
+                isTooMuch
+                    || Retention.isTooOld(
+                        extent.maxTimestamp,
+                        lastWritten: written,
+                        limits,
+                        now: now
+                    )
+            else { return max(log.logStartOffset, extent.offsets.lowerBound) }
+        }
+        let drop = segmentsToDrop(of: log, limits, now: now)
+        return max(log.logStartOffset, start(of: log, without: drop, limits, now: now))
+    }
+
+    private static func limits(of log: PartitionLog, _ check: Check) -> LogConfiguration {
+        var limits = log.configuration
+        if check == .withoutExpiry { limits.retentionMilliseconds = -1 }
+        return limits
+    }
+
+    /// A wrong clock cannot make these lose a record, so they always expire.
+    private static func localLimits(of log: PartitionLog) -> LogConfiguration {
+        var limits = log.configuration
+        let local = log.staysWhole ? nil : limits.localRetention
+        limits.retentionBytes = local?.bytes ?? -1
+        limits.retentionMilliseconds = local?.milliseconds ?? -1
+        return limits
+    }
+
+    /// How many of the oldest segments have only records that are deleted or in the bucket.
+    private static func segmentsNotNeeded(of log: PartitionLog) -> Int {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .localDroppedBeforeUpload { return log.segments.count }
+        #endif
+        let safe = max(log.remote.end, log.logStartOffset)
+        return log.segments.firstPlace { $0.nextOffset > safe }
+    }
+
+    private mutating func segmentsToDrop(
+        of log: PartitionLog,
+        _ limits: LogConfiguration,
+        now: Int64
+    ) -> Int {
+        Retention.segmentsToDrop(
+            log.segments,
+            logStart: log.logStartOffset,
+            total: log.byteCount,
+            limits,
+            lastWritten: log.isFlushing ? now : segmentGrowth.observe(log.flushedOffset, at: now),
+            now: now
+        )
+    }
+
+    /// The first offset that is left without the oldest segments and, after them, an old tail.
+    private mutating func start(
+        of log: PartitionLog,
+        without dropped: Int,
+        _ limits: LogConfiguration,
+        now: Int64
+    ) -> Offset {
+        if dropped < log.segments.count { return log.segments[dropped].baseOffset }
+        let newest = log.tail.batchOfMaxTimestamp(from: max(log.flushedOffset, log.logStartOffset))
+        let written = logGrowth.observe(log.logEndOffset, at: now)
+        guard let newest,
+            Retention.isTooOld(newest.maxTimestamp, lastWritten: written, limits, now: now)
+        else { return log.flushedOffset }
+        return log.logEndOffset
+    }
+}
+
+extension PartitionLog {
+    /// Below this offset records are only in the bucket.
+    package var localStartOffset: Offset {
+        max(logStartOffset, segments.first?.baseOffset ?? flushedOffset)
+    }
+
+    /// Whether every replica keeps all records on its disk, also those in the bucket: the cleaner
+    /// needs them.
+    package var staysWhole: Bool {
+        configuration.isCompacted || CompactionState(sections).needsCleaning
+    }
+}
