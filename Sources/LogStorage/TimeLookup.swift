@@ -100,7 +100,7 @@ extension RecordBatch {
     ///
     /// Release 0.1.0 stored records unchecked. Those that cannot be read count as one record, with
     /// the batch's first offset and largest timestamp; those with an offset outside it are skipped.
-    fileprivate func forEachTimestamp(
+    func forEachTimestamp(
         from start: Offset,
         _ decoder: RecordDecoder,
         _ body: (TimeLookup.Found) -> Void

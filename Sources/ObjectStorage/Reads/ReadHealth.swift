@@ -1,0 +1,43 @@
+import Bytes
+import LogStorage
+import Platform
+
+/// The last missing or damaged object that a reader needed; the bucket reports other failures.
+struct ReadHealth {
+    /// A failure that no reader meets again for so long no longer counts.
+    private static let lifetime = Int64.seconds(600)
+
+    private var reported: (error: ObjectStoreError, time: Int64)?
+    /// The last request that found an object missing or damaged.
+    private var failed: (error: ObjectStoreError, content: RemoteExtent.Content, position: Int)?
+
+    func failure(at now: Int64) -> ObjectStoreError? {
+        reported.flatMap { now - $0.time < Self.lifetime ? $0.error : nil }
+    }
+
+    mutating func report(_ error: ObjectStoreError, at now: Int64) {
+        if error.concernsObject { reported = (error, now) }
+    }
+
+    /// Only the same bytes end a failure: another block of a damaged object proves nothing.
+    mutating func record(
+        _ result: Result<DownloadRequest.Checked, ObjectStoreError>,
+        of request: DownloadRequest
+    ) {
+        let position = request.range.lowerBound
+        switch result {
+        case .failure(let error):
+            if error.concernsObject { failed = (error, request.content, position) }
+        case .success:
+            guard let failed, failed.content == request.content, failed.position == position else {
+                return
+            }
+            if reported?.error == failed.error { reported = nil }
+            self.failed = nil
+        }
+    }
+}
+
+extension ObjectStoreError {
+    fileprivate var concernsObject: Bool { reason == .notFound || reason == .damaged }
+}
