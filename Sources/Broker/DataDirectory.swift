@@ -33,17 +33,7 @@ struct DataDirectory {
         files: FileSystem,
         newID: () -> KafkaUUID
     ) throws -> DataDirectory {
-        try files.createDirectory(path)
-        let lock: any AnyObject & Sendable
-        do {
-            lock = HeldLock(try files.lock(path + "/" + lockName))
-        } catch {
-            guard error.reason == .locked else { throw error }
-            throw DataDirectoryProblem(
-                "another process uses the data directory \(path); stop it, or choose another"
-                    + " with --data-dir"
-            )
-        }
+        let lock = try lock(path, files)
         try expectNoneOfKafkas(path, files)
         guard !files.exists(path + "/" + DirectoryLayout.repairJournalName) else {
             throw DataDirectoryProblem(
@@ -82,6 +72,20 @@ struct DataDirectory {
         return DataDirectory(properties: known, isNew: false, lock: lock)
     }
 
+    /// Makes the directory if need be, and keeps other processes out while the result is held.
+    static func lock(_ path: String, _ files: FileSystem) throws -> any AnyObject & Sendable {
+        try files.createDirectory(path)
+        do {
+            return HeldLock(try files.lock(path + "/" + lockName))
+        } catch {
+            guard error.reason == .locked else { throw error }
+            throw DataDirectoryProblem(
+                "another process uses the data directory \(path); stop it, or choose another"
+                    + " with --data-dir"
+            )
+        }
+    }
+
     /// Refuses a directory that may hold formats above the supported level.
     func checkFeatureLevel(_ supported: FeatureLevel) throws(NodeProblem) {
         let finalized = properties.featureLevel
@@ -114,7 +118,7 @@ struct DataDirectory {
         }
     }
 
-    private static func holdsAnything(
+    static func holdsAnything(
         _ path: String,
         _ files: FileSystem
     ) throws(FileError) -> Bool {

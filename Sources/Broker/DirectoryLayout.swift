@@ -12,6 +12,9 @@ package enum DirectoryLayout {
     /// Only a hint, which a node does without if it is damaged.
     package static var scrubProgressName: String { ScrubCursor.fileName }
 
+    /// Exists from `chronik-server restore` until the restore is done.
+    package static var restoreName: String { RestoreFile.name }
+
     package static var metadataPartition: TopicPartition { MetadataService.partitionID }
     package static var metadataGroup: UInt64 { MetadataService.groupID }
 

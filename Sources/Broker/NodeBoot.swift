@@ -27,6 +27,7 @@ struct NodeBoot {
     private let settings: Node.Settings
     private let platform: any HostPlatform
     private let directory: DataDirectory
+    private let restoreFile: RestoreFile?
     private let incarnation: UInt64
     private let metrics = MetricsRegistry()
     private let wal: GroupCommitWAL
@@ -41,6 +42,9 @@ struct NodeBoot {
         self.settings = settings
         self.platform = platform
         var generator = platform.makeGenerator()
+        // Before anything is written: a directory that is refused can be prepared again.
+        restoreFile = try RestoreFile.read(in: settings.broker.dataDirectory, platform.files)
+        try restoreFile?.check(settings)
         directory = try DataDirectory.open(
             settings.broker.dataDirectory,
             nodeID: settings.broker.nodeID,
@@ -91,7 +95,7 @@ struct NodeBoot {
         let budget = MemoryBudget(limit: settings.broker.memoryBytes)
         let loops = platform.loops.count
         let retention = settings.broker.retentionCheckMilliseconds
-        environment = ShardEnvironment(
+        var environment = ShardEnvironment(
             loops: loops,
             files: platform.files,
             dataDirectory: settings.broker.dataDirectory,
@@ -136,6 +140,12 @@ struct NodeBoot {
             ),
             objectStorage: NodeObjectStorage(settings, on: platform, metrics: metrics)
         )
+        environment.restorer = PartitionRestorer(
+            published: published,
+            in: environment,
+            on: platform
+        )
+        self.environment = environment
     }
 
     private static func report(_ damage: [WALDamage], discarded: [String], to log: Logger) {
@@ -364,7 +374,8 @@ struct NodeBoot {
         await follower.startAll(in: image, mayBeOld: mayBeOld)
         // Leaders fill the log from now on, however long registering takes. But a damaged file is all
         // that tells of what groups may have lost which the metadata does not name yet.
-        let reclaimsEarly = link != nil && recovered.damage.isEmpty
+        // A restore fills it too before a standalone node's partitions lead.
+        let reclaimsEarly = (link != nil || restoreFile != nil) && recovered.damage.isEmpty
         if reclaimsEarly { await follower.startReclaiming() }
         let raft = link?.advertised ?? SocketAddress(host: "localhost", port: 0)
         let registration = BrokerRegistration(
@@ -389,6 +400,13 @@ struct NodeBoot {
         )
         // What is there beside a metadata log that began just now is not for this node to judge.
         if mayBeOld { sweepOnceCurrent(metadata, follower) }
+        try await MetadataRestorer(
+            settings,
+            file: restoreFile,
+            metadata: metadata,
+            published: published,
+            in: environment
+        )?.run()
         if link == nil {
             await environment.leaders.waitForLeaders(of: published.current.allGroups, in: published)
         }

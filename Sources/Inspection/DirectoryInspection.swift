@@ -253,7 +253,7 @@ package final class DirectoryInspection {
         }
         let unexplained = "not a file of the node"
         let own = [
-            DirectoryLayout.propertiesName, DirectoryLayout.lockName,
+            DirectoryLayout.propertiesName, DirectoryLayout.lockName, DirectoryLayout.restoreName,
             DirectoryLayout.repairJournalName, DirectoryLayout.scrubProgressName, "wal", "topics",
         ]
         for name in try names(in: path) where !own.contains(name) {

@@ -66,3 +66,17 @@ package struct LeaderEpochs: Sendable, Equatable {
         )
     }
 }
+
+extension PartitionLog {
+    /// Where a client's log parts from this one (KIP-595); `nil` when it does not.
+    package func divergence(
+        offset: Offset,
+        epoch: LeaderEpoch,
+        current: LeaderEpoch
+    ) -> (epoch: LeaderEpoch, endOffset: Offset)? {
+        let known = epochs.endOffset(of: epoch, current: current, logEnd: logEndOffset)
+        guard known.epoch != .none else { return nil }
+        if known.epoch < epoch || known.end < offset { return (known.epoch, known.end) }
+        return nil
+    }
+}

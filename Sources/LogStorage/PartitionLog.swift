@@ -181,6 +181,21 @@ package final class PartitionLog: @unchecked Sendable {
         needsCheckpoint = true
     }
 
+    /// Applies a committed command by which an empty log becomes that of a recovery point.
+    package func restore(_ saved: PartitionManifest, raftIndex: UInt64) {
+        guard logEndOffset == .zero else { return }
+        (logStartOffset, logEndOffset) = (saved.offsets.lowerBound, saved.offsets.upperBound)
+        (flushedOffset, epochs) = (logEndOffset, saved.state.epochs)
+        producers.restore(from: saved.state)
+        // The checkpoint may have both as of a later entry.
+        if raftIndex > remote.raftIndex {
+            remote.restore(saved.extents, raftIndex: raftIndex)
+            sections = saved.state.sections
+        }
+        pruneAborted()
+        needsCheckpoint = true
+    }
+
     private func remoteChanged() {
         deleteRecords(before: remote.start ?? .zero)
         needsCheckpoint = true
@@ -267,18 +282,6 @@ package final class PartitionLog: @unchecked Sendable {
     /// The offset after a read of `byteCount` bytes from memory.
     package func endOfRead(from offset: Offset, byteCount: Int) -> Offset {
         tail.endOfRead(from: offset, byteCount: byteCount)
-    }
-
-    /// Where a client's log parts from this one (KIP-595); `nil` when it does not.
-    package func divergence(
-        offset: Offset,
-        epoch: LeaderEpoch,
-        current: LeaderEpoch
-    ) -> (epoch: LeaderEpoch, endOffset: Offset)? {
-        let known = epochs.endOffset(of: epoch, current: current, logEnd: logEndOffset)
-        guard known.epoch != .none else { return nil }
-        if known.epoch < epoch || known.end < offset { return (known.epoch, known.end) }
-        return nil
     }
 
     /// A search for the first record with at least that timestamp, at `offset` or later.
@@ -405,7 +408,8 @@ package final class PartitionLog: @unchecked Sendable {
     private func take(_ written: FlushWork.Staged) {
         checkpoint = written.checkpoint
         manifest.apply(.append(written.appended))
-        flushedOffset = checkpoint.logEndOffset
+        // A restore moves it while a flush of the empty log may be under way.
+        flushedOffset = max(flushedOffset, checkpoint.logEndOffset)
         let memory = tail.unflushedMemory
         let count = tail.markFlushed(through: flushedOffset)
         guard count > 0 else { return }

@@ -79,9 +79,11 @@ package final class Bucket: Sendable {
             try await checkNoSuccessor(of: claim)
             if case .confirmed = known { return }
             try await writeOwner(claim)
+            CoverageMark.prefixClaimed.hit()
             ownership.withLock { if $0.claim == claim { $0 = .confirmed(claim) } }
         } catch {
             if error.reason == .notOwner {
+                CoverageMark.ownershipDenied.hit()
                 ownership.withLock { if $0.claim == claim { $0 = .denied(claim, error) } }
             }
             throw error
@@ -89,6 +91,9 @@ package final class Bucket: Sendable {
     }
 
     private func checkNoSuccessor(of claim: BucketClaim) async throws(ObjectStoreError) {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .ownershipNotChecked { return }
+        #endif
         let key = Self.ownerKey(claim.incarnation &+ 1)
         guard try await owner(key) != nil else { return }
         throw store.error(

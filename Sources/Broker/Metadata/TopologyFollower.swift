@@ -367,6 +367,9 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 beginning: beginning,
                 recovered: remembered
             )
+            if let restore = image.restore, restore.includes(group: groupID) {
+                start.votedUpTo = Term(UInt64(restore.epoch))
+            }
             starting = remembered.map { (groupID, $0.oldestFile) }
             let loop = shard(of: groupID).loop
             switch InternalTopic(rawValue: topic.name) {

@@ -281,6 +281,13 @@ final class Partition: @unchecked Sendable {
 
     // MARK: Leadership
 
+    /// Whether the replica leads in the term; a restored partition may not serve yet.
+    func isElected(in term: Term) -> Bool {
+        !isRemoved && !hasFailed && replica.isReadyLeader && replica.info.term == term
+    }
+
+    func serve(in term: Term) { leadershipChanged(Int32(truncatingIfNeeded: term.rawValue)) }
+
     private func leadershipChanged(_ epoch: Int32?) {
         leaderEpoch = epoch
         log.producers.dropStaged()
@@ -415,7 +422,8 @@ final class Partition: @unchecked Sendable {
 
 extension Partition: ReplicaDelegate {
     func replica(_ replica: PartitionReplica, leads: Bool, in term: Term) {
-        leadershipChanged(leads ? Int32(truncatingIfNeeded: term.rawValue) : nil)
+        guard leads else { return leadershipChanged(nil) }
+        if !events.beginsRestore(of: self, in: term) { serve(in: term) }
     }
 
     func replica(_ replica: PartitionReplica, leaderChangedTo leader: ReplicaID?, in term: Term) {

@@ -4,7 +4,8 @@ import LogStorage
 /// What a partition's Raft log carries beside batches.
 ///
 /// Layout: tag u8, then for 1 (delete records) an offset i64, for 2 a ``CompactionCommand``, for
-/// 3 an ``UploadCommand``, for 4 (end tiering) an offset i64.
+/// 3 an ``UploadCommand``, for 4 (end tiering) an offset i64, for 20 (restored) an epoch i32,
+/// for 21 a ``PartitionManifest``.
 enum PartitionCommand: Equatable {
     case deleteRecords(before: Int64)
     /// From feature level 2 on.
@@ -13,6 +14,10 @@ enum PartitionCommand: Equatable {
     case uploaded(UploadCommand)
     /// From feature level 2 on.
     case endTiering(logStart: Int64)
+    /// The first entry of a restored partition; from feature level 2 on.
+    case restore(PartitionManifest)
+    /// The last entry that ``PartitionRestorer`` writes; from feature level 2 on.
+    case restored(epoch: Int32)
 
     func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 16)
@@ -29,6 +34,12 @@ enum PartitionCommand: Equatable {
         case .endTiering(let logStart):
             writer.write(UInt8(4))
             writer.write(logStart)
+        case .restored(let epoch):
+            writer.write(UInt8(20))
+            writer.write(epoch)
+        case .restore(let manifest):
+            writer.write(UInt8(21))
+            writer.write(manifest.encoded())
         }
         return writer.finishContiguous()
     }
@@ -48,6 +59,14 @@ enum PartitionCommand: Equatable {
         case 4:
             guard let logStart = try? reader.readInt64() else { return nil }
             self = .endTiering(logStart: logStart)
+        case 20:
+            guard let epoch = try? reader.read(Int32.self) else { return nil }
+            self = .restored(epoch: epoch)
+        case 21:
+            guard
+                let manifest = try? PartitionManifest(decoding: reader.readSlice(reader.remaining))
+            else { return nil }
+            self = .restore(manifest)
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }

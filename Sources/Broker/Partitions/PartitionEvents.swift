@@ -18,6 +18,11 @@ struct PartitionEvents {
         uploader?.leadershipChanged(of: partition, to: epoch)
     }
 
+    /// Whether a newly elected replica must first commit what a recovery point has for it.
+    func beginsRestore(of partition: Partition, in term: Term) -> Bool {
+        shard.environment.restorer?.begin(partition, in: term, on: shard.loop) ?? false
+    }
+
     func leaderChanged(of partition: Partition, to leader: KnownLeader) {
         leaders.follow(partition.groupID, leader)
     }

@@ -57,6 +57,7 @@ struct ShardEnvironment: Sendable {
     var verifier: TransactionVerifier?
     /// `nil` without `object.store.url`.
     var objectStorage: NodeObjectStorage?
+    var restorer: PartitionRestorer?
 
     var coldReader: Worker { coldReaders[0] }
 

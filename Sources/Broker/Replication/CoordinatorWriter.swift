@@ -81,40 +81,14 @@ final class CoordinatorWriter: @unchecked Sendable {
             transaction = (TransactionContext(id: id, addsPartition: addsPartition), producer)
         }
         return log.append(
-            batches(of: write.records, by: transaction?.producer, maxBytes: Self.writeBatchBytes),
+            write.records.batches(
+                by: transaction?.producer,
+                timestamp: clock.wallMilliseconds,
+                maxBytes: Self.writeBatchBytes
+            ),
             in: transaction?.context,
             timeoutMilliseconds: Self.timeoutMilliseconds
         )
-    }
-
-    /// Records as batches, each of about `maxBytes` at most unless a single record has more.
-    private func batches(
-        of records: [CoordinatorRecord],
-        by producer: ProducerIdentity? = nil,
-        maxBytes: Int
-    ) -> [RecordBatch] {
-        var batches: [RecordBatch] = []
-        var rest = records[...]
-        while !rest.isEmpty {
-            var builder = RecordBatchBuilder(baseTimestamp: clock.wallMilliseconds)
-            if let producer {
-                builder.kind = .transactional
-                builder.producerID = producer.id
-                builder.producerEpoch = producer.epoch
-            }
-            while let record = rest.first,
-                builder.count == 0 || builder.byteCount + record.byteCount <= maxBytes
-            {
-                builder.append(
-                    key: record.key,
-                    value: record.value,
-                    headers: record.headers.map { ($0.key, $0.value) }
-                )
-                rest.removeFirst()
-            }
-            batches.append(builder.finish())
-        }
-        return batches
     }
 
     // MARK: Snapshots
@@ -136,7 +110,10 @@ final class CoordinatorWriter: @unchecked Sendable {
                 }
             }
             let part = log.append(
-                batches(of: records, maxBytes: Self.snapshotBatchBytes),
+                records.batches(
+                    timestamp: clock.wallMilliseconds,
+                    maxBytes: Self.snapshotBatchBytes
+                ),
                 timeoutMilliseconds: Self.timeoutMilliseconds
             )
             reopen()
@@ -168,5 +145,37 @@ final class CoordinatorWriter: @unchecked Sendable {
         let released = held
         held = []
         for entry in released { entry.done.resume(returning: propose(entry.write)) }
+    }
+}
+
+extension [CoordinatorRecord] {
+    /// Records as batches, each of about `maxBytes` at most unless a single record has more.
+    func batches(
+        by producer: ProducerIdentity? = nil,
+        timestamp: Int64,
+        maxBytes: Int
+    ) -> [RecordBatch] {
+        var batches: [RecordBatch] = []
+        var rest = self[...]
+        while !rest.isEmpty {
+            var builder = RecordBatchBuilder(baseTimestamp: timestamp)
+            if let producer {
+                builder.kind = .transactional
+                builder.producerID = producer.id
+                builder.producerEpoch = producer.epoch
+            }
+            while let record = rest.first,
+                builder.count == 0 || builder.byteCount + record.byteCount <= maxBytes
+            {
+                builder.append(
+                    key: record.key,
+                    value: record.value,
+                    headers: record.headers.map { ($0.key, $0.value) }
+                )
+                rest.removeFirst()
+            }
+            batches.append(builder.finish())
+        }
+        return batches
     }
 }

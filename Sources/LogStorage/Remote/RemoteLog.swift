@@ -96,6 +96,12 @@ package struct RemoteLog: Sendable, Equatable {
         if isTiered, index > raftIndex { (start, extents, raftIndex) = (nil, [], index) }
     }
 
+    /// Takes over the extents of a recovery point; without any, the log is not tiered yet.
+    mutating func restore(_ saved: [RemoteExtent], raftIndex index: UInt64) {
+        guard let first = saved.first else { return }
+        (start, extents, raftIndex) = (first.offsets.lowerBound, saved, index)
+    }
+
     private mutating func moveStart(to offset: Offset, raftIndex index: UInt64) {
         let moved = max(start ?? .zero, offset)
         extents.removeFirst(extents.firstPlace { $0.offsets.upperBound > moved })

@@ -1,0 +1,242 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import ObjectStorage
+import Platform
+
+/// A starting node's part in a restore: takes the prefix over, and has the saved metadata committed.
+///
+/// Every node does all of it, and each step takes effect once, so any node may crash at any time.
+struct MetadataRestorer: Sendable {
+    private static let retryInterval = Int64.milliseconds(250)
+    private static let progressInterval = Int64.milliseconds(100)
+    /// Downloads that fail their checksum before the point counts as damaged.
+    private static let damagedAttempts = 3
+    /// Per command, unless one topic has more.
+    private static let commandBytes = 1 << 20
+    private static let partitionBytes = 64
+
+    private enum Failure: Error {
+        case temporary(String)
+        case permanent(RestoreError)
+    }
+
+    private let settings: Node.Settings
+    /// `nil` in a directory that was not prepared; the node still helps with a restore that has begun.
+    private let file: RestoreFile?
+    private let metadata: MetadataService
+    private let published: PublishedImage
+    private let leaders: LeaderTable
+    private let bucket: Bucket
+    private let saved: SavedClusterCache
+    private let files: FileSystem
+    private let worker: Worker
+    private let logger = Logger("restore")
+
+    /// `nil` on a node without an object store.
+    init?(
+        _ settings: Node.Settings,
+        file: RestoreFile?,
+        metadata: MetadataService,
+        published: PublishedImage,
+        in environment: ShardEnvironment
+    ) {
+        guard let bucket = environment.objectStorage?.bucket,
+            let saved = environment.restorer?.saved
+        else { return nil }
+        self.settings = settings
+        self.file = file
+        self.metadata = metadata
+        self.published = published
+        self.bucket = bucket
+        self.saved = saved
+        leaders = environment.leaders
+        files = environment.files
+        worker = environment.segmentWriter
+    }
+
+    private var nodes: [Int32] { settings.cluster?.nodes.map(\.id) ?? [settings.broker.nodeID] }
+
+    /// Returns once the topics are committed; the rest of the restore is followed in the background.
+    func run() async throws(RestoreError) {
+        let (loop, image) = (metadata.loop, published.current)
+        guard file != nil || image.isRestoring else { return }
+        if image.isRestoring { CoverageMark.restoreResumed.hit() }
+        let limiter = LogLimiter(every: .seconds(10), clock: loop.clock)
+        var damaged = 0
+        while let point = try pendingPoint() {
+            do throws(Failure) {
+                try await restoreMetadata(from: point, damaged: &damaged)
+            } catch {
+                switch error {
+                case .permanent(let error):
+                    // The others may have finished, and the point may have expired since.
+                    if await metadata.isCurrent(), try pendingPoint() != nil { throw error }
+                case .temporary(let reason):
+                    limiter.limited { _ in logger.warning("the restore waits", ["reason": reason]) }
+                }
+                await loop.sleep(nanoseconds: Self.retryInterval)
+            }
+        }
+        Task.immediate(executorPreference: loop) { await finish() }
+    }
+
+    /// The point whose metadata is not committed yet.
+    private func pendingPoint() throws(RestoreError) -> String? {
+        guard let restore = published.current.restore else { return file?.point }
+        if let file, file.point != restore.point {
+            throw RestoreError(
+                "the cluster is restored from recovery point \(restore.point), and this node was"
+                    + " prepared for \(file.point). To join that cluster, delete"
+                    + " \(RestoreFile.path(in: settings.broker.dataDirectory)); or else empty all"
+                    + " data directories, and prepare each with the same --point"
+            )
+        }
+        return restore.stage == .metadata ? restore.point : nil
+    }
+
+    private func restoreMetadata(from point: String, damaged: inout Int) async throws(Failure) {
+        let cluster: SavedCluster
+        do {
+            // Before the claim: a point that cannot be restored must not stop the old cluster.
+            cluster = try await saved.cluster(of: point)
+        } catch {
+            if error.reason == .damaged { damaged += 1 }
+            throw Self.failure(error, isPermanent: damaged >= Self.damagedAttempts)
+        }
+        guard published.current.restore != nil, let claim = published.current.bucketClaim else {
+            return try await begin(cluster)
+        }
+        guard published.current.restore?.point == point else { return }
+        bucket.adopt(claim)
+        do {
+            try await bucket.confirmOwnership()
+            // Until now the old cluster could delete it.
+            _ = try await saved.root(of: point)
+        } catch {
+            throw Self.failure(error, isPermanent: false)
+        }
+        try await commitTopics(of: cluster)
+    }
+
+    private static func failure(_ error: ObjectStoreError, isPermanent: Bool) -> Failure {
+        guard isPermanent || error.reason == .notFound || error.reason == .notOwner else {
+            return .temporary("\(error)")
+        }
+        return .permanent(
+            RestoreError(
+                "the restore has failed: \(error). Stop the cluster that uses the prefix, empty the"
+                    + " new data directories, and run `chronik-server restore` again"
+            )
+        )
+    }
+
+    private func begin(_ cluster: SavedCluster) async throws(Failure) {
+        guard let file else {
+            preconditionFailure("a restore begins on a node that is not prepared")
+        }
+        // Replicas are placed once, so on all nodes.
+        let nodes = nodes
+        await published.wait(on: metadata.loop, nanoseconds: .seconds(2)) { image in
+            image.featureLevel >= .level2 && nodes.allSatisfy { image.broker($0) != nil }
+        }
+        let image = published.current
+        let missing = nodes.filter { image.broker($0) == nil }
+        guard missing.isEmpty else { throw .temporary("nodes \(missing) have not registered yet") }
+        guard image.featureLevel >= .level2 else {
+            throw .temporary("feature level \(FeatureLevel.level2) is not finalized yet")
+        }
+        let claim = BucketClaim(
+            incarnation: file.highestOwner + 1,
+            token: await metadata.newTopicID()
+        )
+        let restore: ClusterRestore
+        do {
+            restore = try cluster.restore(as: claim.incarnation)
+        } catch {
+            throw .permanent(error)
+        }
+        try await write(.beginRestore(claim, restore))
+        CoverageMark.restoreClaimed.hit()
+    }
+
+    private func commitTopics(of cluster: SavedCluster) async throws(Failure) {
+        for records in Self.commands(cluster.image.configRecords, bytes: { $0.encoded().count }) {
+            try await write(.restoreConfigs(records))
+        }
+        let topics = cluster.topics(
+            nodes: nodes.count,
+            defaultFactor: Int(settings.cluster?.defaultReplicationFactor ?? 1)
+        )
+        let commands = Self.commands(topics) { topic in
+            topic.configs.reduce(512 + Self.partitionBytes * Int(topic.partitions)) {
+                $0 + $1.key.utf8.count + ($1.value?.utf8.count ?? 0)
+            }
+        }
+        for topics in commands { try await write(.restoreTopics(topics)) }
+        try await write(.advanceRestore(to: .partitions))
+        logger.info(
+            "topics and configurations are restored",
+            ["point": "\(cluster.point.id)", "topics": "\(topics.count)"]
+        )
+    }
+
+    /// Splits a list into those of one command each.
+    private static func commands<Item>(_ items: [Item], bytes: (Item) -> Int) -> [[Item]] {
+        var lists: [[Item]] = []
+        var used = commandBytes
+        for item in items {
+            let size = bytes(item)
+            if used + size > commandBytes {
+                lists.append([])
+                used = 0
+            }
+            lists[lists.count - 1].append(item)
+            used += size
+        }
+        return lists
+    }
+
+    private func write(_ command: BucketCommand) async throws(Failure) {
+        let answer: MetadataAnswer
+        do {
+            answer = try await metadata.write(MetadataCommand(.bucket(command)))
+        } catch {
+            throw .temporary(error.message)
+        }
+        guard case .refused(let outcome) = answer else { return }
+        let reason = MetadataProblem(outcome).message
+        guard outcome.code != .brokerNotAvailable else { throw .temporary(reason) }
+        throw .permanent(RestoreError("the restore has failed: \(reason)"))
+    }
+
+    // MARK: The end
+
+    /// Commits the end of the restore once each partition has served, and then removes the file.
+    private func finish() async {
+        var group: UInt64 = 1
+        while let restore = published.current.restore, restore.stage != .done {
+            let image = published.current
+            while restore.includes(group: group), hasServed(group, in: image) { group += 1 }
+            if !restore.includes(group: group),
+                (try? await write(.advanceRestore(to: .done))) != nil
+            {
+                continue
+            }
+            await metadata.loop.sleep(nanoseconds: Self.progressInterval)
+        }
+        await saved.release()
+        logger.info("the restore is done", ["point": published.current.restore?.point ?? ""])
+        guard file != nil else { return }
+        let path = RestoreFile.path(in: settings.broker.dataDirectory)
+        // If it stays, the next start removes it.
+        await worker.run { [files] in try? files.remove(path) }
+    }
+
+    /// A leader is known here or reports itself to the metadata only once it serves.
+    private func hasServed(_ group: UInt64, in image: MetadataImage) -> Bool {
+        guard let partition = image.partition(ofGroup: group) else { return true }
+        return partition.leadership.epoch >= 0 || leaders.epoch(of: group) != nil
+    }
+}

@@ -1,0 +1,192 @@
+import Bytes
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+import Raft
+import RaftRuntime
+
+/// Has the leader of a restored partition commit what the recovery point holds, before it serves.
+///
+/// The leader commits the manifest, an abort marker per open transaction, and last
+/// ``PartitionCommand/restored(epoch:)``; for `__consumer_offsets`, the saved offsets instead. Nothing
+/// else is proposed until then, so the next leader can begin again wherever one has stopped.
+struct PartitionRestorer: Sendable {
+    private static let retryInterval = Int64.milliseconds(100)
+    private static let offsetBatchBytes = 1 << 20
+
+    private let published: PublishedImage
+    private let leaders: LeaderTable
+    /// `nil` on a node without an object store.
+    let saved: SavedClusterCache?
+
+    init(published: PublishedImage, in environment: ShardEnvironment, on platform: any HostPlatform)
+    {
+        self.published = published
+        leaders = environment.leaders
+        saved = environment.objectStorage.map {
+            SavedClusterCache(
+                source: $0.bucket.reader,
+                loop: platform.loops[0],
+                worker: environment.coldReader
+            )
+        }
+    }
+
+    /// Whether a replica that was just elected must wait; ``Partition/serve(in:)`` is then called later.
+    func begin(_ partition: Partition, in term: Term, on loop: EventLoop) -> Bool {
+        guard pendingRestore(of: partition) != nil else { return false }
+        Task(executorPreference: loop) { await run(partition, in: term, on: loop) }
+        return true
+    }
+
+    private func pendingRestore(of partition: Partition) -> ClusterRestore? {
+        guard let restore = published.read({ $0.isRestoring ? $0.restore : nil }),
+            restore.includes(group: partition.groupID),
+            partition.id.topic != InternalTopic.transactionState.rawValue,
+            partition.log.sections.restoreEpoch != restore.epoch
+        else { return nil }
+        return restore
+    }
+
+    private func run(_ partition: Partition, in term: Term, on loop: EventLoop) async {
+        while partition.isElected(in: term) {
+            guard let restore = pendingRestore(of: partition) else {
+                return partition.serve(in: term)
+            }
+            guard let saved else { return giveUp(partition, restore) }
+            do {
+                let cluster = try await saved.cluster(of: restore.point)
+                let writer = Writer(partition: partition, term: term, clock: loop.clock)
+                try await commit(cluster, of: restore, with: writer)
+            } catch {
+                // A standalone node listens once its partitions lead, or are known not to.
+                if let error = error as? ObjectStoreError, error.reason != .unavailable,
+                    partition.isElected(in: term)
+                {
+                    leaders.abandon(partition.groupID)
+                }
+                await loop.sleep(nanoseconds: Self.retryInterval)
+            }
+        }
+    }
+
+    private func giveUp(_ partition: Partition, _ restore: ClusterRestore) {
+        leaders.abandon(partition.groupID)
+        Logger("restore").error(
+            "a partition cannot be restored without the object store; set object.store.url",
+            ["partition": "\(partition.id)", "point": restore.point]
+        )
+    }
+
+    private func commit(
+        _ cluster: SavedCluster,
+        of restore: ClusterRestore,
+        with writer: Writer
+    ) async throws(RaftError) {
+        let (partition, log) = (writer.partition, writer.partition.log)
+        try writer.checkSettled()
+        if partition.id.topic == InternalTopic.consumerOffsets.rawValue {
+            try await commitOffsets(of: cluster, with: writer)
+        } else if log.logEndOffset == .zero,
+            let manifest = cluster.manifest(
+                ofTopic: partition.topicID,
+                index: partition.id.partition
+            ),
+            manifest.offsets.upperBound > .zero
+        {
+            try await writer.commit(.restore(manifest))
+        }
+        try await writer.commit(abortMarkers(of: log, restore, now: writer.clock.wallMilliseconds))
+        try await writer.commit(.restored(epoch: restore.epoch))
+        CoverageMark.partitionRestored.hit()
+    }
+
+    /// No coordinator knows these transactions: `__transaction_state` starts empty.
+    private func abortMarkers(
+        of log: PartitionLog,
+        _ restore: ClusterRestore,
+        now: Int64
+    ) -> [RecordBatch] {
+        log.producers.transactions.open.map { open in
+            CoverageMark.restoredTransactionAborted.hit()
+            var outcome = TransactionMarker.Outcome.abort
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .openTransactionsCommitted { outcome = .commit }
+            #endif
+            let epoch = log.producers.epoch(of: open.producerID) ?? 0
+            return TransactionMarker(
+                producer: ProducerIdentity(id: open.producerID, epoch: epoch),
+                outcome: outcome,
+                coordinatorEpoch: restore.epoch
+            ).batch(timestamp: now)
+        }
+    }
+
+    private func commitOffsets(
+        of cluster: SavedCluster,
+        with writer: Writer
+    ) async throws(RaftError) {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .offsetsNotRestored { return }
+        #endif
+        let now = writer.clock.wallMilliseconds
+        let records = cluster.offsetRecords(of: writer.partition.id.partition, now: now)
+        for batch in records.batches(timestamp: now, maxBytes: Self.offsetBatchBytes) {
+            try await writer.commit([batch])
+            CoverageMark.offsetsRestored.hit()
+        }
+    }
+
+    /// Proposes in one term only, and waits until the entries are applied.
+    private struct Writer {
+        let partition: Partition
+        let term: Term
+        let clock: any Clock
+
+        /// Offsets are assigned from the log's end, so no earlier proposal may be in flight.
+        func checkSettled() throws(RaftError) {
+            guard partition.log.appliedRaftIndex >= partition.replica.lastIndex.rawValue else {
+                throw .overloaded
+            }
+        }
+
+        func commit(_ command: PartitionCommand) async throws(RaftError) {
+            try await commit(payloads: [command.encoded()])
+        }
+
+        func commit(_ batches: [RecordBatch]) async throws(RaftError) {
+            var next = partition.log.logEndOffset
+            for batch in batches {
+                let epoch = LeaderEpoch(Int32(truncatingIfNeeded: term.rawValue))
+                batch.assign(baseOffset: next, leaderEpoch: epoch)
+                next = batch.nextOffset
+            }
+            try await commit(payloads: batches.map(\.bytes))
+        }
+
+        private func commit(payloads: [ByteSlice]) async throws(RaftError) {
+            guard let last = payloads.last else { return }
+            let replica = partition.replica
+            guard replica.takesProposals(in: term) else { throw .outcomeUnknown }
+            for payload in payloads.dropLast() { _ = try replica.propose(RaftPayload(payload)) }
+            _ = try await replica.proposeAndWait(RaftPayload(last))
+        }
+    }
+}
+
+extension CheckpointSections {
+    /// The ``ClusterRestore/epoch`` of the last restore that the partition has completed.
+    var restoreEpoch: Int32? {
+        get { self[.restored].flatMap { $0.count == 4 ? $0.loadBigEndian(at: 0) : nil } }
+        set {
+            self[.restored] = newValue.map { epoch in
+                var writer = ByteWriter(capacity: 4)
+                writer.write(epoch)
+                return writer.finishContiguous()
+            }
+        }
+    }
+}

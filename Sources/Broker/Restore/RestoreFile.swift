@@ -1,0 +1,89 @@
+import Bytes
+import ClusterMetadata
+import ObjectStorage
+import Platform
+
+/// Why a restore cannot be prepared or carried out, and the remedy.
+package struct RestoreError: Error, CustomStringConvertible {
+    package let description: String
+
+    init(_ description: String) { self.description = description }
+}
+
+/// What `chronik-server restore` leaves in a data directory; it is removed once the restore is done.
+///
+///     version u8 = 1 | url text | point text | highest owner u32 | CRC-32C u32 of all before it
+struct RestoreFile: Sendable, Equatable {
+    static let name = "restore"
+    private static let version: UInt8 = 1
+    private static let maxBytes = 256 << 10
+
+    let url: String
+    let point: String
+    /// As the command saw it, so that of two restores that are prepared together only one succeeds.
+    let highestOwner: UInt32
+
+    static func path(in directory: String) -> String { directory + "/" + name }
+
+    func write(in directory: String, _ files: FileSystem) throws(FileError) {
+        var writer = ByteWriter(capacity: 256)
+        writer.write(Self.version)
+        writer.write(text: url)
+        writer.write(text: point)
+        writer.write(highestOwner)
+        let body = writer.finishContiguous()
+        var whole = ByteWriter(capacity: body.count + 4)
+        whole.write(body)
+        whole.write(body.withUnsafeBytes { CRC32C.checksum($0) })
+        try files.replaceAtomically(Self.path(in: directory), with: whole.finishContiguous())
+    }
+
+    /// `nil` for a directory that was not prepared.
+    static func read(in directory: String, _ files: FileSystem) throws -> RestoreFile? {
+        let path = path(in: directory)
+        guard files.exists(path) else { return nil }
+        let bytes = try files.readAll(path, limit: maxBytes)
+        guard let file = try? decode(bytes) else {
+            throw RestoreError(
+                "\(path) is damaged or of a later version; delete it if the cluster has its topics"
+                    + " already, or else run `chronik-server restore` for an empty directory"
+            )
+        }
+        return file
+    }
+
+    private static func decode(_ bytes: ByteSlice) throws(MalformedBytes) -> RestoreFile? {
+        var reader = ByteReader(bytes)
+        guard try reader.read(UInt8.self) == version else { return nil }
+        let file = RestoreFile(
+            url: try reader.readText(),
+            point: try reader.readText(),
+            highestOwner: try reader.read()
+        )
+        let checksum = bytes.prefix(bytes.count - reader.remaining)
+            .withUnsafeBytes { CRC32C.checksum($0) }
+        guard try reader.readUInt32() == checksum, reader.remaining == 0, file.highestOwner < .max
+        else { return nil }
+        return file
+    }
+
+    /// Refuses a start that could not carry the restore out, and would serve an empty cluster.
+    func check(_ settings: Node.Settings) throws(RestoreError) {
+        let prepared = "\(settings.broker.dataDirectory) is prepared for a restore from \(url)"
+        guard let configured = settings.objectStorage?.store.url else {
+            throw RestoreError("\(prepared); start the node with object.store.url = \(url)")
+        }
+        guard configured == url else {
+            throw RestoreError(
+                "\(prepared), but object.store.url is \(configured). A restored cluster reads its"
+                    + " records in place: set object.store.url = \(url)"
+            )
+        }
+        guard settings.broker.maxFeatureLevel >= .level2 else {
+            throw RestoreError(
+                "\(prepared), which needs feature level \(FeatureLevel.level2); unset"
+                    + " feature.level.max"
+            )
+        }
+    }
+}

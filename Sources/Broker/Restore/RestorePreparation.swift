@@ -1,0 +1,158 @@
+import LogStorage
+package import ObjectStorage
+package import Platform
+
+/// A recovery point that was read and verified, and what an operator should know before using it.
+package struct RestorePlan: Sendable {
+    package let point: RecoveryPoint
+    /// The newest under the prefix; its time tells whether a cluster still writes there.
+    package let newest: RecoveryPoint?
+    /// The keys of objects with records that the point names and the store lacks, sorted.
+    package let missingObjects: [String]
+    let highestOwner: UInt32
+}
+
+/// What `chronik-server restore` does; it only reads the store, and retries nothing.
+package enum RestorePreparation {
+    /// A point under the prefix, or why it cannot be read.
+    package struct Listed: Sendable {
+        package let id: RecoveryPointID
+        package let root: Result<RecoveryPoint, ObjectStoreError>
+    }
+
+    private static let maxOwners = 100_000
+
+    /// The points that have not expired, newest first.
+    package static func list(in source: any ObjectSource) async throws(ObjectStoreError) -> [Listed]
+    {
+        var listed: [Listed] = []
+        var kept: Set<RecoveryPointID>?
+        for id in try await RecoveryPoint.list(in: source).reversed()
+        where kept?.contains(id) ?? true {
+            do {
+                let point = try await RecoveryPoint.read(id, from: source)
+                kept = kept ?? Set(point.predecessors)
+                listed.append(Listed(id: id, root: .success(point)))
+            } catch {
+                // A running cluster has deleted it since the listing.
+                if error.reason == .notFound { continue }
+                guard error.reason == .damaged else { throw error }
+                listed.append(Listed(id: id, root: .failure(error)))
+            }
+        }
+        return listed
+    }
+
+    /// Reads and verifies a point, or else the newest; `progress` gets the parts done and their number.
+    package static func plan(
+        from source: any ObjectSource,
+        point wanted: String? = nil,
+        progress: (_ done: Int, _ total: Int) -> Void = { _, _ in }
+    ) async throws -> RestorePlan {
+        // First, so that a cluster that takes the prefix over meanwhile is not displaced unseen.
+        let owners = try await source.listAll(prefix: Bucket.ownersPrefix, limit: maxOwners)
+            .compactMap { UInt32($0.key.dropFirst(Bucket.ownersPrefix.count)) }
+        let listed = try await list(in: source)
+        let point = try choose(wanted, from: listed, at: source.url)
+        var named: Set<ObjectName> = []
+        var done = 0
+        let cluster = try await SavedCluster(reading: point, from: source) { part in
+            named.formUnion(part.usage.named.keys)
+            done += 1
+            progress(done, point.parts.count)
+        }
+        let highestOwner = owners.reduce(point.id.incarnation, max)
+        _ = try cluster.restore(as: highestOwner &+ 1)
+        guard highestOwner < .max else {
+            throw RestoreError("\(source.url)/\(Bucket.ownerKey(.max)) is no cluster's; delete it")
+        }
+        return RestorePlan(
+            point: point,
+            newest: try? listed.first?.root.get(),
+            missingObjects: try await missing(of: named, in: source),
+            highestOwner: highestOwner
+        )
+    }
+
+    /// Never falls back on an older point: that would lose records without being asked to.
+    private static func choose(
+        _ wanted: String?,
+        from listed: [Listed],
+        at url: String
+    ) throws(RestoreError) -> RecoveryPoint {
+        guard !listed.isEmpty else {
+            throw RestoreError("\(url) has no recovery point; check the bucket and the prefix")
+        }
+        guard let chosen = listed.first(where: { wanted == nil || "\($0.id)" == wanted }) else {
+            throw RestoreError(
+                "\(url) has no recovery point \(wanted ?? ""), or it has expired; see --list"
+            )
+        }
+        switch chosen.root {
+        case .success(let point): return point
+        case .failure(let error):
+            throw RestoreError("\(error); choose another with --list and --point")
+        }
+    }
+
+    /// One request per 1,000 objects; no record is downloaded.
+    private static func missing(
+        of named: Set<ObjectName>,
+        in source: any ObjectSource
+    ) async throws(ObjectStoreError) -> [String] {
+        var unseen = Set(named.map(\.key))
+        var token: String?
+        while !unseen.isEmpty {
+            let page = try await source.list(prefix: ObjectName.prefix, after: token)
+            for entry in page.entries { unseen.remove(entry.key) }
+            guard let next = page.nextToken, next != token else { break }
+            token = next
+        }
+        return unseen.sorted()
+    }
+
+    // MARK: The directory
+
+    /// Refuses a directory that holds anything of a node; one that is only prepared may be so again.
+    package static func checkEmpty(_ path: String, _ files: FileSystem) throws {
+        try DataDirectory.expectNoneOfKafkas(path, files)
+        let isUsed =
+            try files.exists(path + "/" + DirectoryLayout.propertiesName)
+            || ["wal", "topics"].contains {
+                try DataDirectory.holdsAnything(path + "/" + $0, files)
+            }
+        guard isUsed else { return }
+        throw RestoreError(
+            "\(path) holds the data of a node, and a restore needs an empty directory; move it away,"
+                + " or choose another with --data-dir"
+        )
+    }
+
+    /// Makes the node that starts in the directory restore the plan's point; blocks.
+    package static func prepare(
+        _ path: String,
+        for plan: RestorePlan,
+        from url: String,
+        files: FileSystem
+    ) throws {
+        try checkEmpty(path, files)
+        let lock = try DataDirectory.lock(path, files)
+        defer { withExtendedLifetime(lock) {} }
+        try checkEmpty(path, files)
+        try files.syncName(of: path)
+        try RestoreFile(url: url, point: "\(plan.point.id)", highestOwner: plan.highestOwner)
+            .write(in: path, files)
+    }
+
+    /// Plans and prepares.
+    package static func prepare(
+        _ path: String,
+        from source: any ObjectSource,
+        point: String? = nil,
+        files: FileSystem
+    ) async throws -> RestorePlan {
+        let plan = try await plan(from: source, point: point)
+        try prepare(path, for: plan, from: source.url, files: files)
+        return plan
+    }
+}

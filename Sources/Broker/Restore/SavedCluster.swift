@@ -1,0 +1,138 @@
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+
+/// All that a recovery point holds beside records, and what a new cluster makes of it.
+struct SavedCluster: Sendable {
+    /// Between the highest saved leader epoch and a restored cluster's first, per incarnation.
+    ///
+    /// The old cluster went on after the point, and clients ignore leaders of epochs below those
+    /// that they have seen.
+    static let epochGap: Int64 = 100_000
+    /// The same for producer ids, which clients of the old cluster may still hold.
+    static let producerIDGap: Int64 = 1 << 30
+
+    private struct PartitionKey: Hashable {
+        let topicID: KafkaUUID
+        let index: Int32
+    }
+
+    let point: RecoveryPoint
+    let image: MetadataImage
+    private var manifests: [PartitionKey: PartitionManifest] = [:]
+    /// By partition of `__consumer_offsets`.
+    private var groups: [Int32: [RecoveryPart.Group]] = [:]
+
+    init(_ point: RecoveryPoint, image: MetadataImage) {
+        self.point = point
+        self.image = image
+    }
+
+    /// Downloads and checks the point's metadata and parts; `progress` gets each part.
+    init(
+        reading point: RecoveryPoint,
+        from source: any ObjectSource,
+        on worker: Worker? = nil,
+        progress: (RecoveryPart) -> Void = { _ in }
+    ) async throws(ObjectStoreError) {
+        self.init(point, image: try await point.readMetadata(from: source))
+        for reference in point.parts {
+            let part = try await reference.read(from: source, on: worker)
+            add(part)
+            progress(part)
+        }
+    }
+
+    mutating func add(_ part: RecoveryPart) {
+        for partition in part.partitions {
+            manifests[PartitionKey(topicID: partition.topicID, index: partition.index)] =
+                partition.manifest
+        }
+        for group in part.groups { groups[group.partition, default: []].append(group) }
+    }
+
+    // MARK: Metadata
+
+    /// How the cluster that claims `incarnation` begins.
+    func restore(as incarnation: UInt32) throws(RestoreError) -> ClusterRestore {
+        // Clusters in between may have been restored from this point too, and left none of their own.
+        let steps = max(1, Int64(incarnation) - Int64(point.id.incarnation))
+        let epoch = Int64(max(0, point.highestEpoch)) + steps * Self.epochGap
+        guard epoch < Int32.max - 1_000_000, image.nextProducerID < 1 << 62 else {
+            throw RestoreError(
+                "recovery point \(point.id) leaves no leader epochs or producer ids for a new cluster"
+            )
+        }
+        var firstProducerID = image.nextProducerID + steps * Self.producerIDGap
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .producerIDsReused { firstProducerID = 0 }
+        #endif
+        return ClusterRestore(
+            point: "\(point.id)",
+            epoch: Int32(epoch),
+            firstProducerID: firstProducerID
+        )
+    }
+
+    /// The topics for a cluster of `nodes`, sorted by name.
+    ///
+    /// A topic that had a replica on every node of a smaller cluster gets `defaultFactor` replicas.
+    func topics(nodes: Int, defaultFactor: Int) -> [MetadataCommand.TopicCreation] {
+        image.sortedTopics.map { topic in
+            let saved = topic.partitions.map(\.assignment.target.count).max() ?? 1
+            let wanted = saved >= point.nodeCount ? max(saved, defaultFactor) : saved
+            return MetadataCommand.TopicCreation(
+                id: topic.id,
+                name: topic.name,
+                partitions: Int32(topic.partitions.count),
+                replicationFactor: Int16(clamping: max(1, min(wanted, nodes))),
+                configs: topic.configs.sorted { $0.key < $1.key }.map { .init($0.key, $0.value) }
+            )
+        }
+    }
+
+    // MARK: Partitions
+
+    /// `nil` for a partition that was created during the cut, and so is empty.
+    func manifest(ofTopic id: KafkaUUID, index: Int32) -> PartitionManifest? {
+        manifests[PartitionKey(topicID: id, index: index)]
+    }
+
+    /// The committed offsets of a partition of `__consumer_offsets`, each within its restored log.
+    func offsetRecords(of partition: Int32, now: Int64) -> [CoordinatorRecord] {
+        (groups[partition] ?? []).flatMap { group in
+            group.offsets.compactMap { record(of: $0, group: group.id, now: now) }
+        }
+    }
+
+    private func record(
+        of saved: RecoveryPart.SavedOffset,
+        group: String,
+        now: Int64
+    ) -> CoordinatorRecord? {
+        guard let topic = image.topic(saved.topic),
+            topic.id == saved.topicID || saved.topicID == .zero,
+            topic.partitions.indices.contains(Int(saved.partition))
+        else { return nil }
+        let log = manifest(ofTopic: topic.id, index: saved.partition)?.offsets ?? .zero ..< .zero
+        // A negative offset says that there is none.
+        let offset =
+            saved.offset < 0
+            ? saved.offset
+            : min(max(saved.offset, log.lowerBound.rawValue), log.upperBound.rawValue)
+        if offset != saved.offset { CoverageMark.restoredOffsetClamped.hit() }
+        return .restoredOffset(
+            offset,
+            leaderEpoch: offset == saved.offset ? saved.leaderEpoch : -1,
+            metadata: saved.metadata,
+            of: group,
+            in: TopicPartition(topic: saved.topic, partition: saved.partition),
+            topicID: topic.id,
+            now: now
+        )
+    }
+}
