@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import ObjectStorage
 import Platform
 import Synchronization
 
@@ -183,7 +184,11 @@ struct FetchReader {
         await readOnce()
         if !isEnough && !lacksMemory {
             dropRecords()
+            // A download goes on into the cache if the fetch ends first.
+            let downloads = results.compactMap(\.outcome.download)
+            let tokens = downloads.map { $0.notify { signal.fire() } }
             await client.wait(for: signal, atMost: nanoseconds)
+            for (download, token) in zip(downloads, tokens) { download.forget(token) }
         }
         await unregister(signal)
     }

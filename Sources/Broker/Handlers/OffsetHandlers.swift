@@ -1,11 +1,24 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// ListOffsets: earliest, latest, by timestamp, and of the largest timestamp.
 struct ListOffsetsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...11
     let broker: BrokerServices
+
+    /// How long searches wait for the object store, unless the request says; Kafka's default.
+    private static let defaultTimeoutMilliseconds: Int32 = 30_000
+    /// Searches overlap on a node with an object store, where each may take several round trips.
+    private static let concurrentSearches = 64
+
+    /// An entry of the request, and its place in the response.
+    private struct Lookup {
+        let topic: MetadataImage.Topic?
+        let asked: ListOffsetsRequest.ListOffsetsPartition
+        let place: (topic: Int, partition: Int)
+    }
 
     func handle(
         _ request: ListOffsetsRequest,
@@ -20,6 +33,7 @@ struct ListOffsetsHandler: RequestHandler {
                 mentions[id, default: 0] += 1
             }
         }
+        var lookups: [Lookup] = []
         for topic in request.topics {
             var answer = ListOffsetsResponse.ListOffsetsTopicResponse()
             answer.name = topic.name
@@ -28,32 +42,71 @@ struct ListOffsetsHandler: RequestHandler {
                 let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
                 // A repeated partition gets one error, so that no request repeats a search.
                 guard let count = mentions.removeValue(forKey: id) else { continue }
-                let found =
-                    count > 1
-                    ? OffsetLookup(error: .invalidRequest)
-                    : await look(up: partition, in: known, of: request, version: context.apiVersion)
                 var entry = ListOffsetsResponse.ListOffsetsPartitionResponse()
                 entry.partitionIndex = partition.partitionIndex
-                entry.errorCode = found.error.rawValue
-                entry.offset = found.offset
-                entry.timestamp = found.timestamp
-                entry.leaderEpoch = found.leaderEpoch
-                // Version 0 asks for a list, of which there is never more than one.
-                if context.apiVersion == 0, entry.offset >= 0 {
-                    entry.oldStyleOffsets = [entry.offset]
+                if count > 1 {
+                    entry.take(OffsetLookup(error: .invalidRequest), version: context.apiVersion)
+                } else {
+                    let place = (response.topics.count, answer.partitions.count)
+                    lookups.append(Lookup(topic: known, asked: partition, place: place))
                 }
                 answer.partitions.append(entry)
             }
             response.topics.append(answer)
         }
+        await perform(lookups, of: request, context, into: &response)
         return response
+    }
+
+    private func perform(
+        _ lookups: [Lookup],
+        of request: ListOffsetsRequest,
+        _ context: RequestContext,
+        into response: inout ListOffsetsResponse
+    ) async {
+        let version = context.apiVersion
+        let timeout = request.timeoutMs > 0 ? request.timeoutMs : Self.defaultTimeoutMilliseconds
+        let deadline =
+            context.client.loop.clock.monotonicNanoseconds + .milliseconds(Int64(timeout))
+        @Sendable func result(of lookup: Lookup) async -> (Lookup, OffsetLookup) {
+            let found = await look(
+                up: lookup.asked,
+                in: lookup.topic,
+                of: request,
+                version: version,
+                until: deadline
+            )
+            return (lookup, found)
+        }
+        func take(_ result: (lookup: Lookup, found: OffsetLookup)) {
+            let (topic, partition) = result.lookup.place
+            response.topics[topic].partitions[partition].take(result.found, version: version)
+        }
+        let hasStore = broker.shards[0].environment.objectStorage != nil
+        await withTaskGroup(of: (Lookup, OffsetLookup).self) { group in
+            var started = 0
+            for lookup in lookups {
+                guard hasStore,
+                    OffsetQuery(timestamp: lookup.asked.timestamp, version: version)?.isSearch
+                        == true
+                else {
+                    take(await result(of: lookup))
+                    continue
+                }
+                started += 1
+                if started > Self.concurrentSearches, let done = await group.next() { take(done) }
+                group.addTask { await result(of: lookup) }
+            }
+            for await done in group { take(done) }
+        }
     }
 
     private func look(
         up asked: ListOffsetsRequest.ListOffsetsPartition,
         in topic: MetadataImage.Topic?,
         of request: ListOffsetsRequest,
-        version: Int16
+        version: Int16,
+        until deadline: Int64
     ) async -> OffsetLookup {
         // Kafka's error for an isolation level that it does not know.
         guard (0...1).contains(request.isolationLevel) else {
@@ -70,8 +123,20 @@ struct ListOffsetsHandler: RequestHandler {
             group: partition.groupID,
             query,
             clientEpoch: asked.currentLeaderEpoch,
-            isReadCommitted: request.isolationLevel == 1 && request.replicaId == -1
+            isReadCommitted: request.isolationLevel == 1 && request.replicaId == -1,
+            until: deadline
         )
+    }
+}
+
+extension ListOffsetsResponse.ListOffsetsPartitionResponse {
+    fileprivate mutating func take(_ found: OffsetLookup, version: Int16) {
+        errorCode = found.error.rawValue
+        offset = found.offset
+        timestamp = found.timestamp
+        leaderEpoch = found.leaderEpoch
+        // Version 0 asks for a list, of which there is never more than one.
+        if version == 0, offset >= 0 { oldStyleOffsets = [offset] }
     }
 }
 

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import LogStorage
+import ObjectStorage
 import Platform
 import Raft
 import RaftRuntime
@@ -39,6 +40,8 @@ struct ReadOutcome: Sendable {
     var preferredReplica: Int32?
     /// Why nothing was read although there are records.
     var omission: Omission?
+    /// The download that the records wait for.
+    var download: DownloadCompletion?
 
     enum Omission {
         /// How much to read depends on the partitions before it, which are on other loops.
@@ -185,6 +188,12 @@ extension PartitionShard {
             || item.offset > outcome.highWatermark
         {
             outcome.error = partition.outOfRange
+        } else if item.offset < end, partition.log.isOnlyRemote(Offset(item.offset)) {
+            guard case .inOrder(let space) = mode else {
+                outcome.omission = .deferred
+                return outcome
+            }
+            await readRemote(partition, item, within: space, charge, into: &outcome)
         } else if item.offset < end,
             let cold = readFromMemory(partition, item, mode, charge, into: &outcome)
         {
@@ -203,7 +212,9 @@ extension PartitionShard {
                 (outcome.records, outcome.isFinal) = (read.records, true)
                 outcome.aborted = aborted?.overlapping(Offset(item.offset)..<read.end) ?? []
                 if !outcome.aborted.isEmpty { CoverageMark.abortedReadFromSegment.hit() }
-            case .failure(let error) where partition.log.isOfReplacedSegment(error):
+            case .failure(let error)
+            where partition.log.isOfReplacedSegment(error)
+                || partition.log.isOnlyRemote(Offset(item.offset)):
                 charge?.add(bytes: -expected)
                 return await read(item, mode, charge)
             case .failure(let error):

@@ -5,6 +5,7 @@ import Platform
 struct NodeObjectStorage: Sendable {
     let settings: ObjectStorageSettings
     let bucket: Bucket
+    let reader: RemoteReader
     /// Reads batches and lays out objects for the uploaders.
     let uploadWorker: Worker
     /// Objects that one loop may be writing at once: together about an eighth of `memory.bytes`.
@@ -23,6 +24,14 @@ struct NodeObjectStorage: Sendable {
             settings.store,
             loop: platform.loops[0],
             generator: platform.makeGenerator(),
+            metrics: metrics
+        )
+        reader = RemoteReader(
+            bucket.reader,
+            cacheBytes: settings.cacheBytes ?? node.broker.memoryBytes / 8,
+            blockBytes: settings.blockBytes,
+            loop: platform.loops[0],
+            worker: platform.makeWorker(name: "remote-reads"),
             metrics: metrics
         )
     }

@@ -1,0 +1,115 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+
+extension PartitionLog {
+    /// Whether the record at an offset is in the log, but not on this node's disk.
+    func isOnlyRemote(_ offset: Offset) -> Bool {
+        remote.isTiered && offset >= logStartOffset && offset < localStartOffset
+    }
+}
+
+extension PartitionShard {
+    /// Reads what the cache has of records that are only in the bucket; it never waits for the store.
+    func readRemote(
+        _ partition: Partition,
+        _ item: ReadItem,
+        within space: ResponseSpace,
+        _ charge: RecordsCharge?,
+        into outcome: inout ReadOutcome
+    ) async {
+        guard !space.isUsedUp else { return }
+        guard charge?.pool.isFull != true else {
+            outcome.omission = .noMemory
+            return
+        }
+        let (log, offset) = (partition.log, Offset(item.offset))
+        let end = item.isReadCommitted ? log.lastStableOffset : log.logEndOffset
+        let fetch = RemoteFetch(
+            log.remote.extents(from: offset),
+            offsets: offset..<min(end, log.localStartOffset),
+            epochs: log.epochs,
+            maxBytes: min(item.maxBytes, space.bytes, charge?.pool.share ?? .max),
+            minOneBatch: space.mustReturnOne,
+            stream: item.groupID
+        )
+        do {
+            switch try remoteReader(for: log, from: offset).read(fetch) {
+            case .records(let records, let next):
+                CoverageMark.remoteRead.hit()
+                (outcome.records, outcome.isFinal) = (records, true)
+                if item.isReadCommitted {
+                    outcome.aborted = log.abortedInBucket.overlapping(offset..<next)
+                }
+                charge?.add(bytes: records.residentBytes)
+            case .pending(let download):
+                CoverageMark.remoteReadDeferred.hit()
+                outcome.download = download
+            case .failed(let error): outcome.error = await cannotReadRemote(partition, error)
+            }
+        } catch {
+            outcome.error = await cannotReadRemote(partition, error)
+        }
+    }
+
+    /// A search among the records that are only in the bucket, from one of them on, and where they end.
+    func remoteLookup(
+        in log: PartitionLog,
+        from offset: Offset,
+        until deadline: Int64
+    ) throws(ObjectStoreError) -> (lookup: RemoteTimeLookup, end: Offset) {
+        let reader = try remoteReader(for: log, from: offset)
+        let offsets = offset..<min(log.localStartOffset, log.remote.end)
+        let extents = log.remote.extents(from: offset).compactMap { $0.clamped(to: offsets) }
+        return (RemoteTimeLookup(in: extents, with: reader, until: deadline), offsets.upperBound)
+    }
+
+    /// The node's reader, for an offset that is only in the bucket.
+    private func remoteReader(
+        for log: PartitionLog,
+        from offset: Offset
+    ) throws(ObjectStoreError) -> RemoteReader {
+        guard let storage = environment.objectStorage else {
+            throw ObjectStoreError(
+                .refused,
+                at: "object.store.url",
+                "not set on this node; set it to the bucket that the partition was tiered to"
+            )
+        }
+        guard log.remote.extents(from: offset).first?.offsets.contains(offset) == true else {
+            throw ObjectStoreError(
+                .notFound,
+                at: storage.bucket.reader.url,
+                "offset \(offset) is neither on this node's disk nor in an object that it knows of"
+            )
+        }
+        return storage.reader
+    }
+
+    /// Reports a failed read of the bucket, and returns the client's error, which is retriable.
+    ///
+    /// A replica that lags may name an object that was rightly collected, so only a confirmed leader
+    /// reports a missing one.
+    func cannotReadRemote(_ partition: Partition, _ error: ObjectStoreError) async -> ErrorCode {
+        CoverageMark.remoteReadFailed.hit()
+        if error.reason == .notFound {
+            guard partition.leaderEpoch != nil, await partition.confirmsLead() else {
+                return .notLeaderOrFollower
+            }
+        }
+        guard partitions[partition.id] === partition else { return .notLeaderOrFollower }
+        environment.objectStorage?.reader.report(error)
+        readLimiter.limited { suppressed in
+            environment.log.error(
+                "a partition's records cannot be read from the object store",
+                [
+                    "partition": "\(partition.id)", "object": error.location,
+                    "error": error.detail, "suppressed": "\(suppressed)",
+                ]
+            )
+        }
+        return partition.leaderEpoch == nil ? .notLeaderOrFollower : .kafkaStorageError
+    }
+}
