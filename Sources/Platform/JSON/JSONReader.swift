@@ -1,17 +1,7 @@
-import Platform
-
-/// Why a line is no event.
-package struct MalformedHistory: Error, CustomStringConvertible {
-    package let line: Int
-    package let reason: String
-
-    package var description: String { "line \(line): \(reason)" }
-}
-
 /// Parses one JSON text into a ``JSONValue``; numbers that are not whole are rounded down.
-struct JSONReader {
-    struct Failure: Error {
-        let reason: String
+package struct JSONReader {
+    package struct Failure: Error {
+        package let reason: String
     }
 
     private static let maxDepth = 64
@@ -21,7 +11,7 @@ struct JSONReader {
 
     private init(_ text: Substring) { bytes = Array(text.utf8) }
 
-    static func parse(_ text: Substring) throws(Failure) -> JSONValue {
+    package static func parse(_ text: Substring) throws(Failure) -> JSONValue {
         var reader = JSONReader(text)
         let value = try reader.value(depth: 0)
         reader.skipSpace()
