@@ -305,8 +305,8 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
             "fuzz-segments",
             path: "Segments",
             [
-                "Bytes", "Platform", "Compression", "KafkaProtocol", "LogStorage", "Simulator",
-                "FuzzDriver",
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "LogStorage",
+                "ClusterMetadata", "ObjectStorage", "Simulator", "FuzzDriver",
             ]
         ),
     ]
