@@ -1,5 +1,6 @@
 package import Bytes
 package import KafkaProtocol
+package import LogStorage
 package import Platform
 
 /// The names and formats of a data directory that tools for a stopped node need.
@@ -26,11 +27,13 @@ package enum DirectoryLayout {
         TopicPartition(directory: name)
     }
 
-    /// The new start of the log, if the Raft entry is a DeleteRecords.
-    package static func logStart(setBy payload: ByteSlice) -> Offset? {
-        guard case .deleteRecords(let before)? = PartitionCommand(decoding: payload) else {
-            return nil
+    /// What a Raft entry that is no batch does to a log's start or its remote records.
+    package static func change(madeBy payload: ByteSlice) -> LogChange? {
+        switch PartitionCommand(decoding: payload) {
+        case .deleteRecords(let before): .deleteRecords(before: Offset(before))
+        case .uploaded(let command): .uploaded(command)
+        case .endTiering(let logStart): .endTiering(logStart: Offset(logStart))
+        default: nil
         }
-        return Offset(before)
     }
 }

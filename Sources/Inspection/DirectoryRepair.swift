@@ -110,7 +110,7 @@ package final class DirectoryRepair {
     ) throws {
         let (survey, wal) = (partition.survey, inspection.wal)
         let rebuild = try PartitionRebuild(survey, staging: staging, now: now)
-        for state in survey.segments {
+        for state in survey.segments where !survey.isRepairedFromBucket(state) {
             if !state.damage.isEmpty {
                 try rebuild.rewrite(state.segment) { append in
                     try partition.forEachBatch(in: state.segment, wal, append)
@@ -120,8 +120,14 @@ package final class DirectoryRepair {
             }
         }
         for entry in partition.unflushed {
-            if case .deleteRecords(let offset) = entry.content {
-                rebuild.moveStart(to: offset)
+            if case .change(let change) = entry.content {
+                let term = LeaderEpoch(Int32(truncatingIfNeeded: entry.term))
+                rebuild.apply(
+                    change,
+                    raftIndex: entry.index,
+                    term: term,
+                    logEnd: partition.endOffset
+                )
             } else {
                 try rebuild.append(try wal.batch(of: entry))
             }

@@ -50,7 +50,7 @@ struct PartitionInspection {
             ? PartitionSurvey(ignoringFilesOf: directory) : Self.survey(directory, before: log)
         endOffset = survey.logEndOffset
         isEndKnown = walKnowsEnd
-        for state in survey.segments {
+        for state in survey.segments where !survey.isRepairedFromBucket(state) {
             for range in state.damage { addLosses(in: range.offsets, of: state.segment) }
         }
         followWAL()
@@ -117,7 +117,7 @@ struct PartitionInspection {
         for entry in log.entries where entry.index > applied {
             switch entry.content {
             case .other: continue
-            case .deleteRecords: unflushed.append(entry)
+            case .change: unflushed.append(entry)
             case .batch(let offsets):
                 accounted = max(accounted, entry.index)
                 if offsets.lowerBound != endOffset { fitsWAL = false }

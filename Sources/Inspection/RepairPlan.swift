@@ -28,6 +28,7 @@ package struct RepairPlan {
         partitions = inspection.partitions.filter { replacesWAL || $0.isDamaged }
         for partition in partitions {
             add(partition)
+            if inspection.metadata.image.bucketClaim != nil { addRemoteWarning(partition) }
             addWarnings(partition, topic: inspection.metadata.image.topic(partition.topicID))
         }
         if !inspection.metadata.isComplete { addMetadata(inspection) }
@@ -54,7 +55,9 @@ package struct RepairPlan {
         if partition.identity != .intact { actions.append("write partition.metadata") }
         for state in survey.segments {
             let name = state.segment.files.logPath.split(separator: "/").last ?? ""
-            if !state.damage.isEmpty {
+            if survey.isRepairedFromBucket(state) {
+                actions.append("leave \(name), which the node repairs from the object store")
+            } else if !state.damage.isEmpty {
                 actions.append("rewrite \(name) from what is readable")
             } else if survey.needsNewIndexes(state) {
                 actions.append("rebuild the indexes of \(name)")
@@ -98,6 +101,24 @@ package struct RepairPlan {
             warnings.append(
                 "\(id) is compacted: where a lost record was the last of its key, an older value may"
                     + " be the last now, and a deleted key may return"
+            )
+        }
+    }
+
+    /// Whether the topic was tiered is not known here: a node's setting may be its default.
+    private mutating func addRemoteWarning(_ partition: PartitionInspection) {
+        let (id, survey) = (partition.id, partition.survey)
+        guard InternalTopic(rawValue: id.topic) == nil else { return }
+        if survey.checkpointState != .intact, partition.isDamaged {
+            warnings.append(
+                "\(id): the checkpoint listed its records in the object store. If the topic is"
+                    + " tiered, those that are no longer local are lost and their objects are"
+                    + " deleted; `chronik-server restore` brings them back from a recovery point"
+            )
+        } else if survey.remote.isTiered, !partition.isEndKnown {
+            warnings.append(
+                "\(id): its last uploads may be forgotten. Objects that they replaced may be"
+                    + " deleted already; reads of those offsets fail once they are no longer local"
             )
         }
     }

@@ -97,6 +97,15 @@ package struct Report {
         return (partitions.count, partitions.reduce(0) { $0 + $1.survey.segments.count })
     }
 
+    /// The partitions whose checkpoints list records in the object store.
+    private var tiered: [(id: TopicPartition, remote: RemoteLog, offsets: Range<Offset>)] {
+        (inspection?.partitions ?? []).compactMap { partition in
+            let remote = partition.survey.remote
+            guard let start = remote.start, start < remote.end else { return nil }
+            return (partition.id, remote, start..<remote.end)
+        }
+    }
+
     // MARK: Text
 
     package var text: String {
@@ -107,6 +116,12 @@ package struct Report {
                 "\(path): node \(inspection.nodeID), \(role); checked the write-ahead log,"
                     + " \(checked.partitions) partitions and \(checked.segments) segments"
             )
+            for (id, remote, offsets) in tiered {
+                lines.append(
+                    "remote: \(id): \(Self.text(of: offsets)), \(remote.byteCount) bytes in"
+                        + " \(remote.extents.count) extents; the object store was not checked"
+                )
+            }
             for finding in inspection.findings {
                 let offsets = finding.offsets.map { " (\(Self.text(of: $0)))" } ?? ""
                 lines.append(
@@ -150,12 +165,20 @@ package struct Report {
                 own + Self.members(finding.partition, offsets?.lowerBound, offsets?.upperBound)
             )
         }
+        let remote = tiered.map { id, remote, offsets -> JSONValue in
+            let sizes: [(name: String, value: JSONValue)] = [
+                ("bytes", .optional(remote.byteCount)),
+                ("extents", .optional(remote.extents.count)),
+            ]
+            return .object(Self.members(id, offsets.lowerBound, offsets.upperBound) + sizes)
+        }
         let members: [(name: String, value: JSONValue)] = [
             ("status", .string(status.rawValue)), ("message", .string(conclusion)),
             ("directory", .string(path)), ("node_id", .optional(inspection?.nodeID)),
             ("cluster_member", inspection.map { .bool($0.isClusterMember) } ?? .null),
             ("partitions", .optional(checked.partitions)),
             ("segments", .optional(checked.segments)), ("findings", .array(findings)),
+            ("remote", .array(remote)),
             ("plan", .array((plan?.steps ?? []).map(JSONValue.string))),
             ("lost", .array((plan?.losses ?? []).map(Self.json(of:)))),
             ("warnings", .array((plan?.warnings ?? []).map(JSONValue.string))),

@@ -1,6 +1,7 @@
 import Broker
 import Bytes
 import KafkaProtocol
+import LogStorage
 import Platform
 import Raft
 import RaftRuntime
@@ -11,7 +12,7 @@ struct GroupLog {
     struct Entry {
         enum Content {
             case batch(Range<Offset>)
-            case deleteRecords(before: Offset)
+            case change(LogChange)
             /// Changes no record: an empty entry, a membership, or a command that is proposed again.
             case other
         }
@@ -156,9 +157,7 @@ final class WALContents {
     }
 
     private static func content(of payload: ByteSlice) -> GroupLog.Entry.Content {
-        if let start = DirectoryLayout.logStart(setBy: payload) {
-            return .deleteRecords(before: start)
-        }
+        if let change = DirectoryLayout.change(madeBy: payload) { return .change(change) }
         guard !payload.isEmpty, payload[0] == 0, let batch = try? RecordBatch.framed(payload),
             batch.baseOffset < batch.nextOffset
         else { return .other }

@@ -34,4 +34,20 @@ extension Checkpoint {
         logStartOffset = min(max(log.logStartOffset, logStartOffset), logEndOffset)
         epochs.truncate(before: logStartOffset)
     }
+
+    /// The log's last checkpoint, without the segments that the receiver can read in the bucket.
+    init(forSnapshotOf log: PartitionLog) {
+        guard log.remote.isTiered, !log.staysWhole, !log.checkpoint.segments.isEmpty else {
+            self = log.checkpoint
+            return
+        }
+        // It has the current remote log, which may cover many more segments than the stored one.
+        self.init(afterRemovalsOf: log)
+        let uploaded = segments.firstPlace { $0.nextOffset > log.remote.end }
+        if uploaded > 0 { CoverageMark.snapshotSkipsRemote.hit() }
+        segments.removeFirst(uploaded)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .snapshotOmitsRemote { remote = RemoteLog() }
+        #endif
+    }
 }

@@ -1,4 +1,4 @@
-import KafkaProtocol
+package import KafkaProtocol
 
 /// Narrows searches by time with what a log knows without reading a file.
 struct LogTimestamps {
@@ -51,5 +51,24 @@ struct LogTimestamps {
             best = .init(offset: batch.lastOffset, timestamp: batch.maxTimestamp)
         }
         return best
+    }
+}
+
+extension PartitionLog {
+    /// A search for the first record with at least that timestamp, at `offset` or later.
+    package func lookUp(timestamp: Int64, from offset: Offset = .zero) -> TimeLookup {
+        timestamps.lookUp(timestamp, from: offset)
+    }
+
+    /// A search for the largest timestamp that leaves deleted records out.
+    package func lookUpLargestTimestamp() -> LargestTimestampLookup { timestamps.lookUpLargest() }
+
+    /// The largest timestamp that a header states, and the last offset of its batch.
+    ///
+    /// The record itself may lie below the log's start.
+    package var maxTimestamp: TimeLookup.Found? { timestamps.largestStated }
+
+    private var timestamps: LogTimestamps {
+        LogTimestamps(segments: segments, tail: tail, epochs: epochs, logStart: logStartOffset)
     }
 }

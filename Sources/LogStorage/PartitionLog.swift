@@ -196,6 +196,16 @@ package final class PartitionLog: @unchecked Sendable {
         needsCheckpoint = true
     }
 
+    /// Takes another replica's committed remote log, if that is of a later entry.
+    package func adopt(_ other: RemoteLog) {
+        guard lifecycle == .open, let start = other.start, other.raftIndex > remote.raftIndex else {
+            return
+        }
+        remote = other
+        deleteRecords(before: min(start, logEndOffset))
+        remoteChanged()
+    }
+
     private func remoteChanged() {
         deleteRecords(before: remote.start ?? .zero)
         needsCheckpoint = true
@@ -282,23 +292,6 @@ package final class PartitionLog: @unchecked Sendable {
     /// The offset after a read of `byteCount` bytes from memory.
     package func endOfRead(from offset: Offset, byteCount: Int) -> Offset {
         tail.endOfRead(from: offset, byteCount: byteCount)
-    }
-
-    /// A search for the first record with at least that timestamp, at `offset` or later.
-    package func lookUp(timestamp: Int64, from offset: Offset = .zero) -> TimeLookup {
-        timestamps.lookUp(timestamp, from: offset)
-    }
-
-    /// A search for the largest timestamp that leaves deleted records out.
-    package func lookUpLargestTimestamp() -> LargestTimestampLookup { timestamps.lookUpLargest() }
-
-    /// The largest timestamp that a header states, and the last offset of its batch.
-    ///
-    /// The record itself may lie below the log's start.
-    package var maxTimestamp: TimeLookup.Found? { timestamps.largestStated }
-
-    private var timestamps: LogTimestamps {
-        LogTimestamps(segments: segments, tail: tail, epochs: epochs, logStart: logStartOffset)
     }
 
     /// Bytes in segments and not yet in them.
@@ -499,7 +492,7 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// What segments and checkpoint hold now, which stays readable whatever the log does next.
     package func snapshot(format: LogFormat = .level2) -> LogSnapshot {
-        LogSnapshot(checkpoint, format: format)
+        LogSnapshot(Checkpoint(forSnapshotOf: self), format: format)
     }
 
     /// What of the log may stay when a snapshot takes its place.

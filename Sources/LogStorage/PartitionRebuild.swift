@@ -103,6 +103,21 @@ package final class PartitionRebuild {
         checkpoint.epochs.truncate(before: start)
     }
 
+    /// `logEnd` is the offset after the last record that is known to have existed.
+    package func apply(_ change: LogChange, raftIndex: UInt64, term: LeaderEpoch, logEnd: Offset) {
+        switch change {
+        case .deleteRecords(let offset):
+            checkpoint.remote.deleteRecords(before: min(offset, logEnd), raftIndex: raftIndex)
+            moveStart(to: offset)
+        case .uploaded(let upload):
+            checkpoint.remote.apply(upload, raftIndex: raftIndex, term: term, logEnd: logEnd)
+            moveStart(to: checkpoint.remote.start ?? .zero)
+        case .endTiering(let logStart):
+            checkpoint.remote.endTiering(raftIndex: raftIndex)
+            moveStart(to: logStart)
+        }
+    }
+
     /// Writes the checkpoint, as of a Raft entry, and `partition.metadata` unless that is right.
     package func finish(topicID: String, raftIndex: UInt64, raftTerm: LeaderEpoch) throws {
         try tail.seal()
@@ -117,6 +132,7 @@ package final class PartitionRebuild {
             beyond: stored.transactions.aborted
         )
         (checkpoint.raftIndex, checkpoint.raftTerm) = (raftIndex, raftTerm)
+        checkpoint.remote.rewind(to: raftIndex)
         try checkpoint.write(to: staged, format: .initial)
         if try survey.directory.storedTopicID() != topicID {
             try ClaimedDirectory(staged, topicID: topicID).make()

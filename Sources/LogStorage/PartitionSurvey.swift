@@ -74,6 +74,18 @@ package struct PartitionSurvey {
     /// 0 unless the checkpoint is intact.
     package var raftIndex: UInt64 { checkpoint.raftIndex }
 
+    /// Empty unless the checkpoint is intact.
+    package var remote: RemoteLog { checkpoint.remote }
+
+    /// Whether the segment is damaged only where the bucket has its records, which the node fetches.
+    package func isRepairedFromBucket(_ state: SegmentState) -> Bool {
+        let compaction = CompactionState(checkpoint.sections)
+        return !state.damage.isEmpty
+            && state.damage.allSatisfy {
+                !$0.offsets.isEmpty && remote.hasOriginals(of: $0.offsets, compaction)
+            }
+    }
+
     /// Whether this has the offsets of the other's checkpoint in later rewrites, and more are intact.
     package func supersedes(_ other: PartitionSurvey) -> Bool {
         logStartOffset <= other.logStartOffset && logEndOffset >= other.logEndOffset

@@ -57,7 +57,7 @@ import Testing
         ("compression.lz4.level", "0"), ("compression.zstd.level", "23"),
         ("cleanup.policy", "delete,"), ("cleanup.policy", "Delete"), (throttled, "0:1,*"),
         (throttled, "0"), (throttled, "0:-1"), (throttled, "0:1:2"),
-        ("remote.storage.enable", "TRUE"), ("unclean.leader.election.enable", " True"),
+        ("unclean.leader.election.enable", " True"),
         ("retention.ms", String(repeating: "x", count: 32_767)),
     ]
 
@@ -73,6 +73,7 @@ import Testing
     @Test(arguments: [
         ("compression.type", "lz4"), ("internal.segment.bytes", "1000"),
         ("cleanup.policy", "compact"), ("cleanup.policy", "delete,compact"),
+        ("remote.storage.enable", "true"),
     ])
     func `what the first release would ignore waits for the level`(
         name: String,

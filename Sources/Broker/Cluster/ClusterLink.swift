@@ -98,7 +98,7 @@ final class ClusterLink: NodeCalls {
                 return await admin?.serve(operation, call.wholePayload)
             case .cleanedOffsets:
                 return await CleanedOffsets.serve(call.wholePayload, from: shards)
-            case .replicaDamage, .readRange:
+            case .replicaDamage, .readRange, .remoteLog:
                 return await RangeService(shards: shards).serve(operation, call.wholePayload)
             case .verifyTransaction:
                 return await shards[0].environment.verifier?.serve(call.wholePayload)

@@ -33,6 +33,9 @@ enum NodeOperation: UInt8, Sendable {
     case verifyTransaction = 15
     /// Append transaction markers: ``MarkerRequest``s. Since feature level 2.
     case writeMarkers = 16
+    /// What the bucket has of a partition: a ``PartitionReference``, answered by a ``RemoteLog``.
+    /// Since feature level 2.
+    case remoteLog = 19
 }
 
 /// Asks other nodes of the cluster.

@@ -22,6 +22,12 @@ struct RetentionCheck {
         let now = clock.wallMilliseconds
         for partition in partitions {
             partition.proposeRetention(now: now, expires: expires)
+            // A full disk may commit no command until retention has freed space.
+            if case let log = partition.log, log.remote.isTiered,
+                flusher.isDiskFull
+            {
+                log.deleteRecords(before: log.tieredStart(now: now, expires: expires))
+            }
             apply(to: partition, now: now, expires: expires, flusher)
         }
     }

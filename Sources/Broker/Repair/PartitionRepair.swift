@@ -139,11 +139,17 @@ actor PartitionRepair: LoopActor {
             "\($0.offsets.lowerBound)-\($0.offsets.upperBound - 1)"
         }
         if ranges.count > offsets.count { offsets.append("...") }
-        let remedy = Self.remedy(
-            isStandalone: shard.environment.transport == nil,
-            isAlone: partition.replica.isAlone,
-            mayRepair: shard.environment.mayRepair
-        )
+        let isInBucket = ranges.allSatisfy {
+            log.remote.hasOriginals(of: $0.offsets, partition.compactionState)
+        }
+        let remedy =
+            isInBucket
+            ? "none needed while the object store has these offsets"
+            : Self.remedy(
+                isStandalone: shard.environment.transport == nil,
+                isAlone: partition.replica.isAlone,
+                mayRepair: shard.environment.mayRepair
+            )
         shard.environment.log.error(
             "a segment is damaged; this replica cannot serve the offsets until they are repaired",
             [

@@ -13,9 +13,13 @@ struct RangeService: Sendable {
             guard let request = try? RangeRequest(decoding: payload) else { return nil }
             return await shard(of: request.partition).read(request)?.encoded()
         }
-        guard let partition = try? PartitionReference(decoding: payload),
-            let count = await shard(of: partition).damagedOffsets(of: partition)
-        else { return nil }
+        guard let partition = try? PartitionReference(decoding: payload) else { return nil }
+        if operation == .remoteLog {
+            return await shard(of: partition).encodedRemoteLog(of: partition)
+        }
+        guard let count = await shard(of: partition).damagedOffsets(of: partition) else {
+            return nil
+        }
         var writer = ByteWriter(capacity: 8)
         writer.write(count)
         return writer.finishContiguous()

@@ -30,6 +30,12 @@ struct RepairPeers: Sendable {
             .flatMap { try? RangeResponse(decoding: $0) }
     }
 
+    /// `nil` if the node does not send it.
+    func remoteLog(of partition: PartitionReference, on node: Int32) async -> RemoteLog? {
+        await call(node, .remoteLog, partition.encoded(), Self.statusTimeout)
+            .flatMap { try? RemoteLog(decoding: $0) }
+    }
+
     private func call(
         _ node: Int32,
         _ operation: NodeOperation,

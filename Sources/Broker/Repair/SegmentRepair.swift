@@ -1,11 +1,13 @@
 import Bytes
 import KafkaProtocol
 import LogStorage
+import ObjectStorage
 import Platform
 import Raft
 import RaftRuntime
 
-/// Rewrites one damaged segment from its own intact batches and those that other replicas send.
+/// Rewrites one damaged segment from its own intact batches and those that the bucket or other replicas
+/// have.
 ///
 /// Only the damaged ranges cross the network. What lies below the log's start needs no copy and
 /// becomes a gap. Nothing is replaced unless every other offset is accounted for.
@@ -242,6 +244,8 @@ actor SegmentRepair: LoopActor {
     ) async throws(Stop) -> RangeDownload.Piece {
         while log.logStartOffset < offsets.upperBound {
             let start = max(offsets.lowerBound, log.logStartOffset)
+            let fromBucket = await pieceFromBucket(of: start..<offsets.upperBound, within: bounds)
+            if case .success(let piece) = fromBucket { return piece }
             do {
                 return try await download.piece(of: start..<offsets.upperBound, within: bounds)
             } catch {
@@ -249,12 +253,35 @@ actor SegmentRepair: LoopActor {
                 case .cleanedDifferently(let marks): throw .cleanedDifferently(marks)
                 case .noGoodCopy: throw .noGoodCopy(start)
                 case .deleted(let logStart):
-                    guard !partition.isInternal else { throw .noGoodCopy(start) }
+                    guard !partition.isInternal, fromBucket == nil else { throw .noGoodCopy(start) }
                     try await deleteRecords(before: min(logStart, range.upperBound))
                 }
             }
         }
         return RangeDownload.Piece(nextOffset: offsets.upperBound)
+    }
+
+    /// `nil` unless the bucket has the first of `offsets`; the peers may have dropped it then.
+    private func pieceFromBucket(
+        of offsets: Range<Offset>,
+        within bounds: Range<Offset>
+    ) async -> Result<RangeDownload.Piece, Stop>? {
+        let first = offsets.lowerBound
+        guard log.remote.hasOriginals(of: first..<first + 1, partition.compactionState),
+            let extent = log.remote.extents(from: first).first, extent.offsets.contains(first)
+        else { return nil }
+        let reader = shard.environment.objectStorage?.reader
+        let block = try? await reader?.batches(of: extent, from: first, epochs: log.epochs)
+        let batches = (block ?? []).prefix { $0.baseOffset < offsets.upperBound }
+        let records = batches.filter { !$0.isGap }
+        guard let last = batches.last,
+            records.allSatisfy({
+                $0.baseOffset >= bounds.lowerBound && $0.nextOffset <= bounds.upperBound
+            })
+        else { return .failure(.noGoodCopy(first)) }
+        CoverageMark.damageLeftToBucket.hit()
+        let next = last.isGap ? min(last.nextOffset, offsets.upperBound) : last.nextOffset
+        return .success(RangeDownload.Piece(batches: records, nextOffset: next))
     }
 
     private func deleteRecords(before offset: Offset) async throws(Stop) {

@@ -10,6 +10,8 @@ struct NodeObjectStorage: Sendable {
     let uploadWorker: Worker
     /// Objects that one loop may be writing at once: together about an eighth of `memory.bytes`.
     let writesPerLoop: Int
+    /// Free space that ``DiskHeadroom`` keeps.
+    let headroomBytes: Int
     let uploadMetrics: UploadMetrics
 
     /// `nil` for a node without an object store.
@@ -19,6 +21,7 @@ struct NodeObjectStorage: Sendable {
         uploadWorker = platform.makeWorker(name: "uploads")
         let share = node.broker.memoryBytes / 8 / platform.loops.count
         writesPerLoop = min(4, max(1, share / settings.uploadBytes))
+        headroomBytes = node.broker.memoryBytes / 2
         uploadMetrics = UploadMetrics(in: metrics)
         bucket = Bucket(
             settings.store,

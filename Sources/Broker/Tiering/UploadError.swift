@@ -9,6 +9,7 @@ enum UploadError: Error, Equatable, CustomStringConvertible {
     case notUploading(TopicPartition)
     /// The feature level is 1, or the metadata has no claim to the prefix yet.
     case unclaimed
+    case diskAlmostFull
     case store(ObjectStoreError)
     case unreadable(TopicPartition, String)
     case tooManyExtents(TopicPartition)
@@ -22,6 +23,9 @@ enum UploadError: Error, Equatable, CustomStringConvertible {
         case .notUploading(let id): "\(id) does not upload on this node"
         case .unclaimed:
             "the cluster has not claimed its prefix in the object store; that needs feature level 2"
+        case .diskAlmostFull:
+            "uploads are behind and the disk is almost full, so tiered topics take no records;"
+                + " restore the object store, or free space"
         case .store(let error): "\(error)"
         case .unreadable(let id, let reason): "\(id) cannot be read for its upload: \(reason)"
         case .notClean(let id): "the leader of \(id) must compact its log before it uploads"

@@ -24,6 +24,8 @@ final class Uploader: @unchecked Sendable {
         case stopped
     }
 
+    let headroom: DiskHeadroom
+    private let refresh = RemoteLogRefresh()
     private weak var shard: PartitionShard?
     private let loop: EventLoop
     private let environment: ShardEnvironment
@@ -50,6 +52,7 @@ final class Uploader: @unchecked Sendable {
         self.shard = shard
         loop = shard.loop
         environment = shard.environment
+        headroom = DiskHeadroom(loop: loop, environment: environment, storage: storage)
         limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
     }
 
@@ -69,8 +72,17 @@ final class Uploader: @unchecked Sendable {
 
     /// Why a partition does not upload although the store may work, for the node's health.
     var failure: UploadError? {
-        led.values.filter { $0.failure != nil }.min { $0.partition.groupID < $1.partition.groupID }?
-            .failure
+        if headroom.isUsedUp { return .diskAlmostFull }
+        return led.values.filter { $0.failure != nil }.min {
+            $0.partition.groupID < $1.partition.groupID
+        }?
+        .failure
+    }
+
+    /// Partitions wait for their turn, or the store has not taken an object since it failed.
+    private var isBehind: Bool {
+        state != .stopped
+            && (!queue.isEmpty || consecutiveFailures > 0 && (writes > 0 || state == .building))
     }
 
     private var ordered: [PartitionUploads] {
@@ -104,7 +116,10 @@ final class Uploader: @unchecked Sendable {
     }
 
     private func tick() {
-        shard?.onLoop { $0.applyLocalRetention() }
+        shard?.onLoop { [refresh] shard in
+            shard.applyLocalRetention()
+            refresh.run(on: shard)
+        }
         for uploads in ordered {
             uploads.wanted = uploads.log.logEndOffset
             evaluate(uploads)
@@ -156,6 +171,7 @@ final class Uploader: @unchecked Sendable {
         guard uploads.scheduling == .idle, isDue(uploads) else { return }
         uploads.scheduling = .queued
         queue.append(uploads)
+        headroom.watch { [weak self] in self?.isBehind ?? false }
         planObject()
     }
 

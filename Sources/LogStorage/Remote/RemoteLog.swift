@@ -102,6 +102,9 @@ package struct RemoteLog: Sendable, Equatable {
         (start, extents, raftIndex) = (first.offsets.lowerBound, saved, index)
     }
 
+    /// The entries after `index` are lost, and others will take their places.
+    mutating func rewind(to index: UInt64) { raftIndex = min(raftIndex, index) }
+
     private mutating func moveStart(to offset: Offset, raftIndex index: UInt64) {
         let moved = max(start ?? .zero, offset)
         extents.removeFirst(extents.firstPlace { $0.offsets.upperBound > moved })
@@ -109,7 +112,7 @@ package struct RemoteLog: Sendable, Equatable {
     }
 
     /// `nil` for a log that was never tiered.
-    func encoded() -> ByteSlice? {
+    package func encoded() -> ByteSlice? {
         guard raftIndex > 0 else { return nil }
         var out = ByteWriter(capacity: 32 + 72 * extents.count)
         out.write(UInt8(1))
@@ -119,7 +122,7 @@ package struct RemoteLog: Sendable, Equatable {
         return out.finishContiguous()
     }
 
-    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
         let version: UInt8 = try reader.read()
         guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
@@ -131,5 +134,15 @@ package struct RemoteLog: Sendable, Equatable {
             throw .invalidLength(stated.rawValue)
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+    }
+}
+
+extension RemoteLog {
+    /// Whether the bucket has these offsets exactly as they were produced.
+    ///
+    /// Below a compaction's `upTo`, it and a replica may be cleaned differently.
+    package func hasOriginals(of offsets: Range<Offset>, _ compaction: CompactionState) -> Bool {
+        guard let start, offsets.upperBound <= end else { return false }
+        return max(start, offsets.lowerBound) >= compaction.upTo
     }
 }

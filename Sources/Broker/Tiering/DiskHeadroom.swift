@@ -1,0 +1,46 @@
+import Platform
+
+/// Keeps uploads that are behind from filling the disk; confined to one loop.
+///
+/// Segments are dropped only once their upload is committed, and a full disk commits nothing. So
+/// produces to tiered topics are refused while there is still space for what memory holds.
+final class DiskHeadroom: @unchecked Sendable {
+    // Unchecked: confined to its loop.
+    private static let checkInterval = Int64.milliseconds(100)
+
+    private let loop: EventLoop
+    private let environment: ShardEnvironment
+    private let storage: NodeObjectStorage
+    private var isWatching = false
+    /// Uploads are behind, and the disk has less than the headroom free.
+    private(set) var isUsedUp = false
+
+    init(loop: EventLoop, environment: ShardEnvironment, storage: NodeObjectStorage) {
+        self.loop = loop
+        self.environment = environment
+        self.storage = storage
+    }
+
+    /// Checks the free space for as long as `isBehind` holds.
+    func watch(while isBehind: @escaping @Sendable () -> Bool) {
+        guard !isWatching else { return }
+        isWatching = true
+        Task(executorPreference: loop) { [self] in
+            await loop.sleep(nanoseconds: Self.checkInterval)
+            while isBehind() {
+                isUsedUp = await freeBytes() ?? .max < storage.headroomBytes
+                await loop.sleep(nanoseconds: Self.checkInterval)
+            }
+            (isWatching, isUsedUp) = (false, false)
+        }
+    }
+
+    private func freeBytes() async -> Int? {
+        let (files, root) = (environment.files, environment.dataDirectory)
+        return await storage.uploadWorker.run {
+            // It may be a volume of its own, and is made by the first flush.
+            let topics = root + "/topics"
+            return try? files.availableBytes(files.exists(topics) ? topics : root)
+        }
+    }
+}

@@ -1,0 +1,56 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import Platform
+import RaftRuntime
+
+/// Lets the followers of a full disk learn what the bucket has, so that they can drop those segments.
+///
+/// They accept no entries, and so none that reports an upload. The leader's remote log is committed
+/// state, which a log may hold as of a later entry than its own last.
+final class RemoteLogRefresh: @unchecked Sendable {
+    // Unchecked: confined to the loop of its shard.
+
+    /// The largest partitions come first; a few free enough space for entries to flow again.
+    private static let partitionsPerRound = 16
+
+    private var isRunning = false
+
+    func run(on shard: isolated PartitionShard) {
+        guard !isRunning, shard.status.isFull else { return }
+        let largest = shard.partitions.values
+            .filter { $0.isUploading && $0.leaderEpoch == nil && !$0.usesCompaction }
+            .map { (partition: $0, bytes: $0.log.byteCount - $0.log.unflushedBytes) }
+            .filter { $0.bytes > 0 }
+            .sorted { ($1.bytes, $0.partition.groupID) < ($0.bytes, $1.partition.groupID) }
+            .prefix(Self.partitionsPerRound).map(\.partition)
+        isRunning = true
+        Task(executorPreference: shard.loop) { [self] in
+            for partition in largest { await refresh(partition, on: shard) }
+            isRunning = false
+        }
+    }
+
+    private func refresh(_ partition: Partition, on shard: isolated PartitionShard) async {
+        let reference = PartitionReference(partition.id, groupID: partition.groupID)
+        guard let leader = partition.knownLeader?.id,
+            let remote = await shard.environment.repairPeers.remoteLog(of: reference, on: leader),
+            !partition.isRemoved, !partition.usesCompaction
+        else { return }
+        partition.log.adopt(remote)
+        if partition.log.applyDeferredRetention(now: shard.loop.clock.wallMilliseconds) {
+            shard.requestFlush(partition)
+        }
+    }
+}
+
+extension PartitionShard {
+    /// `nil` for a compacted log, whose extents must match a replica's aborted transactions.
+    func encodedRemoteLog(of reference: PartitionReference) -> ByteSlice? {
+        guard let partition = partition(reference.id, of: reference.groupID),
+            !partition.usesCompaction, let bytes = partition.log.remote.encoded(),
+            bytes.count <= RangeResponse.maxBytes
+        else { return nil }
+        return bytes
+    }
+}

@@ -1,0 +1,10 @@
+package import KafkaProtocol
+
+/// A command in the write-ahead log that a repair must carry into the checkpoint.
+///
+/// Objects that an upload has replaced are collected, so an older list of extents is not safe.
+package enum LogChange: Sendable {
+    case deleteRecords(before: Offset)
+    case uploaded(UploadCommand)
+    case endTiering(logStart: Offset)
+}
