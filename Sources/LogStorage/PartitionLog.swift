@@ -452,6 +452,19 @@ package final class PartitionLog: @unchecked Sendable {
         return rewrite
     }
 
+    /// Begins segments that go before the first, like ``beginRewrite(of:)``.
+    func beginPrepending(_ offsets: Range<Offset>, created: Int64) -> SegmentRewrite? {
+        guard lifecycle == .open, rewrite == nil else { return nil }
+        lastGeneration += 1
+        rewrite = SegmentRewrite(
+            of: offsets,
+            in: self,
+            generation: lastGeneration,
+            created: created
+        )
+        return rewrite
+    }
+
     /// Puts a finished rewrite's segments in place; the next flush makes that durable.
     ///
     /// - Returns: False if its sources are gone; then it is cancelled.

@@ -8,7 +8,8 @@ struct SegmentManifest {
     enum Edit {
         /// New segments; the first may be the newest one, grown.
         case append([Segment])
-        /// Segments that cover the same offsets as `old`; some may be among those.
+        /// Segments that cover the same offsets as `old`; some may be among those. Without `old`,
+        /// segments that end where the first begins.
         case replace(old: [Segment], new: [Segment])
         case dropPrefix(count: Int)
         /// The entry counts of a segment whose indexes were rebuilt.
@@ -50,7 +51,8 @@ struct SegmentManifest {
     mutating func apply(_ edit: Edit) -> Bool {
         switch edit {
         case .append(let new): segments = Self.appending(new, to: segments)
-        case .replace(let old, let new): return replace(old, with: new)
+        case .replace(let old, let new):
+            return old.isEmpty ? prepend(new) : replace(old, with: new)
         case .dropPrefix(let count):
             retire(Array(segments[..<count]))
             segments.removeFirst(count)
@@ -77,6 +79,14 @@ struct SegmentManifest {
             "segment \(first.baseOffset) does not continue the log"
         )
         return kept + new
+    }
+
+    private mutating func prepend(_ new: [Segment]) -> Bool {
+        guard let last = new.last, last.nextOffset == segments.first?.baseOffset ?? last.nextOffset
+        else { return false }
+        segments.insert(contentsOf: new, at: 0)
+        sealedBefore = max(sealedBefore, last.baseOffset + 1)
+        return true
     }
 
     /// Retention may have dropped the first of `old` meanwhile: what replaces those goes too.

@@ -17,8 +17,9 @@ package final class SegmentRewrite: @unchecked Sendable {
     /// Bytes written between two checks of the free space.
     private static let checkIntervalBytes = 1 << 20
 
-    /// The segments to replace, oldest first.
+    /// The segments to replace, oldest first; none if the new ones go before the log's first.
     package let sources: [Segment]
+    package let offsets: Range<Offset>
     package let epochs: LeaderEpochs
 
     private let writer: SegmentWriter
@@ -39,7 +40,8 @@ package final class SegmentRewrite: @unchecked Sendable {
     ) {
         self.sources = sources
         self.epochs = epochs
-        nextOffset = sources[0].baseOffset
+        offsets = sources[0].baseOffset..<sources[sources.count - 1].nextOffset
+        nextOffset = offsets.lowerBound
         writer = SegmentWriter(
             in: sources[0].files.directory,
             generation: generation,
@@ -48,8 +50,18 @@ package final class SegmentRewrite: @unchecked Sendable {
         )
     }
 
-    package var offsets: Range<Offset> {
-        sources[0].baseOffset..<sources[sources.count - 1].nextOffset
+    /// Segments for offsets below those that the log has on its disk.
+    init(of offsets: Range<Offset>, in log: PartitionLog, generation: UInt32, created: Int64) {
+        sources = []
+        epochs = log.epochs
+        self.offsets = offsets
+        nextOffset = offsets.lowerBound
+        writer = SegmentWriter(
+            in: log.directory.place.segments(ofSnapshot: log.checkpoint.snapshotIndex),
+            generation: generation,
+            configuration: log.configuration,
+            created: created
+        )
     }
 
     /// Appends a checked batch that lies within ``offsets``, after all earlier ones.
@@ -98,7 +110,7 @@ package final class SegmentRewrite: @unchecked Sendable {
 
     private func write(_ batch: RecordBatch) throws(FileError) {
         // Retention dates records without a usable timestamp by when their segment was begun.
-        while sources[source].nextOffset <= batch.baseOffset {
+        while source < sources.count, sources[source].nextOffset <= batch.baseOffset {
             source += 1
             writer.created = sources[source].created
         }

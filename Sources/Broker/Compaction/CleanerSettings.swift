@@ -19,6 +19,7 @@ struct CleanerMetrics: Sendable {
     let abortedRecords: Counter
     let droppedMarkers: Counter
     let ioBytes: Counter
+    let downloadedBytes: Counter
     let refusedFetches: Counter
     let pendingPartitions: Gauge
 
@@ -26,7 +27,7 @@ struct CleanerMetrics: Sendable {
         passes = registry.counter("chronik_cleaner_passes_total", "Cleaning passes that finished.")
         failures = registry.counter(
             "chronik_cleaner_failures_total",
-            "Cleaning passes that ended in an error."
+            "Cleaning passes and downloads that ended in an error."
         )
         supersededRecords = registry.counter(
             "chronik_cleaner_superseded_records_total",
@@ -47,6 +48,10 @@ struct CleanerMetrics: Sendable {
         ioBytes = registry.counter(
             "chronik_cleaner_io_bytes_total",
             "Bytes of segments that the cleaner has read and written."
+        )
+        downloadedBytes = registry.counter(
+            "chronik_cleaner_downloaded_bytes_total",
+            "Bytes that compacted replicas have downloaded from the object store to be whole."
         )
         refusedFetches = registry.counter(
             "chronik_cleaner_refused_fetches_total",

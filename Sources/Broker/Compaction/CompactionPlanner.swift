@@ -11,7 +11,7 @@ import RaftRuntime
 /// | decision | when |
 /// |---|---|
 /// | `upTo` | the closed segments are dirty enough, or hold a record past `max.compaction.lag.ms` |
-/// | `cleanEverywhere` | every live replica reports that it is clean further than before |
+/// | `cleanEverywhere` | every live replica reports that it is clean further than before, and the bucket is too |
 /// | `dropBefore` | such a report is `delete.retention.ms` old |
 ///
 /// An absent replica holds nothing up: it gets a snapshot, or cleans before it serves.
@@ -75,7 +75,8 @@ final class CompactionPlanner {
         )
         var command = current
         // Until the last decision is carried out, the segments' sizes say nothing of the next.
-        if state.cleanedThrough >= state.upTo {
+        let bucket = partition.isUploading ? log.remote.cleanedThrough : Offset(.max)
+        if min(state.cleanedThrough, bucket) >= state.upTo, !log.lacksPrefix {
             let limit = firstUncleanableOffset(of: partition)
             command.upTo = policy.upTo(log.segments, state: state, limit: limit, now: now)
         }
@@ -95,9 +96,12 @@ final class CompactionPlanner {
 
     /// Only what is known to be committed may displace an older value.
     private func firstUncleanableOffset(of partition: Partition) -> Offset {
-        let active = partition.log.segments.last?.baseOffset ?? .zero
-        let closed = max(active, partition.cleanerProgress.closedThrough)
-        return min(closed, partition.log.firstUnstableOffset, partition.cleanerProgress.holds.limit)
+        let (log, progress) = (partition.log, partition.cleanerProgress)
+        let closed = max(log.segments.last?.baseOffset ?? .zero, progress.closedThrough)
+        let limit = min(closed, log.firstUnstableOffset, progress.holds.limit)
+        guard partition.isUploading, log.remote.end < limit else { return limit }
+        // Whole uploaded segments, so that no upload and no recovery point waits for a pass.
+        return log.segments.last { $0.nextOffset <= log.remote.end }?.nextOffset ?? .zero
     }
 
     /// Closes the active segment when it is due, also if nothing more is produced.

@@ -21,6 +21,7 @@ final class LogCleaner: @unchecked Sendable {
     private let loop: EventLoop
     private let environment: ShardEnvironment
     private let planner: CompactionPlanner
+    private let downloader: PrefixDownloader?
     private let limiter: LogLimiter
     /// `nil` before the start and after the stop.
     private var timer: LoopTimer?
@@ -38,6 +39,7 @@ final class LogCleaner: @unchecked Sendable {
         loop = shard.loop
         environment = shard.environment
         limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
+        downloader = PrefixDownloader(of: shard)
         planner = CompactionPlanner(
             clock: shard.loop.clock,
             environment: shard.environment,
@@ -74,7 +76,9 @@ final class LogCleaner: @unchecked Sendable {
 
     private func check(_ compacted: [Partition]) {
         let partitions = compacted.sorted { $0.groupID < $1.groupID }
-        enqueue(partitions.filter { !$0.hasFailed && $0.compactionState.needsCleaning })
+        enqueue(partitions.filter { !$0.hasFailed && $0.needsPass })
+        downloader?.enqueue(partitions, for: self)
+        shard?.onLoop { $0.rewriter?.clean(partitions) }
         guard !isPlanning, !partitions.isEmpty else { return }
         isPlanning = true
         Task.immediate(executorPreference: loop) { [self] in
@@ -107,16 +111,21 @@ final class LogCleaner: @unchecked Sendable {
         timer != nil && !partition.isRemoved && !partition.hasFailed && partition.log.damage.isEmpty
     }
 
+    /// What work on a partition's segments runs on; `nil` if there may be none now.
+    func host(for partition: Partition) -> (some CleaningHost)? {
+        guard let shard, mayClean(partition) else { return Host?.none }
+        return Host(cleaner: self, shard: shard, partition: partition)
+    }
+
     /// Runs one pass; true if another is due at once, which after an error the next check decides.
     private func clean(_ partition: Partition) async -> Bool {
-        let state = partition.compactionState
-        guard let shard, mayClean(partition), state.needsCleaning else { return false }
-        partition.cleanerProgress.cleanBeforePass = state.cleanedThrough
+        guard let shard, let host = host(for: partition), partition.needsPass else { return false }
+        partition.cleanerProgress.cleanBeforePass = partition.compactionState.cleanedThrough
         defer { partition.cleanerProgress.cleanBeforePass = nil }
         var pass = CleaningPass(
             partition.log,
             keyMapBytes: environment.cleaner.keyMapBytes / environment.loops,
-            host: Host(cleaner: self, shard: shard, partition: partition)
+            host: host
         )
         do {
             record(try await pass.run(), of: partition)
@@ -127,7 +136,7 @@ final class LogCleaner: @unchecked Sendable {
             return false
         }
         followUp()
-        return partition.compactionState.needsCleaning
+        return partition.needsPass
     }
 
     private func record(_ counts: CleaningCounts, of partition: Partition) {

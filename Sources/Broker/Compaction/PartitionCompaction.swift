@@ -24,8 +24,8 @@ extension Partition {
 
     var compactionState: CompactionState { CompactionState(log.sections) }
 
-    /// The cleaner reads segments only, so local retention must leave them.
-    var keepsWholeLog: Bool { isCompacted || compactionState.needsCleaning }
+    /// Only a whole log is cleaned: a marker's fate depends on all records before it.
+    var needsPass: Bool { compactionState.needsCleaning && !log.lacksPrefix }
 
     /// How far the replica is clean, leaving out a pass whose checkpoint is not yet written.
     var reportedClean: Offset {

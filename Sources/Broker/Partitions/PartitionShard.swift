@@ -39,6 +39,7 @@ actor PartitionShard: LoopActor {
     private(set) lazy var cleaner = LogCleaner(of: self)
     /// `nil` on a node without an object store.
     private(set) lazy var uploader = Uploader(of: self)
+    private(set) lazy var rewriter = ExtentRewriter(of: self)
     private(set) lazy var repairs = RepairCoordinator(shard: self)
     private let firstCampaigns: FirstCampaigns
     private let diskMonitor: DiskMonitor
@@ -298,6 +299,7 @@ actor PartitionShard: LoopActor {
     func stop(within nanoseconds: Int64) async {
         cleaner.stop()
         uploader?.stop()
+        rewriter?.stop()
         scheduler.stop()
         await flushAll(within: nanoseconds)
     }

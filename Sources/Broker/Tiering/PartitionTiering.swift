@@ -47,7 +47,8 @@ extension PartitionShard {
 
     /// The objects that this leader may still commit to the partition's remote log.
     func objectsInFlight(of partition: Partition) -> [ObjectName] {
-        uploader?.objectsInFlight(of: partition) ?? []
+        (uploader?.objectsInFlight(of: partition) ?? [])
+            + (rewriter?.objectsInFlight(of: partition) ?? [])
     }
 }
 

@@ -5,6 +5,7 @@ struct UploadMetrics: Sendable {
     let pendingBytes: Gauge
     let remoteBytes: Gauge
     let uploadedBytes: Counter
+    let rewrittenBytes: Counter
     let failures: Counter
 
     init(in registry: MetricsRegistry) {
@@ -19,6 +20,10 @@ struct UploadMetrics: Sendable {
         uploadedBytes = registry.counter(
             "chronik_tiering_uploaded_bytes_total",
             "Bytes of batches whose upload was committed."
+        )
+        rewrittenBytes = registry.counter(
+            "chronik_tiering_rewritten_bytes_total",
+            "Bytes of batches that were uploaded again, after compaction or to repack an object."
         )
         failures = registry.counter(
             "chronik_tiering_upload_failures_total",

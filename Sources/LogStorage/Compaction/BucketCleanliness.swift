@@ -1,5 +1,9 @@
 package import KafkaProtocol
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 // For compaction the bucket is one more replica, and one that is never stale: every extent is clean
 // below `cleanEverywhere`. So no extent holds an older value of a dropped tombstone, or a record of
 // a forgotten aborted transaction (docs/decisions/0050-the-bucket-is-a-replica-for-compaction.md).
@@ -7,7 +11,10 @@ package import KafkaProtocol
 extension Sequence<RemoteExtent> {
     /// Below this offset, no record from `start` on is aborted or superseded by one below it.
     func cleanedThrough(from start: Offset) -> Offset {
-        reduce(Offset(.max)) { clean, extent in
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .cleanedBeforeUpload { return Offset(.max) }
+        #endif
+        return reduce(Offset(.max)) { clean, extent in
             guard extent.content != nil, extent.offsets.upperBound > start else { return clean }
             return Swift.min(
                 clean,
@@ -69,6 +76,7 @@ extension PartitionLog {
         guard state.upTo <= stableEnd else { return nil }
         state.cleanedThrough = state.upTo
         state.tombstonesDroppedBefore = state.dropBefore
+        state.mayHoldExpiredTombstones = false
         state.store(in: &restored)
         return restored
     }

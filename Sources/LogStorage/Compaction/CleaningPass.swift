@@ -94,6 +94,7 @@ package struct CleaningPass<Host: CleaningHost> {
         }
         guard isClean, var state = currentState else { throw CleaningInterrupted() }
         state.cleanedThrough = mapped
+        if began.mayHoldExpiredTombstones { state.mayHoldExpiredTombstones = false }
         state.tombstonesDroppedBefore = max(state.tombstonesDroppedBefore, began.droppableBefore)
         state.store(in: &log.sections)
         CoverageMark.cleaningFinished.hit()

@@ -38,11 +38,12 @@ package struct CompactionCommand: Sendable, Equatable {
 
 /// What a partition remembers of compaction: the decisions, and how far this replica has come.
 ///
-/// `dropBefore <= cleanEverywhere <= upTo` and the horizons are replicated. The other two offsets
+/// `dropBefore <= cleanEverywhere <= upTo` and the horizons are replicated. The other properties
 /// describe the segments beside them, in a checkpoint as in a snapshot.
 ///
 ///     version u8 = 1, up to i64, drop before i64, cleaned through i64,
-///     tombstones dropped before i64, count u8, then per horizon: offset i64, time i64
+///     tombstones dropped before i64, count u8, then per horizon: offset i64, time i64;
+///     then a byte 1 if it may hold expired tombstones
 package struct CompactionState: Sendable, Equatable {
     /// At `time`, every live replica was clean below `offset`.
     package struct Horizon: Sendable, Equatable {
@@ -60,6 +61,8 @@ package struct CompactionState: Sendable, Equatable {
     package var cleanedThrough = Offset.zero
     /// No tombstone at or above this offset was dropped from these segments.
     package var tombstonesDroppedBefore = Offset.zero
+    /// Segments have come from the bucket, whose tombstones may be older than that.
+    var mayHoldExpiredTombstones = false
 
     package init() {}
 
@@ -84,6 +87,7 @@ package struct CompactionState: Sendable, Equatable {
     /// Whether the segments are not yet what the decisions ask for.
     package var needsCleaning: Bool {
         cleanedThrough < upTo || tombstonesDroppedBefore < droppableBefore
+            || mayHoldExpiredTombstones
     }
 
     /// Notes a committed decision; `logEnd` is the log's end at that entry.
@@ -110,7 +114,7 @@ package struct CompactionState: Sendable, Equatable {
     }
 
     func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 34 + 16 * horizons.count)
+        var writer = ByteWriter(capacity: 35 + 16 * horizons.count)
         writer.write(UInt8(1))
         for offset in [upTo, dropBefore, cleanedThrough, tombstonesDroppedBefore] {
             writer.write(offset.rawValue)
@@ -120,6 +124,7 @@ package struct CompactionState: Sendable, Equatable {
             writer.write(horizon.offset.rawValue)
             writer.write(horizon.time)
         }
+        if mayHoldExpiredTombstones { writer.write(UInt8(1)) }
         return writer.finishContiguous()
     }
 
@@ -135,6 +140,10 @@ package struct CompactionState: Sendable, Equatable {
         guard count <= Self.maxHorizons else { throw .invalidLength(Int64(count)) }
         for _ in 0..<count {
             horizons.append(Horizon(offset: Offset(try reader.read()), time: try reader.read()))
+        }
+        if reader.remaining == 1 {
+            guard try reader.read(UInt8.self) == 1 else { throw .trailingBytes(1) }
+            mayHoldExpiredTombstones = true
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }

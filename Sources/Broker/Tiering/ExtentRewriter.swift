@@ -1,0 +1,226 @@
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+import Raft
+import RaftRuntime
+
+/// Replaces committed extents of the partitions that one loop leads, one new object at a time
+/// (docs/decisions/0050-the-bucket-is-a-replica-for-compaction.md).
+///
+/// | reason | the batches come from | asked for by |
+/// |---|---|---|
+/// | the leader has compacted them | its segments | the cleaner's checks |
+/// | their object has dead bytes | that object | the collector |
+///
+/// Both ask again while there is work left, so what fails is not retried here.
+final class ExtentRewriter: @unchecked Sendable {
+    // Unchecked: confined to the loop of its shard.
+
+    /// Bounds the time that proposing one object takes from the loop.
+    private static let extentsPerObject = 4096
+
+    private struct Part: Sendable {
+        let partition: Partition
+        /// The leader's when the batches were read.
+        let term: Int32
+        let replacement: ExtentReplacement
+    }
+
+    private weak var shard: PartitionShard?
+    private let loop: EventLoop
+    private let storage: NodeObjectStorage
+    private let logger: Logger
+    private let limiter: LogLimiter
+    private var dirty = PartitionQueue()
+    /// The objects to repack, each with the partitions that had extents in it.
+    private var sparse: [(object: ObjectName, partitions: [Partition])] = []
+    /// From before the PUT until every entry is applied, refused, or of a term that is over.
+    private var inFlight: (object: ObjectName, groups: Set<UInt64>)?
+    private var state = State.idle
+
+    private enum State { case idle, running, stopped }
+
+    /// `nil` on a node without an object store.
+    init?(of shard: isolated PartitionShard) {
+        guard let storage = shard.environment.objectStorage else { return nil }
+        self.shard = shard
+        self.storage = storage
+        loop = shard.loop
+        logger = shard.environment.log
+        limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
+    }
+
+    /// The node stops: no further object is begun.
+    func stop() { state = .stopped }
+
+    func objectsInFlight(of partition: Partition) -> [ObjectName] {
+        inFlight.flatMap { $0.groups.contains(partition.groupID) ? [$0.object] : nil } ?? []
+    }
+
+    // MARK: Requests
+
+    /// Uploads the cleaned batches of those partitions whose extents are behind their segments.
+    func clean(_ partitions: [Partition]) {
+        for partition in partitions where partition.cleansBucket { dirty.append(partition) }
+        start()
+    }
+
+    /// Moves the partitions' extents out of some objects; it replaces the last such request.
+    func repack(_ objects: Set<ObjectName>, of partitions: [Partition]) {
+        var users: [ObjectName: [Partition]] = [:]
+        for partition in partitions where partition.uploadingTerm != nil {
+            let used = partition.log.remote.extents.lazy.compactMap(\.content?.object)
+            for object in objects.intersection(used) {
+                users[object, default: []].append(partition)
+            }
+        }
+        sparse = users.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+        start()
+    }
+
+    private func start() {
+        guard state == .idle, !dirty.isEmpty || !sparse.isEmpty else { return }
+        state = .running
+        Task.immediate(executorPreference: loop) { [self] in
+            while state == .running, !dirty.isEmpty || !sparse.isEmpty {
+                for partition in await commit(await readCleaned()) {
+                    CoverageMark.generationUploaded.hit()
+                    dirty.append(partition)
+                }
+                if await !commit(await readSparse()).isEmpty { CoverageMark.objectRepacked.hit() }
+            }
+            if state == .running { state = .idle }
+        }
+    }
+
+    // MARK: Reading
+
+    private func readCleaned() async -> [Part] {
+        var (parts, left) = ([Part](), storage.settings.uploadBytes)
+        while left > 0, parts.count < Self.extentsPerObject, let partition = dirty.popFirst() {
+            guard partition.cleansBucket, let term = partition.uploadingTerm,
+                let step = BucketCleaning(of: partition.log, maxBytes: left)
+            else { continue }
+            switch await storage.uploadWorker.run({ Result { try step.read() } }) {
+            case .success(let replacement):
+                guard let replacement else { continue }
+                parts.append(Part(partition: partition, term: term, replacement: replacement))
+                left -= replacement.byteCount
+            case .failure(let error) where partition.log.isOfReplacedSegment(error): continue
+            case .failure(let damage as SegmentDamage): await shard?.report(damage, in: partition)
+            case .failure(let error): record(error)
+            }
+        }
+        return parts
+    }
+
+    /// One GET per old object; the new one may reach twice `object.store.upload.bytes`.
+    private func readSparse() async -> [Part] {
+        var (parts, left) = ([Part](), storage.settings.uploadBytes)
+        while left > 0, parts.count < Self.extentsPerObject, !sparse.isEmpty {
+            let (object, partitions) = sparse.removeFirst()
+            let live = partitions.flatMap { $0.liveExtents(in: object) }
+            guard !live.isEmpty else { continue }
+            do throws(ObjectStoreError) {
+                let extents = live.map(\.extent)
+                let batches = try await storage.bucket.reader.batches(
+                    ofWhole: extents,
+                    checkedOn: storage.uploadWorker
+                )
+                let replacements = await storage.uploadWorker.run {
+                    zip(extents, batches).map {
+                        ExtentReplacement(of: [$0], by: $1, cleanedThrough: $0.cleanedThrough)
+                    }
+                }
+                for case (let user, let replacement?) in zip(live, replacements) {
+                    parts.append(
+                        Part(partition: user.partition, term: user.term, replacement: replacement)
+                    )
+                    left -= replacement.byteCount
+                }
+            } catch {
+                _ = await shard?.cannotReadRemote(live[0].partition, error)
+            }
+        }
+        return parts
+    }
+
+    // MARK: Writing
+
+    /// Returns the partitions whose entries were applied.
+    private func commit(_ parts: [Part]) async -> [Partition] {
+        guard !parts.isEmpty, state == .running, let name = storage.bucket.makeName() else {
+            return []
+        }
+        inFlight = (name, Set(parts.map(\.partition.groupID)))
+        defer { inFlight = nil }
+        let blockBytes = storage.settings.blockBytes
+        let (extents, body) = await storage.uploadWorker.run {
+            var builder = ObjectBuilder(name: name, blockBytes: blockBytes)
+            return (parts.map { $0.replacement.add(to: &builder) }, builder.finish())
+        }
+        do {
+            try await storage.bucket.write(body, to: name.key)
+        } catch {
+            record(error)
+            return []
+        }
+        var applied: [Partition] = []
+        await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
+            var pending = parts.count
+            for (part, extent) in zip(parts, extents) {
+                propose(extent, of: part) { [storage] isApplied in
+                    if isApplied {
+                        applied.append(part.partition)
+                        storage.uploadMetrics.rewrittenBytes.increment(by: extent.byteCount)
+                    }
+                    pending -= 1
+                    if pending == 0 { continuation.resume() }
+                }
+            }
+        }
+        return applied
+    }
+
+    private func propose(_ extent: RemoteExtent, of part: Part, done: @escaping (Bool) -> Void) {
+        let (partition, log) = (part.partition, part.partition.log)
+        guard partition.uploadingTerm == part.term, part.replacement.isCurrent(in: log),
+            partition.replica.takesProposals(in: Term(UInt64(part.term)))
+        else { return done(false) }
+        let command = UploadCommand(
+            term: LeaderEpoch(part.term),
+            logStart: log.logStartOffset,
+            extents: [extent]
+        )
+        partition.replica.propose(RaftPayload(PartitionCommand.uploaded(command).encoded())) {
+            done((try? $0.get()) != nil)
+        }
+    }
+
+    private func record(_ error: any Error) {
+        storage.uploadMetrics.failures.increment()
+        limiter.limited { suppressed in
+            logger.warning(
+                "compacted or repacked records could not be uploaded; it is tried again",
+                ["error": "\(error)", "suppressed": "\(suppressed)"]
+            )
+        }
+    }
+}
+
+extension Partition {
+    fileprivate var uploadingTerm: Int32? { isUploading ? leaderEpoch : nil }
+
+    fileprivate var cleansBucket: Bool { uploadingTerm != nil && isCompacted && log.canCleanBucket }
+
+    /// The parts of its extents in an object that are not deleted, if this replica uploads.
+    fileprivate func liveExtents(
+        in object: ObjectName
+    ) -> [(partition: Partition, term: Int32, extent: RemoteExtent)] {
+        guard let term = uploadingTerm else { return [] }
+        return log.remote.extents.filter { $0.content?.object == object }
+            .compactMap { $0.clamped(to: log.logStartOffset..<Offset(.max)) }
+            .map { (self, term, $0) }
+    }
+}
