@@ -31,6 +31,8 @@ extension PartitionStatus {
             "in_sync_replicas": .array(inSyncReplicas.map { .integer($0) }),
             "log_start_offset": .optional(logStartOffset),
             "high_watermark": .optional(highWatermark),
+            "local_start_offset": .optional(tiering?.localStartOffset),
+            "remote_end_offset": .optional(tiering?.remoteEndOffset),
         ])
     }
 }

@@ -105,6 +105,19 @@ package struct ClusterMembers: Sendable, Equatable {
 
 /// One partition, as the node that answers knows it.
 package struct PartitionStatus: Sendable, Equatable {
+    /// Where the records of a tiered replica are; the two ranges may overlap.
+    package struct Tiering: Sendable, Equatable {
+        /// Records from this offset on are on the node's disk.
+        package var localStartOffset: Int64
+        /// Records below this offset are in the object store.
+        package var remoteEndOffset: Int64
+
+        package init(localStartOffset: Int64, remoteEndOffset: Int64) {
+            self.localStartOffset = localStartOffset
+            self.remoteEndOffset = remoteEndOffset
+        }
+    }
+
     package var topic: String
     package var partition: Int32
     package var leader: Int32?
@@ -114,6 +127,7 @@ package struct PartitionStatus: Sendable, Equatable {
     /// Known to replicas only.
     package var logStartOffset: Int64?
     package var highWatermark: Int64?
+    package var tiering: Tiering?
 
     package init(
         topic: String,
@@ -123,7 +137,8 @@ package struct PartitionStatus: Sendable, Equatable {
         replicas: [Int32],
         inSyncReplicas: [Int32],
         logStartOffset: Int64? = nil,
-        highWatermark: Int64? = nil
+        highWatermark: Int64? = nil,
+        tiering: Tiering? = nil
     ) {
         self.topic = topic
         self.partition = partition
@@ -133,6 +148,7 @@ package struct PartitionStatus: Sendable, Equatable {
         self.inSyncReplicas = inSyncReplicas
         self.logStartOffset = logStartOffset
         self.highWatermark = highWatermark
+        self.tiering = tiering
     }
 }
 

@@ -49,7 +49,8 @@ import Testing
         #expect(
             response.body == #"{"partitions":[{"topic":"t","partition":0,"leader":null,"#
                 + #""leader_epoch":-1,"replicas":[1,2],"in_sync_replicas":[],"#
-                + #""log_start_offset":null,"high_watermark":7}]}"# + "\n"
+                + #""log_start_offset":null,"high_watermark":7,"#
+                + #""local_start_offset":null,"remote_end_offset":null}]}"# + "\n"
         )
     }
 

@@ -143,7 +143,8 @@ struct ClusterView: Sendable {
             replicas: partition.replicas,
             inSyncReplicas: inSync.filter(up.contains),
             logStartOffset: reading?.logStartOffset,
-            highWatermark: reading?.highWatermark
+            highWatermark: reading?.highWatermark,
+            tiering: reading?.tiering
         )
     }
 

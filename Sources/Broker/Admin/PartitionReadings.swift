@@ -1,3 +1,4 @@
+import Admin
 import KafkaProtocol
 import LogStorage
 import Platform
@@ -13,6 +14,8 @@ struct PartitionReading: Sendable {
     let epoch: Int32
     let logStartOffset: Int64
     let highWatermark: Int64
+    /// `nil` unless the partition uploads, or has uploaded.
+    let tiering: PartitionStatus.Tiering?
     /// Milliseconds since 1970 at which the oldest open transaction began.
     let oldestTransaction: Int64?
     let abortedTransactions: Int
@@ -45,6 +48,12 @@ extension PartitionReading {
         epoch = partition.hasFailed ? -1 : Int32(truncatingIfNeeded: info.term.rawValue)
         logStartOffset = partition.log.logStartOffset.rawValue
         highWatermark = partition.log.logEndOffset.rawValue
+        tiering =
+            partition.log.remote.isTiered || partition.isUploading
+            ? PartitionStatus.Tiering(
+                localStartOffset: partition.log.localStartOffset.rawValue,
+                remoteEndOffset: max(partition.log.remote.end.rawValue, logStartOffset)
+            ) : nil
         let transactions = partition.log.producers.transactions
         oldestTransaction = transactions.open.first?.since
         abortedTransactions = transactions.aborted.count

@@ -112,7 +112,7 @@ extension PartitionShard {
                 }
                 // Only the deletion or replacement of an extent explains a missing object.
                 guard error.reason == .notFound, !log.remote.extents.starts(with: remote.extents)
-                else { return OffsetLookup(error: await cannotReadRemote(partition, error)) }
+                else { return OffsetLookup(error: cannotReadRemote(partition, error)) }
             } catch {
                 guard
                     log.logStartOffset > start || log.isOfReplacedSegment(error)

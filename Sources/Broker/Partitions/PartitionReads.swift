@@ -193,7 +193,7 @@ extension PartitionShard {
                 outcome.omission = .deferred
                 return outcome
             }
-            await readRemote(partition, item, within: space, charge, into: &outcome)
+            readRemote(partition, item, within: space, charge, into: &outcome)
         } else if item.offset < end,
             let cold = readFromMemory(partition, item, mode, charge, into: &outcome)
         {

@@ -19,7 +19,7 @@ extension PartitionShard {
         within space: ResponseSpace,
         _ charge: RecordsCharge?,
         into outcome: inout ReadOutcome
-    ) async {
+    ) {
         guard !space.isUsedUp else { return }
         guard charge?.pool.isFull != true else {
             outcome.omission = .noMemory
@@ -47,10 +47,10 @@ extension PartitionShard {
             case .pending(let download):
                 CoverageMark.remoteReadDeferred.hit()
                 outcome.download = download
-            case .failed(let error): outcome.error = await cannotReadRemote(partition, error)
+            case .failed(let error): outcome.error = cannotReadRemote(partition, error)
             }
         } catch {
-            outcome.error = await cannotReadRemote(partition, error)
+            outcome.error = cannotReadRemote(partition, error)
         }
     }
 
@@ -90,16 +90,22 @@ extension PartitionShard {
 
     /// Reports a failed read of the bucket, and returns the client's error, which is retriable.
     ///
-    /// A replica that lags may name an object that was rightly collected, so only a confirmed leader
-    /// reports a missing one.
-    func cannotReadRemote(_ partition: Partition, _ error: ObjectStoreError) async -> ErrorCode {
+    /// A replica that lags may name an object that was rightly collected, so only a leader reports a
+    /// missing one, after it has confirmed its leadership. The response does not wait for that.
+    func cannotReadRemote(_ partition: Partition, _ error: ObjectStoreError) -> ErrorCode {
         CoverageMark.remoteReadFailed.hit()
-        if error.reason == .notFound {
-            guard partition.leaderEpoch != nil, await partition.confirmsLead() else {
-                return .notLeaderOrFollower
+        guard partitions[partition.id] === partition else { return .notLeaderOrFollower }
+        if error.reason != .notFound || error == environment.objectStorage?.reader.failure {
+            report(error, reading: partition)
+        } else if partition.leaderEpoch != nil {
+            Task(executorPreference: loop) {
+                if await partition.confirmsLead() { await self.report(error, reading: partition) }
             }
         }
-        guard partitions[partition.id] === partition else { return .notLeaderOrFollower }
+        return partition.leaderEpoch == nil ? .notLeaderOrFollower : .kafkaStorageError
+    }
+
+    private func report(_ error: ObjectStoreError, reading partition: Partition) {
         environment.objectStorage?.reader.report(error)
         readLimiter.limited { suppressed in
             environment.log.error(
@@ -110,6 +116,5 @@ extension PartitionShard {
                 ]
             )
         }
-        return partition.leaderEpoch == nil ? .notLeaderOrFollower : .kafkaStorageError
     }
 }
