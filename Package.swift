@@ -59,6 +59,8 @@ let package = Package(
         systemLibrary("CISAL", apt: "libisal-dev"),
         systemLibrary("CMicroHTTPD", apt: "libmicrohttpd-dev"),
         .target(name: "CGRPC", path: "Sources/C/CGRPC"),
+        .target(name: "CCurl", path: "Sources/C/CCurl"),
+        systemLibrary("CExpat", apt: "libexpat1-dev"),
         systemLibrary("COpenSSL", apt: "libssl-dev"),
         .systemLibrary(
             name: "CCodecs",
@@ -83,6 +85,7 @@ let package = Package(
         module("RaftTransport", ["Bytes", "Platform", "Raft", "RaftRuntime"]),
         module("RaftGRPC", ["Bytes", "Platform", "Raft", "RaftRuntime", "CGRPC"]),
         module("TLS", ["Bytes", "Platform", "Raft", "RaftTransport", "COpenSSL"]),
+        module("S3", ["Bytes", "Platform", "CCurl", "CExpat", "COpenSSL"]),
         module("LogStorage", ["Bytes", "Platform", "KafkaProtocol"]),
         module("ClusterMetadata", ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol"]),
         module(
@@ -129,7 +132,7 @@ let package = Package(
                 "KafkaHistory", "Inspection", "LogStorage", "ObjectStorage",
             ]
         ),
-        module("Configuration", ["Platform", "CTOML"]),
+        module("Configuration", ["Platform", "S3", "CTOML"]),
 
         program(
             "chronik-server",
@@ -137,7 +140,7 @@ let package = Package(
                 "Bytes", "Platform", "Admin", "AdminHTTP", "Broker", "ClusterMetadata",
                 "Configuration", "Coordinators", "KafkaMessages", "KafkaProtocol", "Raft",
                 "RaftGRPC", "RaftRuntime", "RaftTransport", "TLS", "WriteAheadLog", "Inspection",
-                "ObjectStorage",
+                "ObjectStorage", "S3",
             ]
         ),
         program(
@@ -259,7 +262,7 @@ let package = Package(
                 "ClusterSimulation",
             ]
         ),
-        tests("ConfigurationTests", ["Platform", "Configuration"]),
+        tests("ConfigurationTests", ["Platform", "Configuration", "S3"]),
         tests("AdminTests", ["Bytes", "Platform", "Admin", "AdminHTTP"]),
         tests(
             "BenchTests",

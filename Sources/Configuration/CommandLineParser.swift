@@ -1,4 +1,5 @@
 import Platform
+import S3
 
 /// Turns arguments and environment into what the server is to do.
 package struct CommandLineParser {
@@ -77,7 +78,10 @@ package struct CommandLineParser {
         var rest = arguments[...]
         while let argument = rest.popFirst() {
             if !argument.hasPrefix("-") {
-                readCommand(argument)
+                // It may be the value of a misspelled option.
+                let previous = arguments[..<(rest.startIndex - 1)].last ?? ""
+                let isCommand = command == nil && Self.commands.contains(argument)
+                readCommand(isCommand ? argument : Self.shown(argument, after: previous))
                 continue
             }
             let parts = argument.split(
@@ -88,6 +92,14 @@ package struct CommandLineParser {
             let value = parts.count == 2 ? String(parts[1]) : nil
             readOption(String(parts[0]), value, &rest)
         }
+    }
+
+    /// A stray word or `KEY=VALUE`, without what may be a secret.
+    private static func shown(_ word: String, after previous: String = "") -> String {
+        let name = word.prefix { $0 != "=" && $0 != " " && $0 != ":" }
+        guard name != word, Redaction.suggestsSecret(name), !Redaction.suggestsSecret(previous)
+        else { return Redaction.shown(word, after: previous) }
+        return "\(name)=\(Secret.placeholder)"
     }
 
     private mutating func readCommand(_ name: String) {
@@ -162,13 +174,13 @@ package struct CommandLineParser {
     private mutating func readPair(_ pair: String) {
         let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2 else {
-            problems.append("--set \(pair): expected KEY=VALUE")
+            problems.append("--set \(Self.shown(pair)): expected KEY=VALUE")
             return
         }
         let key = String(parts[0])
         guard let setting = ServerSettings.named(key) else {
             let near = Spelling.suggestion(for: key, among: ServerSettings.names)
-            problems.append("--set \(pair): unknown setting \(key)\(near)")
+            problems.append("--set \(Self.shown(pair)): unknown setting \(key)\(near)")
             return
         }
         let name = "--set \(key)"
@@ -238,9 +250,10 @@ package struct CommandLineParser {
         layers.checkTogether()
         guard layers.problems.isEmpty else { throw ConfigurationError(layers.problems) }
         try checkFiles(layers.configuration)
+        let store = try checkObjectStore(layers.configuration)
         if isCheck {
             return .print(
-                HelpText.effective(layers.configuration, layers.warnings, scopes: [.server])
+                HelpText.effective(layers.configuration, layers.warnings, scopes: [.server]) + store
             )
         }
         return .standalone(layers.configuration, warnings: layers.warnings)
@@ -255,6 +268,7 @@ package struct CommandLineParser {
         let problems = resolution.problems + layers.problems
         guard let resolved, problems.isEmpty else { throw ConfigurationError(problems) }
         try checkFiles(layers.configuration)
+        let store = try checkObjectStore(layers.configuration)
         let warnings = layers.warnings + resolution.warnings
         if isCheck {
             let text = HelpText.effective(
@@ -262,9 +276,18 @@ package struct CommandLineParser {
                 warnings,
                 scopes: [.server, .cluster]
             )
-            return .print(text + HelpText.nodes(resolved, given.nodes))
+            return .print(text + store + HelpText.nodes(resolved, given.nodes))
         }
         return .cluster(resolved, warnings: warnings)
+    }
+
+    /// Returns a remark on where an S3 store's requests would go, and with whose credentials.
+    private func checkObjectStore(
+        _ configuration: ServerConfiguration
+    ) throws(ConfigurationError) -> String {
+        guard case .s3(let location) = configuration.objectStore.url else { return "" }
+        let settings = try configuration.s3Settings(for: location, on: machine)
+        return "\n# object store: \(Logger.escapingControls("\(settings)"))\n"
     }
 
     /// Files that a start would read, before anything is started.

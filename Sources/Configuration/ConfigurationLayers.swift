@@ -60,7 +60,7 @@ struct ConfigurationLayers {
             keysFromKafka.remove(setting.key)
             if dialect == .kafka { keysFromKafka.insert(setting.key) }
         } catch {
-            problems.append("\(given.subject) is '\(given.value)'; \(error.message)")
+            problems.append("\(given.subject) is \(given.quotedValue); \(error.message)")
         }
     }
 
@@ -183,7 +183,7 @@ struct ConfigurationLayers {
                     + "\(it.groupMaxSessionTimeoutMilliseconds)"
             )
         }
-        problems += it.consumerGroups.contradictions
+        problems += it.consumerGroups.contradictions + it.objectStoreContradictions
         if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
             problems.append(
                 "log.cleaner.min.compaction.lag.ms is \(it.cleanerMinLagMilliseconds); expected at "
@@ -203,7 +203,7 @@ struct ConfigurationLayers {
 
     /// What works, and will surprise.
     var warnings: [String] {
-        var found = notes
+        var found = notes + configuration.objectStoreWarnings
         if let limit = machine.memoryLimit, configuration.memoryBytes > limit / 2 {
             found.append(
                 "memory.bytes is \(ByteSize.text(configuration.memoryBytes)) and the cgroup allows "

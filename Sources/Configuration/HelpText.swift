@@ -78,7 +78,10 @@ enum HelpText {
                     text += "# \(setting.key) is not set\n"
                     continue
                 }
-                text += "\(setting.key) = \(literal(value))  # \(origin)\n"
+                text +=
+                    setting.isSecret
+                    ? "# \(setting.key) is set, and not shown  # \(origin)\n"
+                    : "\(setting.key) = \(literal(value))  # \(origin)\n"
             }
         }
         return text

@@ -14,7 +14,7 @@ enum ReferencePage {
                 text += "| \(key) | \(fallback) | \(setting.allowed) | \(setting.help) |\n"
             }
         }
-        return text + nodes + values + kafka + limits
+        return text + credentials + nodes + values + kafka + limits
     }
 
     private static let introduction = """
@@ -24,11 +24,47 @@ enum ReferencePage {
         option: `listen.addr`, `CHRONIK_LISTEN_ADDR` and `--listen-addr` are one. Options win over
         the environment, the environment over the file, the file over the defaults.
         `--set KEY=VALUE` sets any key. The file is TOML, or [Kafka's](#coming-from-kafka)
-        `server.properties`. Below the tables: [how values are written](#values) and
-        [the nodes of a cluster](#nodes-in-the-file).
+        `server.properties`. Below the tables: [how values are written](#values),
+        [the nodes of a cluster](#nodes-in-the-file) and
+        [where S3's credentials come from](#sources-of-credentials).
 
         `--config-check` prints the settings that would be used and where each comes from; it exits
         with 0, or with 78 and every error found. `--config-reference` prints this page.
+
+        """
+
+    private static let credentials = """
+
+        ## Sources of credentials
+
+        An `s3://` store has one source of credentials, chosen at the start, and never falls back to
+        another. The settings may name one. Otherwise it is the first of the upper three rows whose
+        variables or files are there. `--config-check` prints the choice, and contacts nothing.
+
+        | source | by settings | without settings | renewed |
+        |---|---|---|---|
+        | access keys | `object.store.access.key.id` and `object.store.secret.access.key` | `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN` | by a restart |
+        | web identity | `object.store.web.identity.token.file` and `object.store.role.arn` | `AWS_WEB_IDENTITY_TOKEN_FILE`, `AWS_ROLE_ARN`, `AWS_ROLE_SESSION_NAME` | before they expire |
+        | profile | `object.store.profile` | `AWS_PROFILE`, else `default` | its keys are read again every minute |
+        | container | `object.store.credentials.service = "container"` | never | before they expire |
+        | instance | `object.store.credentials.service = "instance"` | never | before they expire |
+
+        - Temporary credentials are renewed 15 minutes before they expire, or after half of a shorter
+          lifetime. Requests use the old ones meanwhile. Token files are read for each renewal.
+        - A profile is in `~/.aws/credentials` or `~/.aws/config` (`AWS_SHARED_CREDENTIALS_FILE`,
+          `AWS_CONFIG_FILE`), and has keys or a web identity. One with SSO, `credential_process`,
+          `credential_source` or `source_profile` is an error.
+        - A container's service is at `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI` or
+          `AWS_CONTAINER_CREDENTIALS_FULL_URI`, and is sent the token of
+          `AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE` or `AWS_CONTAINER_AUTHORIZATION_TOKEN`. Without
+          https it must be on loopback or at an address of ECS or EKS.
+        - An instance's service is at `AWS_EC2_METADATA_SERVICE_ENDPOINT` or `169.254.169.254`, and
+          must speak IMDSv2.
+        - `https_proxy`, `http_proxy` and `no_proxy` apply to S3 and STS, except on loopback.
+          Redirects are never followed.
+        - The credentials need `s3:GetObject`, `s3:PutObject` and `s3:DeleteObject` under the prefix,
+          and `s3:ListBucket`, without which S3 refuses to say that an object is absent.
+        - Keys and tokens are shown nowhere. DescribeConfigs lists their settings as sensitive.
 
         """
 

@@ -64,6 +64,12 @@ package struct ServerConfiguration: Sendable {
     package var cleanerMaxLagMilliseconds: Int?
     package var cleanerDeleteRetentionMilliseconds = 86_400_000
 
+    // Object storage.
+    package var objectStore = ObjectStoreOptions()
+    package var remoteStorageEnabled = false
+    package var localRetentionBytes = -2
+    package var localRetentionMilliseconds = -2
+
     // Consumer groups and producers.
     package var offsetsTopicPartitions = 50
     package var transactionTopicPartitions = 50

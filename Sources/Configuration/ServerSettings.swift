@@ -6,9 +6,9 @@ import Platform
 package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
-            log, machine, connections, topics, retention, compaction, groupsAndProducers,
-            ConsumerGroupOptions.settings, transactions, admin,
-            speech, kafka,
+            log, machine, connections, topics, retention, compaction, objectStore,
+            objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,
+            transactions, admin, speech, kafka,
         ]
 
     package static let all = groups.flatMap(\.settings)

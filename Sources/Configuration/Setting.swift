@@ -1,3 +1,5 @@
+import S3
+
 /// One thing that can be set: its key, its type, what it means and where its value lies.
 ///
 /// File, environment, command line, help and reference are all read off these declarations; the
@@ -14,6 +16,8 @@ package struct Setting: Sendable {
     let form: ValueForm
     /// Whether the option alone, without a value, means `true`.
     package let isFlag: Bool
+    /// Whether its value is never shown; its text is a placeholder.
+    package let isSecret: Bool
     /// The value as text, or `nil` when it has none.
     package let text: @Sendable (ServerConfiguration) -> String?
     /// The same with numbers bare, as Kafka's tools write them.
@@ -77,6 +81,7 @@ package struct Setting: Sendable {
         allowed = type.allowed
         form = type.form
         isFlag = Value.self == Bool.self
+        isSecret = Value.self == Secret.self
         text = { get($0).map(type.text) }
         plainText = { get($0).map(type.plain) }
         self.set = { configuration, text in

@@ -82,6 +82,7 @@ enum ChronikServer {
         let platform = RealPlatform(loopCount: loopCount)
         do {
             settings.cluster?.stage = try security?.stage(on: platform)
+            settings.objectStorage = try ObjectStores.nodeSettings(configuration, on: platform)
         } catch {
             printError("\(error)")
             exit(ConfigurationError.exitCode)

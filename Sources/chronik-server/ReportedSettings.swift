@@ -29,7 +29,7 @@ enum ReportedSettings {
         }
         return settings.flatMap { setting in
             ([setting.key] + (kafkaNames[setting.key] ?? [])).map { name in
-                let value = setting.plainText(configuration)
+                let value = setting.isSecret ? nil : setting.plainText(configuration)
                 return ReportedSetting(
                     name: name,
                     value: name.hasSuffix("listeners") ? value.map { "PLAINTEXT://" + $0 } : value,
@@ -43,6 +43,7 @@ enum ReportedSettings {
 
     private static func type(of setting: Setting, named name: String) -> ConfigType {
         if setting.isFlag { return .boolean }
+        if setting.isSecret { return .password }
         if name.hasSuffix("listeners") || name.hasPrefix("log.dir") { return .list }
         switch setting.placeholder {
         case "N": return .int

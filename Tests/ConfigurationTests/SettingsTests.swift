@@ -1,5 +1,6 @@
 import Foundation
 import Platform
+import S3
 import Testing
 
 @testable import Configuration
@@ -12,9 +13,12 @@ import Testing
         let ofGroups = Mirror(reflecting: ConsumerGroupOptions()).children.reduce(0) {
             $0 + ($1.value is ConsumerGroupOptions.Bounded ? 3 : 1)
         }
+        let ofStores =
+            Mirror(reflecting: ObjectStoreOptions()).children.count - 1
+            + Mirror(reflecting: S3Options()).children.count
         #expect(
-            stored - 3 == ServerSettings.all.count - ofClusters - ofGroups,
-            "without origins, cluster and consumerGroups"
+            stored - 4 == ServerSettings.all.count - ofClusters - ofGroups - ofStores,
+            "without origins, cluster, consumerGroups and objectStore"
         )
         #expect(ofClusters == ServerSettings.clusterKeys.count)
     }
@@ -45,7 +49,9 @@ import Testing
     @Test func `no setting takes nonsense`() {
         let anyText = [
             "data.dir", "admin.token.file", "raft.tls.cert.file", "raft.tls.key.file",
-            "raft.tls.ca.file",
+            "raft.tls.ca.file", "object.store.ca.file", "object.store.web.identity.token.file",
+            "object.store.access.key.id", "object.store.secret.access.key",
+            "object.store.session.token",
         ]
         for setting in ServerSettings.all where !anyText.contains(setting.key) {
             var configuration = ServerConfiguration()

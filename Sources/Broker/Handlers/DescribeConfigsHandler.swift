@@ -281,6 +281,7 @@ struct DescribeConfigsHandler: RequestHandler {
         entry.configSource = key.source.rawValue
         entry.configType = key.type.rawValue
         entry.readOnly = key.isReadOnly
+        entry.isSensitive = key.type == .password
         entry.documentation = request.includeDocumentation ? key.documentation : nil
         guard request.includeSynonyms else { return entry }
         entry.synonyms = key.synonyms.map { layer in

@@ -30,4 +30,5 @@ package enum ConfigType: Int8, Sendable {
     case long = 5
     case double = 6
     case list = 7
+    case password = 9
 }

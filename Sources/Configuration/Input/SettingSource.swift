@@ -98,7 +98,7 @@ struct SettingSource {
             old.name.lowercased().hasSuffix("dirs") && new.name.lowercased().hasSuffix("dir")
         if !keepsOld { assignments[index] = new }
         warnings.append(
-            "\(new.subject) was already set \(place); '\(assignments[index].value)' is used"
+            "\(new.subject) was already set \(place); \(assignments[index].quotedValue) is used"
         )
     }
 

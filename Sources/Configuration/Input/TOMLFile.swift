@@ -31,11 +31,19 @@ enum TOMLFile {
         case CTOML_KEY_TOO_LONG: throw ConfigurationFile.keyTooLong(path, line: line)
         case CTOML_TOO_MANY_ENTRIES: throw ConfigurationFile.tooManyEntries(path)
         default:
-            let reason = string(ctoml_error_message(document))
+            let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
+            let source = lines.indices.contains(line - 1) ? lines[line - 1] : ""
+            // It may be a Kafka file under another name, and those hold passwords too.
+            let isSecret =
+                Redaction.suggestsSecret(source.prefix { $0 != "=" })
+                || Redaction.isURLWithSecret(source)
+            // The parser quotes the part of the value at which it stopped.
+            let message = string(ctoml_error_message(document))
+            let reason = isSecret ? message.prefix { $0 != "'" }.trimmed : message
             let column = Int(ctoml_error_column(document))
             throw ConfigurationError(
                 "\(path):\(line):\(column): not TOML: \(reason)"
-                    + advice(text, line: line, column: column)
+                    + advice(source, column: column, isSecret: isSecret)
             )
         }
         return (0..<ctoml_entry_count(document)).map { index in
@@ -45,19 +53,13 @@ enum TOMLFile {
     }
 
     /// The remedy when the error is in a value without quotes, which is the usual mistake.
-    private static func advice(_ text: String, line number: Int, column: Int) -> String {
-        let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
-        guard lines.indices.contains(number - 1) else { return "" }
-        let parts = lines[number - 1].split(separator: "=", maxSplits: 1)
+    private static func advice(_ line: Substring, column: Int, isSecret: Bool) -> String {
+        let parts = line.split(separator: "=", maxSplits: 1)
         guard parts.count == 2, column > parts[0].unicodeScalars.count else { return "" }
         let value = parts[1].prefix { $0 != "#" }.trimmed
         guard let first = value.first, !"\"'[{".contains(first), Int(value) == nil,
             Bool(value) == nil
         else { return "" }
-        // It may be a Kafka file under another name, and those hold passwords.
-        let key = parts[0].lowercased()
-        let isSecret = ["pass", "secret", "jaas", "key", "token", "credential", "auth"]
-            .contains { key.contains($0) }
         let bare = value.filter { !"“”‘’".contains($0) }
         let quote = bare.contains("\\") ? "'" : "\""
         let example = isSecret || bare.count > 100 ? "the value" : quote + bare + quote

@@ -1,0 +1,290 @@
+import Platform
+package import S3
+
+/// The `object.store.*` settings.
+package struct ObjectStoreOptions: Sendable {
+    package var url: ObjectStoreURL?
+    package var s3 = S3Options()
+    package var requestTimeoutMilliseconds = 30_000
+    package var uploadBytes = 16 << 20
+    package var uploadIntervalMilliseconds = 60_000
+    package var cacheBytes: Int?
+    package var recoveryIntervalMilliseconds = 300_000
+    package var recoveryPoints = 12
+}
+
+extension ServerSettings {
+    static let objectStore = SettingGroup(
+        heading: "Object store",
+        settings: [
+            Setting(
+                "object.store.url",
+                optional: \.objectStore.url,
+                .described("URL", ObjectStoreURL.expected, ObjectStoreURL.init),
+                "Where tiered records and recovery points are kept; the same on every node. A directory is made if it does not exist, a bucket is not."
+            ),
+            Setting(
+                "object.store.endpoint",
+                optional: \.objectStore.s3.endpoint,
+                .endpoint,
+                "Address of the S3 server; else AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the profile's endpoint_url, or AWS in the region."
+            ),
+            Setting(
+                "object.store.region",
+                optional: \.objectStore.s3.region,
+                .text("NAME", "a region such as eu-west-1", where: S3Options.isRegion),
+                "Region of the bucket; else AWS_REGION, AWS_DEFAULT_REGION, the profile's region, or us-east-1."
+            ),
+            Setting(
+                "object.store.path.style",
+                optional: \.objectStore.s3.usesPathStyle,
+                .flag,
+                "Name the bucket in the path instead of the host; else true with an endpoint, and for a bucket whose name has dots."
+            ),
+            Setting(
+                "object.store.ca.file",
+                optional: \.objectStore.s3.authorityFile,
+                .path("FILE", "a file"),
+                "PEM certificates to trust for https, in place of the system's; else AWS_CA_BUNDLE or the profile's ca_bundle."
+            ),
+            Setting(
+                "object.store.request.timeout.ms",
+                \.objectStore.requestTimeoutMilliseconds,
+                .duration(.milliseconds, 100...3_600_000),
+                "Time after which a request fails and is retried. One to S3 gets a second more per 64KiB while it makes progress."
+            ),
+        ]
+    )
+
+    static let objectStoreCredentials = SettingGroup(
+        heading: "Object store credentials",
+        settings: [
+            Setting(
+                "object.store.access.key.id",
+                optional: \.objectStore.s3.accessKeyID,
+                .secret,
+                "Access key id; AWS_ACCESS_KEY_ID is the alternative."
+            ),
+            Setting(
+                "object.store.secret.access.key",
+                optional: \.objectStore.s3.secretAccessKey,
+                .secret,
+                "Secret key of that id."
+            ),
+            Setting(
+                "object.store.session.token",
+                optional: \.objectStore.s3.sessionToken,
+                .secret,
+                "Session token, if those keys are temporary."
+            ),
+            Setting(
+                "object.store.profile",
+                optional: \.objectStore.s3.profile,
+                .text("NAME", "a profile's name") { $0.isAlphanumeric(or: "-_.@+=,/:% ") },
+                "Profile in the files of AWS's tools; else AWS_PROFILE, or default."
+            ),
+            Setting(
+                "object.store.role.arn",
+                optional: \.objectStore.s3.roleARN,
+                .text("ARN", "a role's ARN") {
+                    $0.hasPrefix("arn:") && $0.isAlphanumeric(or: ":/+=,.@_-")
+                },
+                "Role to assume with a web identity; else AWS_ROLE_ARN."
+            ),
+            Setting(
+                "object.store.web.identity.token.file",
+                optional: \.objectStore.s3.webIdentityTokenFile,
+                .path("FILE", "a file"),
+                "File with the web identity's token; else AWS_WEB_IDENTITY_TOKEN_FILE."
+            ),
+            Setting(
+                "object.store.sts.endpoint",
+                optional: \.objectStore.s3.stsEndpoint,
+                .endpoint,
+                "Address of the service that exchanges that token; else AWS_ENDPOINT_URL_STS, AWS_ENDPOINT_URL, the profile's endpoint_url, or AWS in the region."
+            ),
+            Setting(
+                "object.store.credentials.service",
+                \.objectStore.s3.credentialService,
+                .credentialService,
+                "Get credentials from the service of the container (ECS, EKS Pod Identity) or of the instance (EC2). Neither is asked without this."
+            ),
+            Setting(
+                "object.store.credentials.endpoint",
+                optional: \.objectStore.s3.credentialEndpoint,
+                .endpoint,
+                "Address of that service; else the one that AWS gives it."
+            ),
+        ]
+    )
+
+    static let tiering = SettingGroup(
+        heading: "Tiering and recovery points",
+        settings: [
+            Setting(
+                "log.remote.storage.enable",
+                \.remoteStorageEnabled,
+                .flag,
+                "Upload the topics that do not set remote.storage.enable."
+            ),
+            Setting(
+                "log.local.retention.bytes",
+                \.localRetentionBytes,
+                ValueType<Int>.bytes(-1...Int.max).inheriting("the topic's retention.bytes"),
+                "Size of a tiered partition on the local disk at which its oldest uploaded data goes."
+            ),
+            Setting(
+                "log.local.retention.ms",
+                \.localRetentionMilliseconds,
+                ValueType<Int>.duration(.milliseconds, -1...Int.max)
+                    .inheriting("the topic's retention.ms"),
+                "Age at which uploaded data leaves the local disk."
+            ),
+            Setting(
+                "object.store.upload.bytes",
+                \.objectStore.uploadBytes,
+                .bytes(64 << 10...256 << 20),
+                "New bytes at which a partition uploads at once; also the size of objects that partitions share."
+            ),
+            Setting(
+                "object.store.upload.interval.ms",
+                \.objectStore.uploadIntervalMilliseconds,
+                .duration(.milliseconds, 100...86_400_000),
+                "Time between two uploads of what all other partitions have."
+            ),
+            Setting(
+                "object.store.cache.bytes",
+                optional: \.objectStore.cacheBytes,
+                .bytes(1 << 20...1 << 40),
+                "Memory for records read from the store; else an eighth of memory.bytes."
+            ),
+            Setting(
+                "object.store.recovery.interval.ms",
+                \.objectStore.recoveryIntervalMilliseconds,
+                .duration(.milliseconds, 100...7 * 86_400_000),
+                "Time between two recovery points."
+            ),
+            Setting(
+                "object.store.recovery.points",
+                \.objectStore.recoveryPoints,
+                .count(1...1_000),
+                "Recovery points that are kept, with the objects that they name."
+            ),
+        ]
+    )
+}
+
+extension ServerConfiguration {
+    /// Completes the settings of an `s3://` store from the environment and AWS's files.
+    package func s3Settings(for location: S3Location) throws(ConfigurationError) -> S3Settings {
+        let machine = Machine(
+            environment: ProcessEnvironment.variables(),
+            memoryLimit: nil,
+            readFile: TextFile.read
+        )
+        return try s3Settings(for: location, on: machine)
+    }
+
+    func s3Settings(
+        for location: S3Location,
+        on machine: Machine
+    ) throws(ConfigurationError) -> S3Settings {
+        let settings: S3Settings
+        do {
+            settings = try S3Settings(
+                location,
+                objectStore.s3,
+                timeoutMilliseconds: objectStore.requestTimeoutMilliseconds,
+                environment: machine.environment
+            ) { try? machine.readFile($0) }
+        } catch {
+            throw ConfigurationError("\(error)")
+        }
+        for path in settings.files {
+            do {
+                _ = try machine.readFile(path)
+            } catch {
+                throw ConfigurationError("the object store needs \(error.message)")
+            }
+        }
+        return settings
+    }
+
+    var objectStoreContradictions: [String] {
+        guard remoteStorageEnabled, objectStore.url == nil else { return [] }
+        return ["log.remote.storage.enable is true, which needs object.store.url"]
+    }
+
+    var objectStoreWarnings: [String] {
+        let given = ServerSettings.all.filter {
+            $0.key.hasPrefix("object.store.") && origins[$0.key] != nil
+        }
+        guard objectStore.url != nil else {
+            let keys = given.map(\.key).joined(separator: ", ")
+            return given.isEmpty ? [] : ["ignored without object.store.url: \(keys)"]
+        }
+        return given.filter { $0.isSecret && $0.key != "object.store.access.key.id" }.compactMap {
+            guard case .option = origins[$0.key] else { return nil }
+            return "\($0.key) is on the command line, which other users of the machine can read; "
+                + "use the file or \($0.environmentName)"
+        }
+    }
+}
+
+extension ValueType where Value: CustomStringConvertible {
+    /// A value that is written as its description.
+    fileprivate static func described(
+        _ placeholder: String,
+        _ allowed: String,
+        _ parse: @escaping @Sendable (String) -> Value?
+    ) -> Self {
+        Self(
+            placeholder: placeholder,
+            allowed: allowed,
+            parse: parse,
+            text: \.description,
+            plain: \.description
+        )
+    }
+}
+
+extension ValueType<Secret> {
+    fileprivate static let secret = described("SECRET", "printable ASCII", Secret.init)
+}
+
+extension ValueType<HTTPURL> {
+    fileprivate static let endpoint = described("URL", HTTPURL.expected) { HTTPURL($0) }
+}
+
+extension ValueType<String> {
+    fileprivate static func text(
+        _ placeholder: String,
+        _ allowed: String,
+        where isAllowed: @escaping @Sendable (String) -> Bool
+    ) -> Self {
+        described(placeholder, allowed) { isAllowed($0) ? $0 : nil }
+    }
+}
+
+extension ValueType<S3Options.CredentialService> {
+    fileprivate static let credentialService = Self(
+        placeholder: "none|container|instance",
+        allowed: "none, container or instance",
+        parse: { Value(rawValue: $0.lowercased()) },
+        text: \.rawValue,
+        plain: \.rawValue
+    )
+}
+
+extension ValueType<Int> {
+    /// With Kafka's -2, which stands for another setting's value.
+    fileprivate func inheriting(_ other: String) -> Self {
+        Self(
+            placeholder: placeholder,
+            allowed: "\(allowed), or -2 for \(other)",
+            parse: { [parse] in $0 == "-2" ? -2 : parse($0) },
+            text: { [text] in $0 == -2 ? "-2" : text($0) },
+            plain: plain
+        )
+    }
+}

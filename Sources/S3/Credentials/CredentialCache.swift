@@ -1,0 +1,106 @@
+import Platform
+
+/// Why there are no credentials; never a secret.
+struct CredentialError: Error {
+    /// Whether another attempt may succeed without an operator.
+    var isTransient = false
+    let detail: String
+}
+
+protocol CredentialLoader: Sendable {
+    func load() async throws(CredentialError) -> Credentials
+}
+
+/// Keeps credentials and renews them early, with one load at a time however many requests wait.
+actor CredentialCache: LoopActor {
+    private struct Entry {
+        let credentials: Credentials
+        /// Monotonic: from then on a request starts a renewal.
+        var renewal: Int64
+        /// Monotonic: from then on a request waits for it.
+        var expiry: Int64
+    }
+
+    private typealias Outcome = Result<Credentials, CredentialError>
+
+    /// Credentials are renewed so long before they expire, or else after half of their lifetime.
+    static let renewalLead = Int64.seconds(900)
+    /// For credentials without an expiration: a profile's file may be rewritten.
+    static let reloadInterval = Int64.seconds(60)
+    /// Between two loads while there are usable credentials, and while there are none.
+    static let renewalBackoff = Int64.seconds(10)
+    static let failureBackoff = Int64.seconds(1)
+    private static let log = Logger("s3")
+
+    nonisolated let loop: EventLoop
+    private let loader: any CredentialLoader
+    private var entry: Entry?
+    private var lastLoad: (outcome: Outcome, time: Int64)?
+    /// `nil` while no load runs.
+    private var waiters: [UnsafeContinuation<Outcome, Never>]?
+
+    init(_ loader: any CredentialLoader, loop: EventLoop) {
+        self.loader = loader
+        self.loop = loop
+    }
+
+    func current() async throws(CredentialError) -> Credentials {
+        let now = loop.clock.monotonicNanoseconds
+        if let entry, now < entry.expiry {
+            if now >= entry.renewal { startLoad() }
+            return entry.credentials
+        }
+        if let lastLoad, now < lastLoad.time + Self.failureBackoff {
+            return try lastLoad.outcome.get()
+        }
+        startLoad()
+        return try await withUnsafeContinuation { waiters?.append($0) }.get()
+    }
+
+    /// The store has refused these credentials, so the next request waits for new ones.
+    func invalidate(_ credentials: Credentials) {
+        if entry?.credentials == credentials { entry = nil }
+    }
+
+    private func startLoad() {
+        guard waiters == nil else { return }
+        waiters = []
+        Task(executorPreference: loop) { await self.load() }
+    }
+
+    private func load() async {
+        let outcome: Outcome
+        do {
+            let credentials = try await loader.load()
+            entry = makeEntry(credentials)
+            outcome = .success(credentials)
+        } catch {
+            let now = loop.clock.monotonicNanoseconds
+            if now < entry?.expiry ?? .min {
+                entry?.renewal = now + Self.renewalBackoff
+                Self.log.warning(
+                    "the object store's credentials cannot be renewed; the old ones are still used",
+                    ["error": error.detail]
+                )
+            }
+            outcome = .failure(error)
+        }
+        lastLoad = (outcome, loop.clock.monotonicNanoseconds)
+        for waiter in exchange(&waiters, with: nil) ?? [] { waiter.resume(returning: outcome) }
+    }
+
+    private func makeEntry(_ credentials: Credentials) -> Entry {
+        let now = loop.clock.monotonicNanoseconds
+        guard let expiration = credentials.expiration else {
+            return Entry(credentials: credentials, renewal: now + Self.reloadInterval, expiry: .max)
+        }
+        // Credentials that seem expired are tried: this machine's clock may be the wrong one.
+        let milliseconds = min(max(0, expiration - loop.clock.wallMilliseconds), 7 * 86_400_000)
+        let lifetime = max(.milliseconds(milliseconds), Self.renewalBackoff)
+        return Entry(
+            credentials: credentials,
+            renewal: now + max(lifetime - Self.renewalLead, lifetime / 2, Self.renewalBackoff),
+            expiry: now + lifetime
+        )
+    }
+}

@@ -1,0 +1,67 @@
+/// A profile's name, and the two files of AWS's tools that may have it.
+struct ProfileLocation: Sendable, Equatable {
+    let name: String
+    let credentialsFile: String?
+    let configFile: String?
+}
+
+/// The values of one profile; those of the credentials file win over the config file's.
+struct Profile {
+    /// Ways to get credentials that are not implemented.
+    ///
+    /// Using the profile's keys instead would act under another identity than AWS's tools do.
+    private static let unsupportedKeys = [
+        "source_profile", "credential_source", "credential_process", "sso_session", "sso_start_url",
+    ]
+
+    private var values: [String: String] = [:]
+
+    /// `nil` if neither file has it; `read` returns `nil` for a file that cannot be read.
+    init?(_ location: ProfileLocation, read: (String) -> String?) {
+        let name = location.name
+        let configSections = name == "default" ? [name, "profile default"] : ["profile \(name)"]
+        let sections = [(location.configFile, configSections), (location.credentialsFile, [name])]
+            .compactMap { path, names in path.flatMap(read).flatMap { Self.section(names, in: $0) }
+            }
+        guard !sections.isEmpty else { return nil }
+        for section in sections { values.merge(section) { $1 } }
+    }
+
+    subscript(key: String) -> String? { values[key].flatMap { $0.isEmpty ? nil : $0 } }
+
+    var unsupportedKey: String? { Self.unsupportedKeys.first { self[$0] != nil } }
+
+    var credentials: Credentials? {
+        Credentials(
+            id: self["aws_access_key_id"],
+            secret: self["aws_secret_access_key"],
+            token: self["aws_session_token"] ?? self["aws_security_token"]
+        )
+    }
+
+    private static func section(_ names: [String], in text: String) -> [String: String]? {
+        var found: [String: String]?
+        var isInside = false
+        var keyIndent: Int?
+        for rawLine in text.trimmingPrefix("\u{feff}").split(whereSeparator: \.isNewline) {
+            let (line, indent) = (rawLine.stripped, rawLine.prefix(while: \.isWhitespace).count)
+            guard let first = line.first, first != "#", first != ";" else { continue }
+            // Lines that are indented below a key are its nested values.
+            if let keyIndent, indent > keyIndent { continue }
+            if first == "[" {
+                let words = line.dropFirst().prefix { $0 != "]" }.filter { $0 != "\"" }
+                isInside = names.contains(
+                    words.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+                )
+                if isInside { found = found ?? [:] }
+                keyIndent = nil
+            } else if let separator = line.firstIndex(where: { $0 == "=" || $0 == ":" }) {
+                keyIndent = indent
+                guard isInside else { continue }
+                found?[line[..<separator].stripped.lowercased()] =
+                    line[separator...].dropFirst().stripped
+            }
+        }
+        return found
+    }
+}

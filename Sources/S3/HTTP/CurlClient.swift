@@ -1,0 +1,99 @@
+import CCurl
+import Platform
+import Synchronization
+
+/// HTTP by libcurl's multi interface: all transfers share one thread and its pool of connections.
+final class CurlClient: HTTPClient, @unchecked Sendable {
+    // Unchecked: `multi` is used by the worker alone, but for `wakeup`, which libcurl allows.
+
+    struct Options {
+        let timeoutMilliseconds: Int
+        /// Trusted in place of the system's authorities.
+        let authorityFile: String?
+    }
+
+    private struct Submission {
+        let request: HTTPRequest
+        let continuation: UnsafeContinuation<Result<HTTPResponse, HTTPError>, Never>
+    }
+
+    private struct Intake {
+        var submissions: [Submission] = []
+        var isWorkerRunning = false
+    }
+
+    /// Further requests wait for a connection.
+    static let maxConnections = 64
+
+    private let options: Options
+    private let worker: Worker
+    private let multi: UnsafeMutableRawPointer
+    private let intake = Mutex(Intake())
+
+    init(_ options: Options, on platform: any HostPlatform) throws(S3SetupError) {
+        if let reason = ccurl_load() {
+            throw S3SetupError(
+                "an s3:// store needs libcurl 7.68 or newer (\(String(cString: reason))); "
+                    + "install the package libcurl4"
+            )
+        }
+        guard let multi = ccurl_multi_init(Self.maxConnections) else {
+            throw S3SetupError("libcurl cannot start: no memory or file descriptors")
+        }
+        self.options = options
+        self.multi = multi
+        worker = platform.makeWorker(name: "s3-http")
+    }
+
+    deinit { ccurl_multi_cleanup(multi) }
+
+    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
+        let result = await withUnsafeContinuation { continuation in
+            let wasRunning = intake.withLock { intake in
+                intake.submissions.append(Submission(request: request, continuation: continuation))
+                return exchange(&intake.isWorkerRunning, with: true)
+            }
+            if wasRunning { ccurl_multi_wakeup(multi) } else { worker.execute { self.run() } }
+        }
+        return try result.get()
+    }
+
+    /// Drives transfers until none is left.
+    private func run() {
+        var active: [UnsafeMutableRawPointer: (transfer: CurlTransfer, from: Submission)] = [:]
+        while let submissions = takeSubmissions(endIfNone: active.isEmpty) {
+            for submission in submissions {
+                if let transfer = CurlTransfer(submission.request, options),
+                    ccurl_multi_add_handle(multi, transfer.handle) == CURLM_OK
+                {
+                    active[transfer.handle] = (transfer, submission)
+                } else {
+                    let error = HTTPError(isTransient: true, detail: "libcurl refused the request")
+                    submission.continuation.resume(returning: .failure(error))
+                }
+            }
+            func finish(_ handle: UnsafeMutableRawPointer, _ code: CURLcode) {
+                ccurl_multi_remove_handle(multi, handle)
+                guard let (transfer, submission) = active.removeValue(forKey: handle) else {
+                    return
+                }
+                submission.continuation.resume(returning: transfer.result(code))
+            }
+            // The poll returns at once for a new transfer, and for libcurl's own timers.
+            guard ccurl_multi_poll(multi, 1000) == CURLM_OK, ccurl_multi_perform(multi) == CURLM_OK
+            else {
+                for handle in Array(active.keys) { finish(handle, CURLE_FAILED_INIT) }
+                continue
+            }
+            var code = CURLE_OK
+            while let handle = ccurl_multi_next_done(multi, &code) { finish(handle, code) }
+        }
+    }
+
+    private func takeSubmissions(endIfNone: Bool) -> [Submission]? {
+        intake.withLock { intake in
+            intake.isWorkerRunning = !endIfNone || !intake.submissions.isEmpty
+            return intake.isWorkerRunning ? exchange(&intake.submissions, with: []) : nil
+        }
+    }
+}

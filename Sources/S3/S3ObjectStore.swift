@@ -1,0 +1,269 @@
+package import Bytes
+package import Platform
+
+/// A prefix in a bucket of S3, or of a server that speaks its protocol.
+package final class S3ObjectStore: ObjectStore {
+    /// A response that is no error.
+    private struct Reply {
+        let response: HTTPResponse
+        let document: XMLElement?
+        /// Those of the request, which the server's texts may repeat.
+        let secrets: [Secret]
+    }
+
+    package let url: String
+    private let settings: S3Settings
+    /// The prefix with its slash; empty for a whole bucket.
+    private let root: String
+    private let http: any HTTPClient
+    private let credentials: CredentialCache
+    private let clock: any Clock
+    /// Parses documents, and reads the files of credentials.
+    private let worker: Worker
+
+    /// Loads libcurl, and sends nothing yet.
+    package convenience init(
+        _ settings: S3Settings,
+        on platform: any HostPlatform
+    ) throws(S3SetupError) {
+        let options = CurlClient.Options(
+            timeoutMilliseconds: settings.timeoutMilliseconds,
+            authorityFile: settings.authorityFile
+        )
+        self.init(settings, http: try CurlClient(options, on: platform), on: platform)
+    }
+
+    init(_ settings: S3Settings, http: any HTTPClient, on platform: any HostPlatform) {
+        self.settings = settings
+        self.http = http
+        url = "\(settings.location)"
+        root = settings.location.prefix.isEmpty ? "" : settings.location.prefix + "/"
+        clock = platform.clock
+        worker = platform.makeWorker(name: "s3-parser")
+        credentials = CredentialCache(
+            SourceLoader(
+                source: settings.credentials,
+                http: http,
+                files: platform.files,
+                worker: worker
+            ),
+            loop: platform.loops[0]
+        )
+    }
+
+    package func put(
+        _ key: String,
+        _ body: ByteSlice,
+        checksum: UInt32,
+        _ condition: PutCondition
+    ) async throws(ObjectStoreError) {
+        var request = HTTPRequest(.put, settings.bucketURL.appending(root + key))
+        let checksum = Digest.base64(checksum)
+        request.body = body
+        request.headers["content-type"] = "application/octet-stream"
+        request.headers["x-amz-checksum-crc32c"] = checksum
+        request.headers["if-none-match"] = condition == .ifAbsent ? "*" : nil
+        let headers = try await send(request, about: key).response.headers
+        // Local segments are deleted on this answer, so any web server's 200 is not enough.
+        guard headers["etag"] != nil else { throw notS3(key, "PutObject") }
+        guard headers["x-amz-checksum-crc32c"] ?? checksum == checksum else {
+            throw error(.unavailable, key, "the store computed another checksum of the body")
+        }
+    }
+
+    package func get(_ key: String, _ part: ObjectPart) async throws(ObjectStoreError) -> ByteSlice
+    {
+        var request = HTTPRequest(.get, settings.bucketURL.appending(root + key))
+        switch part {
+        case .whole(let limit):
+            request.maxResponseBytes = limit
+            let response = try await send(request, about: key).response
+            guard response.status == 200 else { throw notS3(key, "GetObject") }
+            guard let body = response.body, body.count <= limit else {
+                throw error(.damaged, key, "the object has more than \(limit) bytes")
+            }
+            return body
+        case .range(let range):
+            request.maxResponseBytes = range.count
+            request.headers["range"] = "bytes=\(range.lowerBound)-\(range.upperBound - 1)"
+            return try bytes(range, of: key, in: await send(request, about: key).response)
+        }
+    }
+
+    private func bytes(
+        _ range: Range<Int>,
+        of key: String,
+        in response: HTTPResponse
+    ) throws(ObjectStoreError) -> ByteSlice {
+        guard let body = response.body else {
+            throw error(
+                .refused,
+                key,
+                "the response exceeds the range; the store must honour Range"
+            )
+        }
+        // "bytes FIRST-LAST/SIZE", or else the whole object.
+        let fields = (response.headers["content-range"] ?? "").split { " -/".contains($0) }
+            .map { Int($0) }
+        let isWhole = response.status == 200 && fields.isEmpty
+        if let size = isWhole ? body.count : fields.last ?? nil, size < range.upperBound {
+            throw error(.damaged, key, "the object has \(size) bytes; expected \(range.upperBound)")
+        }
+        if isWhole { return body[range] }
+        guard fields.dropFirst().starts(with: [range.lowerBound, range.upperBound - 1]),
+            body.count == range.count
+        else { throw error(.unavailable, key, "the response has another range than was requested") }
+        return body
+    }
+
+    package func list(
+        prefix: String,
+        after token: String?
+    ) async throws(ObjectStoreError) -> ObjectPage {
+        var parameters = ["list-type": "2", "encoding-type": "url", "prefix": root + prefix]
+        parameters["continuation-token"] = token
+        let reply = try await send(bucketRequest(.get, parameters), about: prefix)
+        let page = await worker.run { [root] in
+            S3Documents.page(reply.document, root: root, prefix: prefix, after: token)
+        }
+        guard let page else { throw notS3(prefix, "ListObjectsV2") }
+        return page
+    }
+
+    package func delete(_ keys: [String]) async throws(ObjectStoreError) -> [ObjectStoreError] {
+        precondition(keys.count <= ObjectPage.maxKeys, "\(keys.count) keys in one deletion")
+        guard !keys.isEmpty else { return [] }
+        var request = bucketRequest(.post, ["delete": ""])
+        request.body = S3Documents.deletion(of: keys.map { root + $0 })
+        request.headers["content-type"] = "application/xml"
+        if let digest = Digest.md5(request.body) {
+            request.headers["content-md5"] = Digest.base64(digest)
+        } else {
+            let checksum = request.body.withUnsafeBytes { CRC32C.checksum($0) }
+            request.headers["x-amz-checksum-crc32c"] = Digest.base64(checksum)
+        }
+        let reply = try await send(request, about: "")
+        guard let result = reply.document, result.name == "DeleteResult" else {
+            throw notS3("", "DeleteObjects")
+        }
+        return try await worker.run { [self] in
+            Result { () throws(ObjectStoreError) in try failures(of: keys, in: result, reply) }
+        }.get()
+    }
+
+    private func failures(
+        of keys: [String],
+        in result: XMLElement,
+        _ reply: Reply
+    ) throws(ObjectStoreError) -> [ObjectStoreError] {
+        let requested = Dictionary(keys.map { (root + $0, $0) }) { first, _ in first }
+        var failures: [ObjectStoreError] = []
+        for element in result.all("Error") where element["Code"]?.text != "NoSuchKey" {
+            guard let key = element["Key"].flatMap({ requested[$0.text] }) else {
+                throw notS3("", "DeleteObjects")
+            }
+            let failure = ServiceError(
+                status: reply.response.status,
+                element,
+                hiding: reply.secrets
+            )
+            failures.append(error(for: failure, reply.response, about: key))
+        }
+        return failures
+    }
+
+    private func bucketRequest(
+        _ method: HTTPRequest.Method,
+        _ parameters: [String: String]
+    ) -> HTTPRequest {
+        var request = HTTPRequest(method, settings.bucketURL)
+        request.url.query = HTTPURL.encode(parameters)
+        request.maxResponseBytes = S3Documents.maxBytes
+        return request
+    }
+
+    // MARK: Requests and their errors
+
+    private func send(
+        _ unsigned: HTTPRequest,
+        about key: String
+    ) async throws(ObjectStoreError) -> Reply {
+        let used: Credentials
+        do {
+            used = try await credentials.current()
+        } catch {
+            throw self.error(error.isTransient ? .unavailable : .refused, key, error.detail)
+        }
+        let response: HTTPResponse
+        do {
+            response = try await http.send(signed(unsigned, with: used))
+        } catch {
+            throw self.error(error.isTransient ? .unavailable : .refused, key, error.detail)
+        }
+        // An error may also come with status 200. Objects are stored with another content type.
+        let readsObject = unsigned.method == .get && unsigned.url.query.isEmpty
+        let isObject =
+            readsObject && response.isSuccess
+            && response.headers["content-type"]?.contains("xml") != true
+        var document: XMLElement?
+        if !isObject, let body = response.body, !body.isEmpty {
+            document = await worker.run { XMLElement.parse(body) }
+        }
+        let errorDocument = document?.name == "Error" ? document : nil
+        if response.isSuccess && errorDocument == nil {
+            return Reply(response: response, document: document, secrets: used.secrets)
+        }
+        let failure = ServiceError(status: response.status, errorDocument, hiding: used.secrets)
+        if failure.refusesCredentials { await credentials.invalidate(used) }
+        // Any other 404 says nothing about the object, and a missing owner object allows writes.
+        if readsObject && failure.code == "NoSuchKey" {
+            throw error(.notFound, key, "no such object")
+        }
+        if readsObject && failure.status == 416 {
+            throw error(.damaged, key, "the object ends before the requested range")
+        }
+        if unsigned.headers["if-none-match"] != nil && failure.status == 412 {
+            throw error(.alreadyExists, key, "the object exists already")
+        }
+        if failure.isExpired && used.expiration != nil {
+            throw error(.unavailable, key, "\(failure); the credentials are being renewed")
+        }
+        throw error(for: failure, response, about: key)
+    }
+
+    private func signed(_ unsigned: HTTPRequest, with credentials: Credentials) -> HTTPRequest {
+        var request = unsigned
+        let hash =
+            request.method == .put
+            ? RequestSigner.unsignedPayload : Digest.sha256(request.body).hexadecimal
+        request.headers["x-amz-content-sha256"] = hash
+        RequestSigner(region: settings.region).sign(
+            &request,
+            payloadHash: hash,
+            credentials: credentials,
+            atMilliseconds: clock.wallMilliseconds
+        )
+        return request
+    }
+
+    private func error(
+        for failure: ServiceError,
+        _ response: HTTPResponse,
+        about key: String
+    ) -> ObjectStoreError {
+        let region = response.headers["x-amz-bucket-region"].flatMap {
+            S3Options.isRegion($0) && $0 != settings.region ? $0 : nil
+        }
+        let remedy = failure.remedy(credentials: settings.credentials, bucketRegion: region)
+        return error(failure.reason, key, "\(failure)" + (remedy.map { "; " + $0 } ?? ""))
+    }
+
+    private func notS3(_ key: String, _ operation: String) -> ObjectStoreError {
+        error(
+            .refused,
+            key,
+            "\(settings.bucketURL.authority) sent no valid response to \(operation); check "
+                + "object.store.endpoint and object.store.path.style"
+        )
+    }
+}

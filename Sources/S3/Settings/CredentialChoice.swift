@@ -1,0 +1,195 @@
+/// Chooses the source of credentials: what a setting names, else the environment, else the profile.
+///
+/// The service of a container or an instance is chosen by its setting alone.
+struct CredentialChoice {
+    private static let containerHost = "169.254.170.2"
+    /// Where ECS and EKS serve credentials without TLS.
+    private static let containerHosts = [containerHost, "169.254.170.23", "[fd00:ec2::23]"]
+    private static let instanceHost = "169.254.169.254"
+
+    private let options: S3Options
+    private let aws: AWSEnvironment
+
+    init(_ options: S3Options, _ aws: AWSEnvironment) {
+        self.options = options
+        self.aws = aws
+    }
+
+    func source() throws(S3SetupError) -> CredentialSource {
+        let hasKeys =
+            (options.accessKeyID ?? options.secretAccessKey ?? options.sessionToken) != nil
+        let hasRole = (options.roleARN ?? options.webIdentityTokenFile) != nil
+        let named = [
+            (hasKeys, "access keys"), (hasRole, "a web identity"),
+            (options.profile != nil, "a profile"),
+            (options.credentialService != .none, "a credential service"),
+        ].filter(\.0).map(\.1)
+        guard named.count <= 1 else {
+            throw S3SetupError(
+                "the object.store settings name \(named.joined(separator: " and ")); keep one"
+            )
+        }
+        switch options.credentialService {
+        case .container: return try container()
+        case .instance: return try instance()
+        case .none where options.credentialEndpoint != nil:
+            throw S3SetupError(
+                "object.store.credentials.endpoint needs object.store.credentials.service"
+            )
+        case .none: break
+        }
+        if hasKeys { return try keysOfSettings() }
+        if hasRole { return try webIdentity() }
+        if options.profile != nil { return try profile() }
+        if (aws["AWS_ACCESS_KEY_ID"] ?? aws["AWS_SECRET_ACCESS_KEY"]) != nil {
+            return try keysOfEnvironment()
+        }
+        if aws["AWS_WEB_IDENTITY_TOKEN_FILE"] != nil { return try webIdentity() }
+        if aws["AWS_PROFILE"] != nil || aws.profile != nil { return try profile() }
+        throw S3SetupError("there are no credentials for the object store; \(Self.alternatives)")
+    }
+
+    private static let alternatives =
+        "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, object.store.access.key.id and "
+        + "object.store.secret.access.key, object.store.profile, a web identity, or "
+        + "object.store.credentials.service for the role of a container or an instance"
+
+    private func keysOfSettings() throws(S3SetupError) -> CredentialSource {
+        guard let id = options.accessKeyID, let secret = options.secretAccessKey else {
+            throw S3SetupError(
+                "set both object.store.access.key.id and object.store.secret.access.key"
+            )
+        }
+        return .fixed(
+            Credentials(
+                accessKeyID: id,
+                secretAccessKey: secret,
+                sessionToken: options.sessionToken
+            ),
+            origin: "object.store.access.key.id"
+        )
+    }
+
+    private func keysOfEnvironment() throws(S3SetupError) -> CredentialSource {
+        let credentials = Credentials(
+            id: aws["AWS_ACCESS_KEY_ID"],
+            secret: aws["AWS_SECRET_ACCESS_KEY"],
+            token: aws["AWS_SESSION_TOKEN"]
+        )
+        guard let credentials else {
+            throw S3SetupError(
+                "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; they and AWS_SESSION_TOKEN "
+                    + "must be printable ASCII"
+            )
+        }
+        return .fixed(credentials, origin: "AWS_ACCESS_KEY_ID")
+    }
+
+    private func profile() throws(S3SetupError) -> CredentialSource {
+        let location = aws.profileLocation
+        guard let profile = aws.profile else {
+            let files = [location.credentialsFile, location.configFile].compactMap { $0 }
+            throw S3SetupError(
+                "no readable file has the profile \(location.name)"
+                    + (files.isEmpty ? "" : " (tried \(files.joined(separator: " and ")))")
+                    + "; add it, or set AWS_SHARED_CREDENTIALS_FILE"
+            )
+        }
+        if let key = profile.unsupportedKey {
+            throw S3SetupError(
+                "the profile \(location.name) has \(key), which is not supported; "
+                    + Self.alternatives
+            )
+        }
+        if (profile["role_arn"] ?? profile["web_identity_token_file"]) != nil {
+            return try webIdentity(
+                file: profile["web_identity_token_file"],
+                role: profile["role_arn"],
+                session: profile["role_session_name"],
+                needs: "web_identity_token_file and role_arn in the profile \(location.name)"
+            )
+        }
+        guard profile.credentials != nil else {
+            throw S3SetupError(
+                "the profile \(location.name) has no valid aws_access_key_id and "
+                    + "aws_secret_access_key; add them, or \(Self.alternatives)"
+            )
+        }
+        return .profile(location)
+    }
+
+    private func webIdentity() throws(S3SetupError) -> CredentialSource {
+        try webIdentity(
+            file: options.webIdentityTokenFile ?? aws["AWS_WEB_IDENTITY_TOKEN_FILE"],
+            role: options.roleARN ?? aws["AWS_ROLE_ARN"],
+            session: aws["AWS_ROLE_SESSION_NAME"],
+            needs: "object.store.web.identity.token.file (or AWS_WEB_IDENTITY_TOKEN_FILE) and "
+                + "object.store.role.arn (or AWS_ROLE_ARN)"
+        )
+    }
+
+    private func webIdentity(
+        file: String?,
+        role: String?,
+        session: String?,
+        needs: String
+    ) throws(S3SetupError) -> CredentialSource {
+        guard let file, let role else { throw S3SetupError("a web identity needs both \(needs)") }
+        let custom =
+            if let given = options.stsEndpoint { given } else { try aws.endpoint(of: "sts") }
+        return .webIdentity(
+            tokenFile: file,
+            role: role,
+            session: session ?? "chronik",
+            endpoint: custom ?? aws.defaultEndpoint(of: "sts")
+        )
+    }
+
+    private func container() throws(S3SetupError) -> CredentialSource {
+        let url = try containerURL()
+        if let file = aws["AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"] {
+            return .container(url, .file(file))
+        }
+        guard let text = aws["AWS_CONTAINER_AUTHORIZATION_TOKEN"] else {
+            return .container(url, nil)
+        }
+        guard let token = Secret(text) else {
+            throw S3SetupError("AWS_CONTAINER_AUTHORIZATION_TOKEN must be printable ASCII")
+        }
+        return .container(url, .value(token))
+    }
+
+    private func containerURL() throws(S3SetupError) -> HTTPURL {
+        var url = options.credentialEndpoint
+        if url == nil, let path = aws["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"] {
+            url = HTTPURL("http://" + Self.containerHost + path, allowsQuery: true)
+            guard url != nil, path.hasPrefix("/") else {
+                throw S3SetupError(
+                    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI must be a path that begins with /"
+                )
+            }
+        }
+        if url == nil { url = try aws.url("AWS_CONTAINER_CREDENTIALS_FULL_URI", allowsQuery: true) }
+        guard let url else {
+            throw S3SetupError(
+                "object.store.credentials.service is container, but the container has no role: "
+                    + "neither AWS_CONTAINER_CREDENTIALS_RELATIVE_URI nor "
+                    + "AWS_CONTAINER_CREDENTIALS_FULL_URI is set; give it one, or set "
+                    + "object.store.credentials.endpoint"
+            )
+        }
+        guard url.isSecure || url.isLoopback || Self.containerHosts.contains(url.host) else {
+            throw S3SetupError(
+                "the container's credentials would cross the network unencrypted from \(url); "
+                    + "use https, or a loopback address"
+            )
+        }
+        return url
+    }
+
+    private func instance() throws(S3SetupError) -> CredentialSource {
+        if let url = options.credentialEndpoint { return .instance(url) }
+        let url = try aws.url("AWS_EC2_METADATA_SERVICE_ENDPOINT")
+        return .instance(url ?? HTTPURL(isSecure: false, host: Self.instanceHost))
+    }
+}

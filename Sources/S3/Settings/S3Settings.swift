@@ -1,0 +1,86 @@
+/// The `object.store.*` settings that concern S3, as they were given.
+package struct S3Options: Sendable {
+    package enum CredentialService: String, Sendable, CaseIterable {
+        case none, container, instance
+    }
+
+    package var endpoint: HTTPURL?
+    package var region: String?
+    package var usesPathStyle: Bool?
+    package var authorityFile: String?
+    package var accessKeyID: Secret?
+    package var secretAccessKey: Secret?
+    package var sessionToken: Secret?
+    package var profile: String?
+    package var roleARN: String?
+    package var webIdentityTokenFile: String?
+    package var stsEndpoint: HTTPURL?
+    package var credentialService = CredentialService.none
+    package var credentialEndpoint: HTTPURL?
+
+    package init() {}
+
+    package static func isRegion(_ text: String) -> Bool {
+        text.isAlphanumeric(or: "-_") && text.utf8.count <= 63
+    }
+}
+
+/// Why an S3 store cannot be used as configured; never a secret.
+package struct S3SetupError: Error, Equatable, CustomStringConvertible {
+    package let description: String
+
+    init(_ description: String) { self.description = description }
+}
+
+/// An S3 store's address and credentials, completed from the environment and AWS's files.
+package struct S3Settings: Sendable, CustomStringConvertible {
+    let location: S3Location
+    let region: String
+    /// With the bucket in its host or in its path.
+    let bucketURL: HTTPURL
+    let authorityFile: String?
+    let timeoutMilliseconds: Int
+    let credentials: CredentialSource
+
+    /// Contacts nothing; `readFile` returns `nil` for a file that cannot be read.
+    package init(
+        _ location: S3Location,
+        _ options: S3Options,
+        timeoutMilliseconds: Int,
+        environment: [String: String],
+        readFile: (String) -> String?
+    ) throws(S3SetupError) {
+        let aws = try AWSEnvironment(environment, options, readFile: readFile)
+        self.location = location
+        self.timeoutMilliseconds = timeoutMilliseconds
+        region = aws.region
+        authorityFile = options.authorityFile ?? aws["AWS_CA_BUNDLE"] ?? aws.profile?["ca_bundle"]
+        credentials = try CredentialChoice(options, aws).source()
+
+        let custom = if let given = options.endpoint { given } else { try aws.endpoint(of: "s3") }
+        var url = custom ?? aws.defaultEndpoint(of: "s3")
+        if options.usesPathStyle ?? (custom != nil || !location.fitsHostName) {
+            url = url.appending(location.bucket)
+        } else if url.hasAddress {
+            throw S3SetupError(
+                "object.store.path.style is false, which needs a host name in the endpoint \(url)"
+            )
+        } else {
+            url.host = location.bucket.lowercased() + "." + url.host
+        }
+        bucketURL = url
+    }
+
+    package var description: String {
+        "\(location) at \(bucketURL) in \(region), with credentials from \(credentials)"
+    }
+
+    /// The files that requests will read.
+    package var files: [String] {
+        switch credentials {
+        case .webIdentity(let file, _, _, _), .container(_, .file(let file)):
+            [authorityFile, file].compactMap { $0 }
+        default: authorityFile.map { [$0] } ?? []
+        }
+    }
+}

@@ -1,0 +1,65 @@
+import Configuration
+import ObjectStorage
+import Platform
+import S3
+
+/// Makes the object store that a configuration names.
+enum ObjectStores {
+    private static let log = Logger("server")
+
+    /// Sends and creates nothing; `nil` without `object.store.url`.
+    static func open(
+        _ configuration: ServerConfiguration,
+        on platform: any HostPlatform
+    ) throws(ConfigurationError) -> (any ObjectStore)? {
+        guard let url = configuration.objectStore.url else { return nil }
+        switch url {
+        case .directory(let path):
+            return DirectoryObjectStore(
+                path: path,
+                url: "\(url)",
+                timeoutMilliseconds: configuration.objectStore.requestTimeoutMilliseconds,
+                on: platform
+            )
+        case .s3(let location):
+            let settings = try configuration.s3Settings(for: location)
+            log.info("object store: \(settings)")
+            do {
+                return try S3ObjectStore(settings, on: platform)
+            } catch {
+                throw ConfigurationError("\(error)")
+            }
+        }
+    }
+
+    /// For a node that starts; a store that does not work is for its health to report.
+    static func nodeSettings(
+        _ configuration: ServerConfiguration,
+        on platform: any HostPlatform
+    ) throws(ConfigurationError) -> ObjectStorageSettings? {
+        guard let store = try open(configuration, on: platform) else { return nil }
+        let options = configuration.objectStore
+        if case .directory(let path) = options.url { createDirectory(path, in: platform.files) }
+        var settings = ObjectStorageSettings(store: store)
+        settings.uploadBytes = options.uploadBytes
+        settings.uploadIntervalMilliseconds = Int64(options.uploadIntervalMilliseconds)
+        settings.cacheBytes = options.cacheBytes
+        settings.recoveryIntervalMilliseconds = Int64(options.recoveryIntervalMilliseconds)
+        settings.keptRecoveryPoints = options.recoveryPoints
+        return settings
+    }
+
+    private static func createDirectory(_ path: String, in files: FileSystem) {
+        guard !files.exists(path) else { return }
+        do {
+            try files.createDirectory(path)
+            log.warning(
+                "created the object store's directory; if it should exist, check that its volume"
+                    + " is mounted",
+                ["path": path]
+            )
+        } catch {
+            log.warning("cannot create the object store's directory", ["error": "\(error)"])
+        }
+    }
+}
