@@ -11,12 +11,15 @@ package struct CommandLineParser {
         case cluster(ClusterConfiguration, warnings: [String])
         /// Inspect or repair the data directory of a stopped node.
         case directory(DirectoryCommand)
+        /// List recovery points, or prepare a data directory from one.
+        case restore(RestoreCommand)
         /// Print this to standard output and exit with 0.
         case print(String)
     }
 
     static let program = "chronik-server"
-    static let commands = ["standalone", "cluster", "start"] + DirectoryCommand.names
+    static let commands =
+        ["standalone", "cluster", "start"] + DirectoryCommand.names + [RestoreCommand.name]
     /// Options that are not settings.
     static let ownOptions = [
         "--config", "--set", "--help", "--version", "--config-check", "--config-reference",
@@ -31,6 +34,7 @@ package struct CommandLineParser {
     private var isCheck = false
     /// Options that only some commands take; the command may follow them.
     private var commandOptions: [String] = []
+    private var point: String?
     private var answer: String?
 
     private init(version: String, machine: Machine) {
@@ -124,7 +128,16 @@ package struct CommandLineParser {
         case "--version", "-V": answer = "\(Self.program) \(version)\n"
         case "--config-reference": answer = ReferencePage.text()
         case "--config-check": isCheck = true
-        case DirectoryCommand.jsonOption, DirectoryCommand.applyOption:
+        case RestoreCommand.pointOption:
+            commandOptions.append(name)
+            point = value ?? takeValue(of: name, "ID", &rest)
+        case RestoreCommand.fromOption:
+            commandOptions.append(name)
+            if let url = ServerSettings.named("object.store.url") {
+                readSetting(url, name, value, &rest)
+            }
+        case DirectoryCommand.jsonOption, DirectoryCommand.applyOption, RestoreCommand.listOption,
+            RestoreCommand.dryRunOption:
             commandOptions.append(name)
             if value != nil { problems.append("\(name) takes no value") }
         case "--config":
@@ -134,7 +147,7 @@ package struct CommandLineParser {
         default:
             guard let setting = Self.settings[name] else {
                 let known =
-                    Self.ownOptions + DirectoryCommand.options(of: command)
+                    Self.ownOptions + optionsOfCommand
                     + Self.settings.keys.sorted()
                 problems.append(
                     "unknown flag \(name)\(Spelling.suggestion(for: name, among: known))"
@@ -143,6 +156,11 @@ package struct CommandLineParser {
             }
             readSetting(setting, name, value, &rest)
         }
+    }
+
+    private var optionsOfCommand: [String] {
+        command == RestoreCommand.name
+            ? RestoreCommand.options : DirectoryCommand.options(of: command)
     }
 
     private static let settings = Dictionary(
@@ -212,7 +230,7 @@ package struct CommandLineParser {
                 "no command given; expected \(Self.program) standalone, cluster or start, or --help"
             )
         }
-        for name in commandOptions where !DirectoryCommand.options(of: command).contains(name) {
+        for name in commandOptions where !optionsOfCommand.contains(name) {
             problems.append("unknown flag \(name)")
         }
         var parsed: ConfigurationFile?
@@ -228,6 +246,7 @@ package struct CommandLineParser {
         problems += layers.problems
         guard problems.isEmpty else { throw ConfigurationError(problems) }
         if !isCheck, DirectoryCommand.names.contains(command ?? "") { return directory(layers) }
+        if !isCheck, command == RestoreCommand.name { return try restore(layers) }
         let isCluster = command == "cluster" || (command != "standalone" && layers.namesNodes)
         return try isCluster ? cluster(layers) : standalone(layers)
     }
@@ -240,6 +259,16 @@ package struct CommandLineParser {
                 printsJSON: commandOptions.contains(DirectoryCommand.jsonOption),
                 configuration: layers.configuration,
                 hasPeers: layers.namesNodes
+            )
+        )
+    }
+
+    private func restore(_ layers: ConfigurationLayers) throws(ConfigurationError) -> Invocation {
+        .restore(
+            try RestoreCommand(
+                given: commandOptions,
+                point: point,
+                configuration: layers.configuration
             )
         )
     }

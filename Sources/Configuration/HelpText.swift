@@ -19,12 +19,14 @@ enum HelpText {
                                 else a standalone node
                   inspect       verify the data directory of a stopped node
                   repair        salvage the data directory of a stopped standalone node
+                  restore       prepare an empty data directory from a recovery point
 
                 \(program) COMMAND --help lists all options.
 
                 """
         }
         if DirectoryCommand.names.contains(command) { return DirectoryCommand.help(command) }
+        if command == RestoreCommand.name { return RestoreCommand.help }
         let purpose =
             switch command {
             case "standalone": "Runs a standalone node."

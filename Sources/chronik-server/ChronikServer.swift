@@ -26,6 +26,8 @@ enum ChronikServer {
             print(text, terminator: "")
         case .directory(let command):
             exit(DirectoryTool.run(command))
+        case .restore(let command):
+            RestoreTool.run(command)
         case .standalone(let configuration, let warnings):
             startLogging(configuration, warnings)
             run(configuration, NodeSettings.make(configuration))

@@ -180,6 +180,27 @@ struct MetadataRestorer: Sendable {
             "topics and configurations are restored",
             ["point": "\(cluster.point.id)", "topics": "\(topics.count)"]
         )
+        reportUntiered(cluster.point.topics)
+    }
+
+    /// The old nodes may have had `log.remote.storage.enable` in their files, which no point holds.
+    private func reportUntiered(_ topics: [RecoveryPoint.Topic]) {
+        let image = published.current
+        let untiered = topics.filter { saved in
+            guard saved.isTiered, let topic = image.topic(saved.id) else { return false }
+            return ConfigurationLookup(
+                topic: topic.configs,
+                on: settings.broker.nodeID,
+                in: image,
+                staticBroker: settings.broker.brokerConfigs
+            ).effective.tiering.mode != .uploading
+        }
+        guard let first = untiered.first else { return }
+        logger.warning(
+            "restored topics that were tiered no longer upload; set log.remote.storage.enable as on"
+                + " the old nodes",
+            ["count": "\(untiered.count)", "first": first.name]
+        )
     }
 
     /// Splits a list into those of one command each.

@@ -1,0 +1,80 @@
+import Broker
+import Glibc
+import ObjectStorage
+import Platform
+
+/// The lines that `restore` prints.
+enum RestoreReport {
+    private static let namedObjects = 10
+
+    static func list(_ points: [RestorePreparation.Listed]) -> [String] {
+        let rows = points.map { listed in
+            switch listed.root {
+            case .success(let point):
+                [
+                    "\(point.id)", utc(point.time), "\(point.nodeCount)", "\(point.topics.count)",
+                    "\(point.topics.reduce(0) { $0 &+ $1.byteCount })",
+                ]
+            case .failure(let error): ["\(listed.id)", "-", "-", "-", "-", "\(error)"]
+            }
+        }
+        return table([["ID", "TIME", "NODES", "TOPICS", "BYTES"]] + rows)
+    }
+
+    static func plan(_ plan: RestorePlan) -> [String] {
+        let point = plan.point
+        let rows = point.topics.map { topic in
+            let remark =
+                topic.byteCount == 0
+                ? "not tiered: restored without records"
+                : "not tiered: restored without the records after its last upload"
+            return [topic.name, "\(topic.partitions)", "\(topic.byteCount)"]
+                + (topic.isTiered ? [] : [remark])
+        }
+        let nodes = point.nodeCount == 1 ? "1 node" : "\(point.nodeCount) nodes"
+        return [
+            "recovery point \(point.id) of \(utc(point.time)), cluster \(point.clusterID), \(nodes)",
+            "",
+        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows)
+    }
+
+    /// Times are in milliseconds.
+    static func warnings(_ plan: RestorePlan, now: Int64, recoveryInterval: Int64) -> [String] {
+        var warnings: [String] = []
+        if let newest = plan.newest, (now - newest.time) / 2 < recoveryInterval {
+            warnings.append(
+                "the newest point is \(max(0, now - newest.time) / 1_000) s old, so its cluster may"
+                    + " still run. Stop it first: once the restored cluster starts, the old one can"
+                    + " no longer upload, and its objects may be deleted"
+            )
+        }
+        let missing = plan.missingObjects
+        if !missing.isEmpty {
+            warnings.append(
+                "the store lacks \(missing.count) of the point's objects, so fetches of their records"
+                    + " will fail: \(missing.prefix(namedObjects).joined(separator: ", "))"
+                    + (missing.count > namedObjects ? ", ..." : "")
+            )
+        }
+        return warnings
+    }
+
+    /// The first row has the headings; a cell beyond them is a remark.
+    private static func table(_ rows: [[String]]) -> [String] {
+        let widths = rows[0].indices.map { column in rows.map(\.[column].count).max() ?? 0 }
+        return rows.map { row in
+            row.enumerated().map { column, cell in
+                let padding = column == row.count - 1 ? 0 : widths[column] - cell.count
+                return cell + String(repeating: " ", count: padding)
+            }.joined(separator: "  ")
+        }
+    }
+
+    private static func utc(_ milliseconds: Int64) -> String {
+        var (seconds, parts) = (time_t(milliseconds / 1_000), tm())
+        guard gmtime_r(&seconds, &parts) != nil else { return "\(milliseconds)" }
+        var text = [CChar](repeating: 0, count: 64)
+        let count = strftime(&text, text.count, "%Y-%m-%dT%H:%M:%SZ", &parts)
+        return String(decoding: text.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+}
