@@ -18,6 +18,9 @@ struct Changelog {
 
     let cluster: NodeCluster
 
+    /// For a cluster that has the topic already.
+    init(on cluster: NodeCluster) { self.cluster = cluster }
+
     init(
         seed: UInt64,
         _ configs: [String: String] = compacted,

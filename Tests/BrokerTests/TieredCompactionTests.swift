@@ -1,0 +1,135 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// Compacted topics whose leaders upload.
+@Suite struct TieredCompactionTests {
+    private static let topic = Changelog.topic
+
+    private func start(
+        _ nodes: Int = 3,
+        seed: UInt64,
+        _ configs: [String: String] = Changelog.compacted
+    ) throws -> (TieredCluster, Changelog) {
+        let cluster = try TieredCluster(nodes, seed: seed) {
+            $0.broker.cleaner.backoffMilliseconds = 100
+        }
+        try cluster.createTopic(Self.topic, configs)
+        return (cluster, Changelog(on: cluster.nodes))
+    }
+
+    private func stored(_ cluster: TieredCluster) throws -> [String] {
+        try cluster.uploaded(Self.topic).map { String(decoding: $0.array, as: UTF8.self) }
+    }
+
+    @Test func `removed values leave the bucket, and then nothing more is uploaded`() throws {
+        let (cluster, log) = try start(seed: 1)
+        let long = String(repeating: ".", count: 900)
+        for round in 0..<2 {
+            for key in 0..<12 { try log.put("key \(key)", "\(round)" + long) }
+        }
+        try log.put("key 0", nil)
+        try log.expectEverywhere((1..<12).map { "key \($0)=1" + long })
+        #expect(try stored(cluster) == (1..<12).map { _ in "1" + long })
+        let puts = cluster.store.requests.puts
+        try log.leader().kill()
+        cluster.run(seconds: 10)
+        #expect(cluster.store.requests.puts == puts)
+    }
+
+    @Test func `nothing is compacted before it is uploaded`() throws {
+        let (cluster, log) = try start(seed: 2)
+        cluster.store.condition = .down
+        try log.produce([("a", "1"), ("a", "2"), ("b", "1"), ("b", nil)])
+        cluster.run(seconds: 8)
+        try log.expectEverywhere(["a=1", "a=2", "b=1", "b"])
+        cluster.store.condition = .flaky(percent: 30)
+        try log.expectEverywhere(["a=2"])
+        #expect(try stored(cluster) == ["2"])
+    }
+
+    @Test func `a topic that has stopped uploading is compacted, and keeps its tombstones`() throws
+    {
+        let (cluster, log) = try start(seed: 3, [:])
+        try log.put("deleted", "old")
+        try cluster.waitUploaded(Self.topic)
+        let stopped = Changelog.compacted.merging(["remote.log.copy.disable": "true"]) { $1 }
+        #expect(try log.alter(stopped) == ErrorCode.none)
+        try log.put("deleted", nil)
+        try log.expectEverywhere(["deleted"])
+        cluster.run(seconds: 8)
+        try log.expectEverywhere(["deleted"])
+        #expect(try stored(cluster) == ["old"])
+        #expect(try log.alter(["remote.log.copy.disable": "false"]) == ErrorCode.none)
+        try log.expectEverywhere([])
+        #expect(try stored(cluster) == [])
+    }
+
+    @Test func `a topic that was compacted first becomes tiered`() throws {
+        let untiered = Changelog.compacted.merging(["remote.storage.enable": "false"]) { $1 }
+        let (cluster, log) = try start(seed: 4, untiered)
+        try log.produce([("a", "1"), ("b", "1")])
+        try log.produce([("a", nil), ("c", "1")])
+        try log.expectEverywhere(["b=1", "c=1"])
+        #expect(try log.alter(["remote.storage.enable": "true"]) == ErrorCode.none)
+        try log.put("b", "2")
+        try log.expectEverywhere(["c=1", "b=2"])
+        try log.wait("the bucket is clean") { try stored(cluster) == ["1", "2"] }
+    }
+
+    @Test(arguments: [1, 3])
+    func `a tiered topic that becomes compacted is downloaded, and later leaves the disk again`(
+        nodes: Int
+    ) throws {
+        let (cluster, log) = try start(nodes, seed: 5, ["local.retention.bytes": "1"])
+        let long = String(repeating: ".", count: 900)
+        for number in 0..<20 { try log.put("key \(number % 4)", "\(number)" + long) }
+        try log.put("key 0", nil)
+        func everyReplica(lacksPrefix: Bool) throws -> Bool {
+            try cluster.nodes.up.allSatisfy {
+                try log.inspect($0, \.log.lacksPrefix) == lacksPrefix
+            }
+        }
+        try cluster.flush()
+        try log.wait("the oldest records are only remote") { try everyReplica(lacksPrefix: true) }
+        cluster.store.condition = .flaky(percent: 20)
+        #expect(try log.alter(Changelog.compacted) == ErrorCode.none)
+        try log.wait("all replicas are whole") { try everyReplica(lacksPrefix: false) }
+        let expected = (17..<20).map { "key \($0 % 4)=\($0)" + long }
+        try log.expectEverywhere(expected)
+        cluster.store.condition = .healthy
+        #expect(try log.alter(["cleanup.policy": "delete"]) == ErrorCode.none)
+        for number in 0..<4 { try log.put("new \(number)", long) }
+        try cluster.flush()
+        try log.wait("the compacted records are only remote") {
+            try everyReplica(lacksPrefix: true)
+        }
+        #expect(try stored(cluster) == (17..<20).map { "\($0)" + long } + (0..<4).map { _ in long })
+    }
+
+    @Test func `a damaged object is not downloaded, and is named`() throws {
+        let (cluster, log) = try start(1, seed: 6, ["local.retention.bytes": "1"])
+        for _ in 0..<8 { try log.put("key", String(repeating: ".", count: 900)) }
+        try cluster.flush()
+        try log.wait("it is only remote") { try log.inspect(cluster[1], \.log.lacksPrefix) == true }
+        let content = try #require(cluster.remote(Self.topic).extents.first?.content)
+        let (key, intact) = (content.object.key, cluster.store.objects)
+        var bytes = try #require(intact[key]).array
+        bytes[bytes.count - 1] ^= 1
+        cluster.store.objects[key] = ByteSlice(bytes)
+        try log.alter(Changelog.compacted)
+        let reader = try #require(cluster[1].node?.admin.shards[0].environment.objectStorage).reader
+        try log.wait("the damage is reported") { reader.failure != nil }
+        #expect(reader.failure?.location.hasSuffix(key) == true)
+        #expect(try log.inspect(cluster[1], \.log.lacksPrefix) == true)
+        cluster.store.objects[key] = intact[key]
+        try log.wait("it is compacted") { try stored(cluster).count == 1 }
+    }
+}
