@@ -249,6 +249,23 @@ struct NodeBoot {
         if let bucket = environment.objectStorage?.bucket {
             BucketClaimFollower(bucket: bucket, metadata: metadata, published: published).start()
         }
+        let recoveryPoints = environment.objectStorage.map { storage in
+            RecoveryPointService(
+                settings: storage.settings,
+                clusterID: directory.clusterID,
+                sources: CutSession.Sources(
+                    shards: shards,
+                    groups: groups,
+                    transactions: transactions,
+                    published: published,
+                    bucket: storage.bucket,
+                    worker: platform.makeWorker(name: "recovery-points")
+                ),
+                metadata: metadata,
+                metrics: metrics
+            )
+        }
+        recoveryPoints?.start()
         let admin = NodeAdmin(
             nodeID: settings.broker.nodeID,
             clusterID: directory.clusterID,
@@ -259,6 +276,7 @@ struct NodeBoot {
             wal: wal,
             clock: platform.clock,
             worker: platform.makeWorker(name: "admin"),
+            recoveryPoints: recoveryPoints,
             metrics: metrics
         )
         let broker = BrokerServices(

@@ -120,6 +120,7 @@ final class ClusterSamples: Sendable {
 
 extension NodeAdmin {
     package func sampleMetrics() async {
+        await recoveryPointService?.sampleMetrics()
         let readings = await readings()
         let now = clock.monotonicNanoseconds
         let view = await view()

@@ -24,6 +24,8 @@ package final class NodeAdmin: AdminView {
     /// Puts together what concerns all partitions: of very many that takes longer than a loop may be
     /// held up.
     let worker: Worker
+    /// `nil` without an object store.
+    let recoveryPointService: RecoveryPointService?
     private let clusterID: String
     private let wal: GroupCommitWAL
     private let isStopping = Atomic(false)
@@ -40,6 +42,7 @@ package final class NodeAdmin: AdminView {
         wal: GroupCommitWAL,
         clock: any Clock,
         worker: Worker,
+        recoveryPoints: RecoveryPointService?,
         metrics: MetricsRegistry
     ) {
         self.nodeID = nodeID
@@ -51,6 +54,7 @@ package final class NodeAdmin: AdminView {
         self.wal = wal
         self.clock = clock
         self.worker = worker
+        recoveryPointService = recoveryPoints
         self.metrics = metrics
         samples.register(in: metrics, nodeID: nodeID)
     }
@@ -59,7 +63,10 @@ package final class NodeAdmin: AdminView {
     package var image: MetadataImage { published.current }
 
     /// From now on the node is not ready.
-    func beginStopping() { isStopping.store(true, ordering: .relaxed) }
+    func beginStopping() {
+        isStopping.store(true, ordering: .relaxed)
+        recoveryPointService?.stop()
+    }
 
     // MARK: Who is there
 
@@ -158,6 +165,7 @@ package final class NodeAdmin: AdminView {
 
     package func health() async -> ClusterHealth {
         async let others = askOthers(ReplicaReport.request)
+        async let ofPoints = recoveryPointService?.problems() ?? []
         var problems: [ClusterHealth.Problem] = []
         if let reasonToRestart { problems.append(.other(reasonToRestart)) }
         if wal.pressure.admission(of: .produce) == .wait { problems.append(.other(Self.fullLog)) }
@@ -179,6 +187,10 @@ package final class NodeAdmin: AdminView {
         for id in nodeIDs where found[id]?.hasOffline == true {
             problems.append(.other("node \(id) has partitions that are offline; its log says why"))
         }
+        for (id, report) in view.reports.sorted(by: { $0.key < $1.key }) {
+            problems += report.objectStore.map { .other("node \(id): \($0)") }
+        }
+        problems += await ofPoints.map { .other($0) }
         problems += await worker.run { [view] in view.replicaProblems + view.problems(readings) }
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
         return ClusterHealth(problems, unlistedDamage: unlisted)
@@ -187,7 +199,17 @@ package final class NodeAdmin: AdminView {
     private func replicaReport() async -> ReplicaReport {
         let damage = await damagedRecords()
         let groups = shards[0].environment.leaders.groups
-        return ReplicaReport(led: groups.led, offline: groups.abandoned, damage: damage)
+        var report = ReplicaReport(led: groups.led, offline: groups.abandoned, damage: damage)
+        report.objectStore = await ObjectStoreHealth(shards: shards, image: image).failures()
+        return report
+    }
+
+    package func takeRecoveryPoint() async -> RecoveryPointOutcome {
+        await recoveryPointService?.takePoint() ?? .noStore
+    }
+
+    package func recoveryPoints() async -> RecoveryPointListing {
+        await recoveryPointService?.listPoints() ?? .noStore
     }
 
     static let failedLog =
@@ -268,6 +290,7 @@ package final class NodeAdmin: AdminView {
         case .transferLeadership:
             guard let asked = try? TransferRequest(decoding: payload) else { return nil }
             return await transferHere(asked.id, to: asked.node).encoded()
+        case .cutStep, .recoveryPoint: return await recoveryPointService?.serve(operation, payload)
         default: return nil
         }
     }

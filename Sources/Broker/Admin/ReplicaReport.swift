@@ -12,8 +12,9 @@ import KafkaProtocol
 ///     offline groups: count u32, group u64 each
 ///     damaged ranges that are not listed u32
 ///     damaged ranges: count u32, each topic, partition i32, file, first offset i64, end offset i64
+///     failures of the object store: count u8, a text each
 ///
-/// Topic and file are a u16 length and bytes.
+/// Texts, topic and file are a u16 length and bytes.
 struct ReplicaReport: Sendable, Equatable {
     static let request = ByteSlice([1])
     /// Damaged ranges per node that the health and the metrics name.
@@ -25,6 +26,8 @@ struct ReplicaReport: Sendable, Equatable {
     var offline: Set<UInt64>
     var damage: [DamagedRecords]
     var unlistedDamage: Int
+    /// Why the node cannot use the object store.
+    var objectStore: [String] = []
 
     init(led: Set<UInt64>, offline: Set<UInt64>, damage: [DamagedRecords]) {
         self.led = led
@@ -47,6 +50,8 @@ struct ReplicaReport: Sendable, Equatable {
             writer.write(range.offsets.lowerBound)
             writer.write(range.offsets.upperBound)
         }
+        writer.write(UInt8(objectStore.count))
+        for failure in objectStore { writer.write(shortText: failure) }
     }
 
     init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -66,6 +71,9 @@ struct ReplicaReport: Sendable, Equatable {
             damage.append(
                 DamagedRecords(topic: topic, partition: partition, file: file, offsets: first..<end)
             )
+        }
+        for _ in 0..<(try reader.read(UInt8.self)) {
+            objectStore.append(try reader.readShortText())
         }
     }
 

@@ -33,6 +33,11 @@ enum NodeOperation: UInt8, Sendable {
     case verifyTransaction = 15
     /// Append transaction markers: ``MarkerRequest``s. Since feature level 2.
     case writeMarkers = 16
+    /// A step of a cut: a ``CutRequest``, answered by a ``CutResponse``. Since feature level 2.
+    case cutStep = 20
+    /// A ``PointRequest`` to the metadata leader, answered by a ``PointStatus``. Since feature
+    /// level 2.
+    case recoveryPoint = 21
     /// What the bucket has of a partition: a ``PartitionReference``, answered by a ``RemoteLog``.
     /// Since feature level 2.
     case remoteLog = 19

@@ -44,6 +44,23 @@ struct CoordinatorLeader<Driver: CoordinatorDriver>: Sendable {
 
     func isCurrent() async -> Bool { await runtime.leads(partition, in: epoch) }
 
+    /// Whether no other node can have led the partition between this term's start and this call.
+    func isConfirmed() async -> Bool {
+        await runtime.confirmsLead(partition: partition) ? await isCurrent() : false
+    }
+
+    /// `nil` unless the term's leadership lasts until the result.
+    func read<T: Sendable>(_ body: @Sendable (Driver.Shard) -> T) async -> T? {
+        let result = await runtime.read(partition: partition, body)
+        return await isCurrent() ? result : nil
+    }
+
+    /// `nil` unless the term's leadership lasts until the reply.
+    func request(_ body: CoordinatorRuntime<Driver>.Request) async -> Driver.Shard.Reply? {
+        let reply = await runtime.request(partition: partition, body)
+        return await isCurrent() ? reply : nil
+    }
+
     /// Does nothing once the term's leadership has ended.
     func run(_ body: @Sendable (Driver.Shard, _ now: Int64) -> Driver.Shard.Effects) async {
         await runtime.run(partition, in: epoch, body)

@@ -55,6 +55,12 @@ actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
         partitions.values.filter { $0.epoch != nil }.sorted { $0.index < $1.index }
     }
 
+    var currentLeaders: [CoordinatorLeader<Driver>] {
+        led.compactMap { partition in
+            partition.epoch.map { .init(runtime: self, partition: partition.index, epoch: $0) }
+        }
+    }
+
     // MARK: Requests
 
     /// Hands a request to the shard and waits for the reply; `nil` unless this node leads.

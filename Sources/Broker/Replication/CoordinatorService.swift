@@ -80,6 +80,13 @@ final class CoordinatorService<Driver: CoordinatorDriver>: Sendable {
         return all
     }
 
+    /// The shards that this node leads now.
+    func currentLeaders() async -> [CoordinatorLeader<Driver>] {
+        var all: [CoordinatorLeader<Driver>] = []
+        for runtime in runtimes { all += await runtime.currentLeaders }
+        return all
+    }
+
     /// Calls every shard that this node leads.
     func broadcast(_ body: @Sendable (Shard, _ now: Int64) -> Shard.Effects) async {
         for runtime in runtimes { await runtime.broadcast(body) }

@@ -1,9 +1,6 @@
 package import ClusterMetadata
 package import KafkaProtocol
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// The transactional ids of one partition of `__transaction_state`.
 ///
@@ -32,6 +29,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     private var open: Set<String> = []
     /// The ids whose first write is in flight.
     private var uncommittedIDs: Set<String> = []
+    private var hold: CommitHold?
 
     package init(
         settings: TransactionSettings,
@@ -98,6 +96,10 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         for (_, progress) in inProgress.sorted(by: { $0.key < $1.key }) {
             refuseHeld(progress, .notCoordinator, &effects)
         }
+        if let waiter = hold?.waiter {
+            effects.replies.append((waiter, TransactionReply(.notCoordinator)))
+        }
+        hold = nil
         observer.openTransactionsChanged(by: -open.count)
         (inProgress, open, uncommittedIDs, nextDeadline) = ([:], [], [], .max)
         return effects
@@ -169,6 +171,59 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         return metadata
     }
 
+    // MARK: Recovery points
+
+    /// Replaces any earlier hold, and replies once no transaction has only some commit markers.
+    ///
+    /// Until the hold ends no commit marker is sent; EndTxn is still answered.
+    package func holdCommits(
+        _ id: UInt64,
+        drainDeadline: Int64,
+        expiry: Int64,
+        token: ReplyToken,
+        now: Int64
+    ) -> Effects {
+        var effects = Effects()
+        endHold(&effects, now: now)
+        let new = CommitHold(
+            id: id,
+            draining: open.filter { transactions[$0]?.state == .prepareCommit },
+            waiter: token,
+            drainDeadline: drainDeadline,
+            expiry: expiry
+        )
+        if new.waiter == nil { effects.replies.append((token, TransactionReply(.none))) }
+        hold = new
+        nextDeadline = min(nextDeadline, new.deadline)
+        return effects
+    }
+
+    /// Ends a hold; the reply has no error if it was established, and has lasted until now.
+    package func releaseCommits(_ id: UInt64, token: ReplyToken, now: Int64) -> Effects {
+        var effects = Effects()
+        let wasUnbroken = hold?.id == id && hold?.waiter == nil
+        if hold?.id == id { endHold(&effects, now: now) }
+        effects.replies.append((token, TransactionReply(wasUnbroken ? .none : .requestTimedOut)))
+        return effects
+    }
+
+    private func endHold(_ effects: inout Effects, now: Int64) {
+        guard let ended = hold else { return }
+        hold = nil
+        if let waiter = ended.waiter {
+            effects.replies.append((waiter, TransactionReply(.requestTimedOut)))
+        }
+        let held = inProgress.values.filter { $0.phase == .commitHeld }
+        for progress in held.sorted(by: { $0.id < $1.id }) { advance(progress, &effects, now: now) }
+    }
+
+    private func isHeld(_ id: String) -> Bool {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .commitMarkersNotHeld { return false }
+        #endif
+        return hold?.holds(id) == true && transactions[id]?.state == .prepareCommit
+    }
+
     // MARK: Outcomes of writes and actions
 
     package func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Int64) -> Effects {
@@ -230,6 +285,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
     package func expire(now: Int64) -> Effects {
         var effects = Effects()
         guard nextDeadline <= now else { return effects }
+        if let hold, hold.deadline <= now { endHold(&effects, now: now) }
         let due = inProgress.values.filter { $0.nextDeadline <= now }
         for progress in due.sorted(by: { $0.id < $1.id }) {
             for token in progress.takeExpired(now: now) {
@@ -237,7 +293,10 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
             }
             if progress.stepDeadline <= now { advance(progress, &effects, now: now) }
         }
-        nextDeadline = inProgress.values.lazy.map(\.nextDeadline).min() ?? .max
+        nextDeadline = inProgress.values.lazy.map(\.nextDeadline).reduce(
+            hold?.deadline ?? .max,
+            min
+        )
         return effects
     }
 
@@ -299,8 +358,14 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
             nextDeadline = min(nextDeadline, progress.nextDeadline)
         }
         if let committed, let action = dueMarkers(of: committed, progress) {
-            progress.phase = .writingMarkers
+            progress.phase = isHeld(id) ? .commitHeld : .writingMarkers
+            guard progress.phase == .writingMarkers else {
+                return CoverageMark.commitMarkersHeld.hit()
+            }
             return effects.actions.append(action)
+        }
+        if let waiter = hold?.finished(id) {
+            effects.replies.append((waiter, TransactionReply(.none)))
         }
         var batch = TransactionBatch(after: committed)
         var needsProducerID = false

@@ -8,6 +8,8 @@ final class TransactionProgress {
         case allocatingProducerID
         case writingState
         case writingMarkers
+        /// Its commit markers wait for the end of a ``CommitHold``.
+        case commitHeld
         case backingOff(until: Int64)
     }
 
@@ -43,7 +45,7 @@ final class TransactionProgress {
         switch phase {
         case .idle: timeoutDeadline
         case .backingOff(let until): until
-        case .allocatingProducerID, .writingState, .writingMarkers: .max
+        case .allocatingProducerID, .writingState, .writingMarkers, .commitHeld: .max
         }
     }
 

@@ -1,6 +1,10 @@
 package import Bytes
 package import KafkaProtocol
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// A partition as a recovery point has it: its state at one offset, and where its records are.
 ///
 ///     version u8 = 1, is complete u8, extents, a self-contained ``Checkpoint`` without segments
@@ -21,7 +25,7 @@ package struct PartitionManifest: Sendable, Equatable {
     /// A log's state at the moment of a cut, while the records below its end may still be uploading.
     package struct Capture: Sendable {
         fileprivate var state = Checkpoint()
-        fileprivate let isUploading: Bool
+        package let isUploading: Bool
         let hold: CompactionHold
 
         /// Copies nothing: the log's tables are shared until the log changes them.
@@ -52,7 +56,12 @@ package struct PartitionManifest: Sendable, Equatable {
         extents = log.remote.extents(from: start).compactMap { $0.clamped(to: start..<end) }
         let uploaded = extents.last?.offsets.upperBound ?? start
         guard extents.first?.offsets.lowerBound ?? start == start else { return nil }
-        if uploaded < end, isComplete { return nil }
+        #if CHRONIK_PLANT
+        let mayLackRecords = !isComplete || PlantedMistake.inForce == .pointNotUploaded
+        #else
+        let mayLackRecords = !isComplete
+        #endif
+        guard uploaded == end || mayLackRecords else { return nil }
         if extents.isEmpty, !isComplete {
             start = end
             forgetRecords()

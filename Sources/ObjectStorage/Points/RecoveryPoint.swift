@@ -49,6 +49,7 @@ package struct RecoveryPoint: Sendable, Equatable {
     package var topics: [Topic] = []
     package var metadata: PartReference
     /// A partition of the metadata that none of them has was created during the cut, and is empty.
+    ///
     /// They may also have partitions and offsets of topics that were deleted during the cut.
     package var parts: [PartReference] = []
 

@@ -69,10 +69,36 @@ final class TransactionHarness {
 
     @discardableResult
     func submit(_ request: TransactionRequest, for id: String = "t") -> ReplyToken {
-        submitted += 1
-        let token = ReplyToken(UInt64(submitted))
+        let token = makeToken()
         take(shard.submit(request, for: id, token: token, now: now))
         return token
+    }
+
+    /// Holds commits, with one second to drain and three in all.
+    func hold(_ id: UInt64) -> ReplyToken {
+        let token = makeToken()
+        take(
+            shard.holdCommits(
+                id,
+                drainDeadline: now + 1_000,
+                expiry: now + 3_000,
+                token: token,
+                now: now
+            )
+        )
+        return token
+    }
+
+    /// Whether the hold was unbroken.
+    func release(_ id: UInt64) -> Bool {
+        let token = makeToken()
+        take(shard.releaseCommits(id, token: token, now: now))
+        return replies[token]?.code == ErrorCode.none
+    }
+
+    private func makeToken() -> ReplyToken {
+        submitted += 1
+        return ReplyToken(UInt64(submitted))
     }
 
     func append(_ record: CoordinatorRecord) {

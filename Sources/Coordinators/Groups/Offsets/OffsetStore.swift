@@ -62,6 +62,8 @@ final class OffsetStore {
     /// The partitions for which the group has a committed or a pending offset.
     func count(of group: String) -> Int { table.count(of: group) }
 
+    var snapshot: OffsetsSnapshot { OffsetsSnapshot(table: table) }
+
     /// When an offset was last committed, in milliseconds since 1970.
     var newestCommit: Int64? {
         table.groups.values.lazy.flatMap(\.values).flatMap(\.values)

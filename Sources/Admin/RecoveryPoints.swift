@@ -1,0 +1,73 @@
+import Platform
+
+/// A recovery point in the object store.
+package struct RecoveryPointSummary: Sendable, Equatable {
+    package var id: String
+    /// When its cut began, in milliseconds since 1970.
+    package var time: Int64
+    package var topics: Int
+    /// Topics whose records it has.
+    package var tieredTopics: Int
+    package var byteCount: Int
+
+    package init(id: String, time: Int64, topics: Int, tieredTopics: Int, byteCount: Int) {
+        self.id = id
+        self.time = time
+        self.topics = topics
+        self.tieredTopics = tieredTopics
+        self.byteCount = byteCount
+    }
+
+    var json: JSONValue {
+        .object([
+            "id": .string(id), "time_ms": .integer(time), "topics": .integer(topics),
+            "tiered_topics": .integer(tieredTopics), "bytes": .integer(byteCount),
+        ])
+    }
+}
+
+/// The outcome of a request for a recovery point.
+package enum RecoveryPointOutcome: Sendable, Equatable {
+    case written(RecoveryPointSummary)
+    case noStore
+    case failed(reason: String)
+
+    /// How long a node waits for the point, in nanoseconds.
+    package static let timeout = Int64.seconds(60)
+
+    var response: AdminResponse {
+        switch self {
+        case .written(let point): .json(point.json)
+        case .noStore: .noStore
+        case .failed(let reason): .error(503, reason)
+        }
+    }
+}
+
+/// The recovery points that are kept.
+package enum RecoveryPointListing: Sendable, Equatable {
+    /// Newest first, and an error per point that cannot be read.
+    case listed([RecoveryPointSummary], unreadable: [String])
+    case noStore
+    case failed(reason: String)
+
+    var response: AdminResponse {
+        switch self {
+        case .listed(let points, let unreadable):
+            .json(
+                .object([
+                    "recovery_points": .array(points.map(\.json)),
+                    "unreadable": .array(unreadable.map { .string($0) }),
+                ])
+            )
+        case .noStore: .noStore
+        case .failed(let reason): .error(503, reason)
+        }
+    }
+}
+
+extension AdminResponse {
+    fileprivate static var noStore: AdminResponse {
+        .error(409, "this node has no object store; set object.store.url on every node")
+    }
+}

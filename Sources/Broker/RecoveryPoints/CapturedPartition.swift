@@ -1,0 +1,90 @@
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+
+/// A partition at a cut, as the node that believed to lead it saw it.
+struct CapturedPartition: Sendable {
+    let partition: Partition
+    /// The capture counts once leadership in this term is confirmed.
+    let epoch: Int32
+    let state: PartitionManifest.Capture
+    let extents: [RemoteExtent]
+    let objectsInFlight: [ObjectName]
+
+    /// The objects that the partition may still name; it never names another that existed then.
+    var liveObjects: [ObjectName] { extents.compactMap { $0.content?.object } + objectsInFlight }
+
+    fileprivate var isStillLed: Bool { partition.leaderEpoch == epoch }
+}
+
+/// A shard's steps of a cut.
+extension PartitionShard {
+    /// Quiesced groups that are woken at a time to confirm their leader.
+    private static let confirmationsInFlight = 512
+
+    /// Captures the clients' partitions that this loop leads, without suspending.
+    func captureLedPartitions() -> [CapturedPartition] {
+        partitions.values.sorted { $0.groupID < $1.groupID }.compactMap { partition in
+            guard !partition.isInternal, let epoch = partition.leaderEpoch else { return nil }
+            let state = PartitionManifest.Capture(
+                of: partition.log,
+                isUploading: partition.isUploading
+            )
+            partition.cleanerProgress.holds.add(state)
+            return CapturedPartition(
+                partition: partition,
+                epoch: epoch,
+                state: state,
+                extents: partition.log.remote.extents,
+                objectsInFlight: objectsInFlight(of: partition)
+            )
+        }
+    }
+
+    /// The captures of partitions that no other node can have led since they were taken.
+    func confirm(_ captures: [CapturedPartition]) async -> [CapturedPartition] {
+        var confirmed: [CapturedPartition] = []
+        for start in stride(from: 0, to: captures.count, by: Self.confirmationsInFlight) {
+            let batch = captures[start...].prefix(Self.confirmationsInFlight).filter(\.isStillLed)
+            let reads = batch.map { capture in
+                Task.immediate(executorPreference: loop) { await capture.partition.confirmsLead() }
+            }
+            for (capture, read) in zip(batch, reads) {
+                if await read.value, capture.isStillLed { confirmed.append(capture) }
+            }
+        }
+        return confirmed
+    }
+
+    /// Uploads through the captured ends; a partition that can no longer do so is left out.
+    func manifests(of captures: [CapturedPartition]) async throws -> [RecoveryPart.Partition] {
+        var targets = captures.filter(needsUpload)
+        while !targets.isEmpty {
+            do {
+                try await upload(targets.map { ($0.partition, $0.state.end) })
+                break
+            } catch {
+                // One deleted topic must not cost the point; the metadata leader tells the cases apart.
+                guard targets.contains(where: { !$0.isStillLed }) else { throw error }
+                targets = targets.filter(needsUpload)
+            }
+        }
+        let now = loop.clock.wallMilliseconds
+        return captures.compactMap { capture in
+            let partition = capture.partition
+            return PartitionManifest(capture.state, of: partition.log, now: now).map {
+                .init(topicID: partition.topicID, index: partition.id.partition, manifest: $0)
+            }
+        }
+    }
+
+    private func needsUpload(_ capture: CapturedPartition) -> Bool {
+        let log = capture.partition.log
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .pointNotUploaded { return false }
+        #endif
+        return capture.isStillLed && capture.state.isUploading
+            && max(log.remote.end, log.logStartOffset) < capture.state.end
+    }
+}

@@ -1,0 +1,214 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import ObjectStorage
+import Platform
+import RaftRuntime
+
+/// Why an attempt gave no recovery point.
+struct CutError: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ description: String) { self.description = description }
+}
+
+/// One attempt of the metadata leader at a consistent cut, up to the root that describes it.
+///
+/// A node that fails a step is left out of the later ones. The cut counts if the remaining nodes
+/// vouch for every partition, so a node that is down and leads nothing costs nothing.
+actor Cut: LoopActor {
+    /// For uploads, which may have a backlog; the other steps have shorter timeouts of their own.
+    private static let stepTimeout = Int64.seconds(3_600)
+    private static let callTimeout = CutParticipant.responseTime + .seconds(1)
+
+    nonisolated let loop: EventLoop
+    private let id: CutID
+    private let nodeID: Int32
+    private let sources: CutSession.Sources
+    private let metadata: MetadataService
+    private let participant: CutParticipant
+    private let environment: ShardEnvironment
+    /// The nodes that still take part, and the Raft groups that each last vouched for.
+    private var nodes: [Int32: [UInt64]]
+    /// Why nodes were left out.
+    private var exclusions: [String] = []
+
+    init(
+        _ id: CutID,
+        sources: CutSession.Sources,
+        metadata: MetadataService,
+        participant: CutParticipant
+    ) {
+        self.id = id
+        self.sources = sources
+        self.metadata = metadata
+        self.participant = participant
+        loop = sources.shards[0].loop
+        nodeID = sources.shards[0].nodeID
+        environment = sources.shards[0].environment
+        nodes = (environment.calls()?.heard ?? [:]).mapValues { _ in [] }
+        nodes[nodeID] = []
+    }
+
+    /// Takes the cut and writes all of the point but its root.
+    func take(_ plan: PointPlan, clusterID: String) async throws -> RecoveryPoint {
+        let everyone = nodes.keys.sorted()
+        defer {
+            Task(executorPreference: loop) {
+                _ = await self.concurrently(everyone) { await self.ask($0, .end) }
+            }
+        }
+        let time = loop.clock.wallMilliseconds
+        let before = try await capture()
+        let references = await perform(.writeParts)
+        let confirmed = vouched
+        var contents = PointContents()
+        // Reading the parts back also shows that all nodes use the same bucket.
+        for reference in references {
+            let part = try await reference.read(from: sources.bucket.reader, on: sources.worker)
+            contents = await sources.worker.run { [contents] in contents.adding(part) }
+        }
+        let after = try await currentImage()
+        try await requireAll(of: after) { [contents] topic, partition in
+            // A transaction may have been committed by a coordinator that is newer than the hold.
+            if topic.name == TransactionDriver.topic.rawValue {
+                return confirmed.contains(partition.groupID)
+            }
+            guard before.groups[partition.groupID] != nil else { return true }
+            return confirmed.contains(partition.groupID)
+                && (topic.isInternal || contents.has(topic.id, partition.index))
+        }
+        let writer = PartWriter(to: sources.bucket, on: sources.worker)
+        var point = RecoveryPoint(
+            id: plan.id,
+            time: time,
+            clusterID: clusterID,
+            nodeCount: after.brokers.count,
+            metadata: try await writer.write(after)
+        )
+        point.predecessors = plan.predecessors
+        point.parts = references
+        (point.topics, point.highestEpoch) = await sources.worker.run { [contents] in
+            (contents.topics(of: after), contents.highestEpoch(in: after))
+        }
+        return point
+    }
+
+    /// The steps during which commits are held.
+    ///
+    /// - Returns: The metadata just before the partitions were captured.
+    private func capture() async throws -> MetadataImage {
+        await perform(.holdCommits)
+        let held = vouched
+        if let topic = sources.published.current.topic(TransactionDriver.topic.rawValue),
+            let partition = topic.partitions.first(where: { !held.contains($0.groupID) })
+        {
+            throw uncovered("\(topic.name)-\(partition.index)")
+        }
+        // Offsets first: a consumer has committed none beyond what the logs have afterwards.
+        await perform(.captureOffsets)
+        let before = try await currentImage()
+        await perform(.capturePartitions)
+        await perform(.confirm)
+        let confirmed = vouched
+        // Spares the uploads of a cut that cannot count.
+        try await requireAll(of: sources.published.current) { _, partition in
+            before.groups[partition.groupID] == nil || confirmed.contains(partition.groupID)
+        }
+        CoverageMark.cutCaptured.hit()
+        return before
+    }
+
+    private func currentImage() async throws -> MetadataImage {
+        guard let image = try? await metadata.linearizableImage(), isLeading else {
+            throw CutError("node \(nodeID) no longer leads the metadata")
+        }
+        guard !image.isRestoring else { throw CutError("the cluster is being restored") }
+        return image
+    }
+
+    private var isLeading: Bool {
+        environment.leaders.epoch(of: MetadataService.groupID) == id.term
+    }
+
+    // MARK: Coverage
+
+    private var vouched: Set<UInt64> { Set(nodes.values.joined()) }
+
+    private func requireAll(
+        of image: MetadataImage,
+        _ isCovered: @escaping @Sendable (MetadataImage.Topic, MetadataImage.Partition) -> Bool
+    ) async throws {
+        let name = await sources.worker.run { image.nameOfFirstPartition { !isCovered($0, $1) } }
+        if let name { throw uncovered(name) }
+    }
+
+    private func uncovered(_ partition: String) -> CutError {
+        guard exclusions.isEmpty else {
+            return CutError("\(partition) is not in the cut; " + exclusions.joined(separator: "; "))
+        }
+        return CutError("\(partition) was new, or had no steady leader, during the cut")
+    }
+
+    // MARK: Steps
+
+    /// - Returns: The parts that the step has written.
+    @discardableResult
+    private func perform(_ step: CutRequest.Step) async -> [PartReference] {
+        var written: [PartReference] = []
+        let asked = nodes.keys.sorted()
+        let responses = await concurrently(asked) { await self.complete(step, on: $0) }
+        for (node, response) in zip(asked, responses) {
+            var reason = "it did not finish in time"
+            switch response {
+            case .done(let groups, let parts):
+                if step == .holdCommits || step == .confirm { nodes[node] = groups }
+                written += parts
+                continue
+            case .failed(let stated): reason = stated
+            case .running: break
+            }
+            nodes[node] = nil
+            exclusions.append("node \(node): \(reason)")
+        }
+        return written
+    }
+
+    private func complete(_ step: CutRequest.Step, on node: Int32) async -> CutResponse {
+        let deadline = loop.clock.monotonicNanoseconds + Self.stepTimeout
+        var response = CutResponse.running
+        while response == .running, isLeading, loop.clock.monotonicNanoseconds < deadline {
+            response = await ask(node, step)
+        }
+        return response
+    }
+
+    private func ask(_ node: Int32, _ step: CutRequest.Step) async -> CutResponse {
+        let request = CutRequest(cut: id, step: step)
+        guard node != nodeID else { return await participant.serve(request) }
+        guard let calls = environment.calls() else { return .failed("it cannot be reached") }
+        do {
+            let bytes = try await calls.call(
+                node,
+                .cutStep,
+                request.encoded(),
+                within: Self.callTimeout
+            )
+            return (try? CutResponse(decoding: bytes)) ?? .failed("its response is malformed")
+        } catch {
+            guard case .refused = error else { return .failed("it did not respond (\(error))") }
+            return .failed("it is starting, or has no object.store.url")
+        }
+    }
+}
+
+extension MetadataImage {
+    func nameOfFirstPartition(where matches: (Topic, Partition) -> Bool) -> String? {
+        for topic in sortedTopics {
+            if let found = topic.partitions.first(where: { matches(topic, $0) }) {
+                return "\(topic.name)-\(found.index)"
+            }
+        }
+        return nil
+    }
+}

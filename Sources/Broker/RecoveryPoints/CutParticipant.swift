@@ -1,0 +1,100 @@
+import Platform
+
+/// Serves the steps of the newest cut on this node: each once, and in order.
+actor CutParticipant: LoopActor {
+    private struct Current {
+        let cut: CutID
+        let session: CutSession
+        var step: CutRequest.Step
+        var response = CutResponse.running
+    }
+
+    /// A step that takes longer is reported as running, and asked for again.
+    static let responseTime = Int64.seconds(1)
+    /// A cut whose leader does not ask for so long is dropped, to free what it captured.
+    private static let idleTimeout = Int64.seconds(30)
+
+    nonisolated let loop: EventLoop
+    private let sources: CutSession.Sources
+    private var current: Current?
+    /// No cut up to this one begins any more.
+    private var newest: CutID?
+    private var sessionCount: UInt64 = 0
+    private var waiter: FetchSignal?
+    private var idleTimer: LoopTimer?
+
+    init(_ sources: CutSession.Sources) {
+        self.sources = sources
+        loop = sources.shards[0].loop
+    }
+
+    func serve(_ request: CutRequest) async -> CutResponse {
+        if newest.map({ $0 < request.cut }) ?? true {
+            endCurrent()
+            newest = request.cut
+            if request.step == .holdCommits { begin(request.cut) }
+        }
+        guard let known = current, known.cut == request.cut else { return Self.outdated }
+        if request.step == .end {
+            endCurrent()
+            return .done()
+        }
+        if request.step != known.step {
+            guard case .done = known.response, request.step.rawValue == known.step.rawValue + 1
+            else { return Self.outdated }
+            start(request.step)
+        }
+        idleTimer?.cancel()
+        idleTimer = loop.schedule(after: Self.idleTimeout) { [weak self] in
+            self?.onLoop { $0.endCurrent() }
+        }
+        if current?.response == .running { await waitForResponse() }
+        guard let current, current.cut == request.cut, current.step == request.step else {
+            return Self.outdated
+        }
+        return current.response
+    }
+
+    private static let outdated = CutResponse.failed("it has restarted, or has begun another cut")
+
+    private func begin(_ cut: CutID) {
+        sessionCount += 1
+        let session = CutSession(holdID: sessionCount, sources: sources)
+        current = Current(cut: cut, session: session, step: .holdCommits)
+        start(.holdCommits)
+    }
+
+    private func start(_ step: CutRequest.Step) {
+        guard let (cut, session) = current.map({ ($0.cut, $0.session) }) else { return }
+        current?.step = step
+        current?.response = .running
+        Task(executorPreference: loop) { await self.run(step, of: cut, in: session) }
+    }
+
+    private func run(_ step: CutRequest.Step, of cut: CutID, in session: CutSession) async {
+        let response = await session.perform(step)
+        guard current?.cut == cut else {
+            // The cut ended during the step, which may have taken holds since.
+            _ = await session.perform(.end)
+            return
+        }
+        current?.response = response
+        waiter?.fire()
+    }
+
+    private func waitForResponse() async {
+        let signal = FetchSignal()
+        waiter = signal
+        let timer = loop.schedule(after: Self.responseTime) { signal.fire() }
+        await signal.wait()
+        timer.cancel()
+    }
+
+    private func endCurrent() {
+        guard let session = current?.session else { return }
+        current = nil
+        idleTimer?.cancel()
+        waiter?.fire()
+        Task(executorPreference: loop) { _ = await session.perform(.end) }
+    }
+}

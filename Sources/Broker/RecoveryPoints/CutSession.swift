@@ -1,0 +1,177 @@
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+
+/// What one node holds and captures for one cut.
+///
+/// Captures are taken in memory without asking any other node, so commits are held only briefly.
+/// They count once each leadership is confirmed in the term of its capture.
+actor CutSession: LoopActor {
+    /// The parts of a node that a cut involves.
+    struct Sources: Sendable {
+        let shards: [PartitionShard]
+        let groups: GroupService
+        let transactions: TransactionService
+        let published: PublishedImage
+        let bucket: Bucket
+        let worker: Worker
+    }
+
+    /// For the markers of transactions that are prepared when the hold begins.
+    static let drainMilliseconds: Int64 = 2_000
+    /// After this time a hold ends by itself, as when the metadata leader has failed.
+    static let holdMilliseconds: Int64 = 5_000
+
+    nonisolated let loop: EventLoop
+    private let sources: Sources
+    /// Tells this session's holds from those of the node's other sessions.
+    private let holdID: UInt64
+    private var holds: [CoordinatorLeader<TransactionDriver>] = []
+    private var offsets: [(leader: CoordinatorLeader<GroupDriver>, snapshot: OffsetsSnapshot)] = []
+    /// Per shard.
+    private var captures: [[CapturedPartition]] = []
+
+    init(holdID: UInt64, sources: Sources) {
+        self.holdID = holdID
+        self.sources = sources
+        loop = sources.shards[0].loop
+    }
+
+    func perform(_ step: CutRequest.Step) async -> CutResponse {
+        switch step {
+        case .holdCommits: return await holdCommits()
+        case .captureOffsets:
+            for leader in await sources.groups.currentLeaders() {
+                guard let snapshot = await leader.read({ $0.offsetsSnapshot }) else { continue }
+                offsets.append((leader, snapshot))
+            }
+        case .capturePartitions:
+            for shard in sources.shards { captures.append(await shard.captureLedPartitions()) }
+        case .confirm: return await confirm()
+        case .writeParts:
+            do {
+                return .done(parts: try await writeParts())
+            } catch {
+                return .failed("\(error)")
+            }
+        case .end: _ = await releaseCommits()
+        }
+        return .done()
+    }
+
+    // MARK: Transactions
+
+    private func holdCommits() async -> CutResponse {
+        let leaders = await sources.transactions.currentLeaders()
+        holds = leaders
+        let replies = await concurrently(leaders) { [holdID] leader in
+            await leader.request { shard, token, now in
+                shard.holdCommits(
+                    holdID,
+                    drainDeadline: now + Self.drainMilliseconds,
+                    expiry: now + Self.holdMilliseconds,
+                    token: token,
+                    now: now
+                )
+            }?.code
+        }
+        guard replies.contains(.requestTimedOut) else {
+            return .done(
+                groups: groupIDs(zip(leaders, replies).filter { $1 == ErrorCode.none }.map(\.0))
+            )
+        }
+        _ = await releaseCommits()
+        return .failed(
+            "a committed transaction did not get all its markers within \(Self.drainMilliseconds) ms"
+        )
+    }
+
+    /// - Returns: The coordinators whose hold was unbroken until now.
+    private func releaseCommits() async -> [CoordinatorLeader<TransactionDriver>] {
+        let held = holds
+        holds = []
+        let replies = await concurrently(held) { [holdID] leader in
+            await leader.request { $0.releaseCommits(holdID, token: $1, now: $2) }?.code
+        }
+        return zip(held, replies).filter { $1 == ErrorCode.none }.map(\.0)
+    }
+
+    // MARK: Confirming
+
+    private func confirm() async -> CutResponse {
+        let expected = holds.count
+        let unbroken = await releaseCommits()
+        if unbroken.count < expected { CoverageMark.commitHoldBroken.hit() }
+        let coordinators = await concurrently(unbroken) { await $0.isConfirmed() }
+        let areConfirmed = await concurrently(offsets.map(\.leader)) { await $0.isConfirmed() }
+        offsets = zip(offsets, areConfirmed).filter(\.1).map(\.0)
+        captures = await concurrently(Array(zip(sources.shards, captures))) { await $0.confirm($1) }
+        return .done(
+            groups: groupIDs(zip(unbroken, coordinators).filter(\.1).map(\.0))
+                + groupIDs(offsets.map(\.leader)) + captures.joined().map(\.partition.groupID)
+        )
+    }
+
+    private func groupIDs<Driver>(_ leaders: [CoordinatorLeader<Driver>]) -> [UInt64] {
+        let image = sources.published.current
+        return leaders.compactMap { image.group(of: Driver.topic.rawValue, $0.partition)?.id }
+    }
+
+    // MARK: Writing
+
+    private func writeParts() async throws -> [PartReference] {
+        let results = await concurrently(Array(zip(sources.shards, captures))) {
+            (shard, captures) -> Result<[RecoveryPart.Partition], any Error> in
+            do { return .success(try await shard.manifests(of: captures)) } catch {
+                return .failure(error)
+            }
+        }
+        let partitions = try results.flatMap { try $0.get() }
+        let (groups, live) = await sources.worker.run { [offsets, captures] in
+            (
+                offsets.flatMap { Self.groups(in: $1, partition: $0.partition) },
+                Set(captures.joined().lazy.flatMap(\.liveObjects))
+            )
+        }
+        (offsets, captures) = ([], [])
+        return try await PartWriter(to: sources.bucket, on: sources.worker)
+            .write(partitions, groups, live: live)
+    }
+
+    private static func groups(
+        in snapshot: OffsetsSnapshot,
+        partition: Int32
+    ) -> [RecoveryPart.Group] {
+        snapshot.groups.map { id, entries in
+            let offsets = entries.map {
+                RecoveryPart.SavedOffset(
+                    topic: $0.topic,
+                    topicID: $0.offset.topicID,
+                    partition: $0.partition,
+                    offset: $0.offset.offset,
+                    leaderEpoch: $0.offset.leaderEpoch,
+                    metadata: $0.offset.metadata
+                )
+            }
+            return RecoveryPart.Group(id: id, partition: partition, offsets: offsets)
+        }
+    }
+}
+
+extension LoopActor {
+    /// Runs `body` for all elements side by side; the results are in the elements' order.
+    nonisolated func concurrently<Element: Sendable, Value: Sendable>(
+        _ elements: [Element],
+        _ body: @escaping @Sendable (Element) async -> Value
+    ) async -> [Value] {
+        let tasks = elements.map { element in
+            Task(executorPreference: loop) { await body(element) }
+        }
+        var values: [Value] = []
+        for task in tasks { values.append(await task.value) }
+        return values
+    }
+}

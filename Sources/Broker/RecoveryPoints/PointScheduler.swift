@@ -1,0 +1,224 @@
+import Admin
+import ClusterMetadata
+import LogStorage
+import ObjectStorage
+import Platform
+
+/// While this node leads the metadata: takes recovery points one at a time, and collects after each.
+actor PointScheduler: LoopActor {
+    private static let longestBackoff = Int64.seconds(30)
+    /// While a request waits.
+    private static let requestedBackoff = Int64.seconds(1)
+    /// An older point's age is given as this, so that no arithmetic overflows.
+    private static let maxAgeMilliseconds: Int64 = 1 << 40
+
+    nonisolated let loop: EventLoop
+    private(set) var status = PointStatus()
+    private let settings: ObjectStorageSettings
+    private let clusterID: String
+    private let sources: CutSession.Sources
+    private let metadata: MetadataService
+    private let participant: CutParticipant
+    private let metrics: RecoveryPointMetrics
+    private let log = Logger("recovery-points")
+    private var attempt: Task<Void, Never>?
+    /// Set while a request needs a cut that has not begun.
+    private var isRequested = false
+    /// Attempts since the last point, and when the last of them ended.
+    private var failures: (count: Int, time: Int64)?
+    /// Kept over failed attempts at one point: an earlier listing is as safe as a later one.
+    private var collector: Collector?
+    private var listingToken: String?
+
+    init(
+        settings: ObjectStorageSettings,
+        clusterID: String,
+        sources: CutSession.Sources,
+        metadata: MetadataService,
+        participant: CutParticipant,
+        metrics: RecoveryPointMetrics
+    ) {
+        self.settings = settings
+        self.clusterID = clusterID
+        self.sources = sources
+        self.metadata = metadata
+        self.participant = participant
+        self.metrics = metrics
+        loop = sources.shards[0].loop
+    }
+
+    private var now: Int64 { loop.clock.monotonicNanoseconds }
+
+    private var leaders: LeaderTable { sources.shards[0].environment.leaders }
+
+    /// Takes what the metadata leader reported; a new leader may know less than its predecessor did.
+    func adopt(_ reported: PointStatus) {
+        guard leaders.epoch(of: MetadataService.groupID) == nil else { return }
+        let known = status.newest
+        status = reported
+        status.newest = reported.newest ?? known
+        (failures, collector, isRequested) = (nil, nil, false)
+    }
+
+    /// `nil` unless this node leads the metadata.
+    func serve(_ request: PointRequest) async -> PointStatus? {
+        // Under a deposed leader's id, a cut with a larger one may have begun before the request.
+        if request == .newPoint, (try? await metadata.confirmLeading()) == nil { return nil }
+        guard let term = leaders.epoch(of: MetadataService.groupID) else { return nil }
+        status.lastCut = max(status.lastCut, CutID(term: term, number: 0))
+        switch request {
+        case .status: return status
+        case .newPoint: isRequested = true
+        case .point(let ticket):
+            let hasPoint = status.newest.map { $0.cut > ticket } ?? false
+            let isUnderWay = attempt != nil && status.lastCut > ticket
+            if !hasPoint, !isUnderWay { isRequested = true }
+        }
+        let reported = status
+        startIfDue()
+        return reported
+    }
+
+    // MARK: Scheduling
+
+    func startIfDue() {
+        guard attempt == nil, let term = leaders.epoch(of: MetadataService.groupID), now >= dueTime
+        else { return }
+        let cut = CutID(term: term, number: status.lastCut.number + 1)
+        (status.lastCut, isRequested) = (cut, false)
+        attempt = Task(executorPreference: loop) { await self.run(cut) }
+    }
+
+    private var dueTime: Int64 {
+        let interval = Int64.milliseconds(settings.recoveryIntervalMilliseconds)
+        let regular = isRequested ? now : status.newest.map { $0.began + interval } ?? now
+        guard let failures else { return regular }
+        let limit = min(interval, isRequested ? Self.requestedBackoff : Self.longestBackoff)
+        let backoff = min(.milliseconds(50) << min(failures.count, 16), limit)
+        return max(regular, failures.time + backoff)
+    }
+
+    private func run(_ cut: CutID) async {
+        defer { attempt = nil }
+        let began = now
+        if let obstacle = await obstacle() { return fail(cut, obstacle) }
+        do {
+            let plan = try await PointPlan(in: sources.bucket, keeping: settings.keptRecoveryPoints)
+            if status.newest == nil, let previous = plan.previous { remember(previous) }
+            let collector = try await collector(for: plan)
+            let point = try await Cut(
+                cut,
+                sources: sources,
+                metadata: metadata,
+                participant: participant
+            ).take(plan, clusterID: clusterID)
+            let published = try await PublishedPoint(writing: point, to: sources.bucket)
+            status.newest = .init(cut: cut, began: began, summary: .init(point))
+            (status.failure, failures, self.collector) = (nil, nil, nil)
+            metrics.written.increment()
+            CoverageMark.recoveryPointWritten.hit()
+            log.info("a recovery point was written", ["id": "\(point.id)"])
+            await collect(with: collector, after: published)
+        } catch {
+            fail(cut, "\(error)")
+        }
+    }
+
+    /// Why a cut cannot count; found without a request to the store or a hold on commits.
+    private func obstacle() async -> String? {
+        let image = sources.published.current
+        if let reason = image.obstacleToRecoveryPoints { return reason }
+        let name = await sources.worker.run { [leaders] in
+            image.nameOfFirstPartition { leaders.leader(of: $1, in: image) == nil }
+        }
+        return name.map { "\($0) has no leader" }
+    }
+
+    private func fail(_ cut: CutID, _ reason: String) {
+        // A leader election costs an attempt or two, which is no news.
+        if let failures,
+            failures.count == 3 || (failures.count > 3 && status.failure?.reason != reason)
+        {
+            log.warning("no recovery point can be written; retrying", ["reason": reason])
+        }
+        status.failure = .init(cut: cut, reason: reason)
+        failures = ((failures?.count ?? 0) + 1, now)
+        metrics.failures.increment()
+        CoverageMark.recoveryPointSkipped.hit()
+    }
+
+    /// After a restart the newest point's age is known only by the wall clock.
+    private func remember(_ point: RecoveryPoint) {
+        // A restored cluster is due for a point of its own, however young the last one is.
+        guard point.id.incarnation == sources.bucket.claim?.incarnation else { return }
+        let age = min(max(0, loop.clock.wallMilliseconds - point.time), Self.maxAgeMilliseconds)
+        status.newest = .init(
+            cut: CutID(term: 0, number: 0),
+            began: now - .milliseconds(age),
+            summary: .init(point)
+        )
+    }
+
+    // MARK: Collection
+
+    private func collector(for plan: PointPlan) async throws -> Collector {
+        if let collector, collector.pointID == plan.id { return collector }
+        // A token that the store no longer accepts must not fail every later round.
+        let token = listingToken
+        listingToken = nil
+        let listed = try await Collector(listing: sources.bucket, after: token, for: plan)
+        (collector, listingToken) = (listed, listed.nextToken)
+        return listed
+    }
+
+    private func collect(with collector: Collector, after published: PublishedPoint) async {
+        var (failure, missing): (ObjectStoreError?, [ObjectName]) = (nil, [])
+        do {
+            let report = try await collector.collect(after: published)
+            metrics.collectedObjects.increment(by: report.deletedObjects)
+            metrics.collectedBytes.increment(by: report.deletedBytes)
+            (failure, missing) = (report.failures.first, report.missing)
+        } catch {
+            failure = error
+        }
+        var reasons: [String] = []
+        if let first = missing.first {
+            reasons.append(
+                "kept recovery points name \(missing.count) objects that are missing, such as"
+                    + " \(sources.bucket.reader.url)/\(first.key); check the bucket's lifecycle rules"
+            )
+        }
+        if let failure {
+            metrics.collectionFailures.increment()
+            // The store's own health covers an outage, and ends with it.
+            if failure.reason != .unavailable {
+                reasons.append("unused objects are not being deleted: \(failure)")
+            }
+        }
+        let found = reasons.isEmpty ? nil : reasons.joined(separator: "; ")
+        if let found, found != status.collectionFailure {
+            log.error("the bucket needs attention", ["reason": found])
+        }
+        status.collectionFailure = found
+    }
+}
+
+extension MetadataImage {
+    /// Why the cluster takes no recovery points at all for now.
+    var obstacleToRecoveryPoints: String? {
+        if featureLevel < .level2 { return "recovery points need feature level 2 on every node" }
+        return isRestoring ? "the cluster is being restored" : nil
+    }
+}
+
+extension RecoveryPointSummary {
+    init(_ point: RecoveryPoint) {
+        self.init(
+            id: "\(point.id)",
+            time: point.time,
+            topics: point.topics.count,
+            tieredTopics: point.topics.count { $0.isTiered },
+            byteCount: point.topics.reduce(0) { $0 &+ $1.byteCount }
+        )
+    }
+}

@@ -1,0 +1,176 @@
+import Admin
+import Bytes
+import ClusterMetadata
+import ObjectStorage
+import Platform
+
+/// Recovery points as every node with an object store offers them: requests, listing, age, health.
+actor RecoveryPointService: LoopActor {
+    private static let pollInterval = Int64.milliseconds(25)
+    private static let callTimeout = Int64.seconds(1)
+    /// A request outlasts failed attempts for so long, which covers a leader election.
+    private static let retryTime = Int64.seconds(10)
+    /// Added to two intervals before a point is overdue.
+    private static let overdueMargin = Int64.seconds(10)
+
+    nonisolated let loop: EventLoop
+    private let sources: CutSession.Sources
+    private let metadata: MetadataService
+    private let participant: CutParticipant
+    private let scheduler: PointScheduler
+    private let metrics: RecoveryPointMetrics
+    private let interval: Int64
+    private let startTime: Int64
+    private var isStopped = false
+
+    init(
+        settings: ObjectStorageSettings,
+        clusterID: String,
+        sources: CutSession.Sources,
+        metadata: MetadataService,
+        metrics registry: MetricsRegistry
+    ) {
+        self.sources = sources
+        self.metadata = metadata
+        loop = sources.shards[0].loop
+        interval = .milliseconds(settings.recoveryIntervalMilliseconds)
+        startTime = loop.clock.monotonicNanoseconds
+        metrics = RecoveryPointMetrics(in: registry)
+        participant = CutParticipant(sources)
+        scheduler = PointScheduler(
+            settings: settings,
+            clusterID: clusterID,
+            sources: sources,
+            metadata: metadata,
+            participant: participant,
+            metrics: metrics
+        )
+    }
+
+    private var now: Int64 { loop.clock.monotonicNanoseconds }
+
+    // MARK: The timer
+
+    nonisolated func start() {
+        let tick = max(Self.pollInterval, min(interval / 8, .seconds(1)))
+        Task(executorPreference: loop) { [weak self, loop] in
+            repeat { await loop.sleep(nanoseconds: tick) } while await self?.tick() == true
+        }
+    }
+
+    nonisolated func stop() { loop.execute { self.onLoop { $0.isStopped = true } } }
+
+    /// - Returns: False once the node stops.
+    private func tick() async -> Bool {
+        guard !isStopped else { return false }
+        if sources.published.current.obstacleToRecoveryPoints == nil {
+            await scheduler.startIfDue()
+            _ = await askLeader(.status)
+        }
+        return true
+    }
+
+    // MARK: Calls between nodes
+
+    func serve(_ operation: NodeOperation, _ payload: ByteSlice) async -> ByteSlice? {
+        guard !isStopped else { return nil }
+        if operation == .cutStep {
+            guard let request = try? CutRequest(decoding: payload) else { return nil }
+            return await participant.serve(request).encoded()
+        }
+        guard let request = try? PointRequest(decoding: payload) else { return nil }
+        return await scheduler.serve(request)?.encoded(now: now)
+    }
+
+    /// `nil` if no metadata leader with an object store responds.
+    private func askLeader(_ request: PointRequest) async -> PointStatus? {
+        guard sources.published.current.featureLevel >= .level2, let leader = await metadata.leader
+        else { return nil }
+        guard leader != sources.shards[0].nodeID else { return await scheduler.serve(request) }
+        guard let calls = sources.shards[0].environment.calls(),
+            let bytes = try? await calls.call(
+                leader,
+                .recoveryPoint,
+                request.encoded(),
+                within: Self.callTimeout
+            ), let status = try? PointStatus(decoding: bytes, now: now)
+        else { return nil }
+        await scheduler.adopt(status)
+        return status
+    }
+
+    // MARK: The admin API
+
+    /// Returns a point whose cut began after this call, once its root is in the store.
+    func takePoint() async -> RecoveryPointOutcome {
+        let began = now
+        var ticket: CutID?
+        while !isStopped, now - began < RecoveryPointOutcome.timeout {
+            var failure: String? =
+                sources.published.current.obstacleToRecoveryPoints ?? Self.noLeader
+            if let status = await askLeader(ticket.map { .point(after: $0) } ?? .newPoint) {
+                let after = ticket ?? status.lastCut
+                ticket = after
+                if let newest = status.newest, newest.cut > after {
+                    return .written(newest.summary)
+                }
+                // An attempt that is under way may still succeed.
+                failure = status.failure.flatMap {
+                    $0.cut > after && $0.cut == status.lastCut ? $0.reason : nil
+                }
+            }
+            if let failure, now - began >= Self.retryTime {
+                return .failed(reason: "no recovery point was written: \(failure)")
+            }
+            await loop.sleep(nanoseconds: Self.pollInterval)
+        }
+        return .failed(
+            reason: isStopped
+                ? "the node is stopping"
+                : "the recovery point is not written yet, as uploads take long; it may still be"
+        )
+    }
+
+    private static let noLeader = "no metadata leader with an object store responds"
+
+    func listPoints() async -> RecoveryPointListing {
+        let source = sources.bucket.reader
+        var (points, unreadable): ([RecoveryPointSummary], [String]) = ([], [])
+        var kept: [RecoveryPointID]?
+        do throws(ObjectStoreError) {
+            for id in try await RecoveryPoint.list(in: source).reversed()
+            where kept?.contains(id) ?? true {
+                do throws(ObjectStoreError) {
+                    let point = try await RecoveryPoint.read(id, from: source)
+                    points.append(.init(point))
+                    kept = kept ?? point.predecessors
+                } catch {
+                    if error.reason == .notFound { continue }
+                    guard error.reason == .damaged else { throw error }
+                    unreadable.append("\(error)")
+                }
+            }
+        } catch {
+            return .failed(reason: "\(error)")
+        }
+        return .listed(points, unreadable: unreadable)
+    }
+
+    func sampleMetrics() async { metrics.age.set(Int(age(await scheduler.status) / .seconds(1))) }
+
+    private func age(_ status: PointStatus) -> Int64 { now - (status.newest?.began ?? startTime) }
+
+    /// What is wrong with the cluster's recovery points, as sentences.
+    func problems() async -> [String] {
+        let reported = await askLeader(.status)
+        let status = await scheduler.status
+        var problems = status.collectionFailure.map { [$0] } ?? []
+        let age = age(status)
+        guard age > 2 * interval + Self.overdueMargin else { return problems }
+        let reason =
+            sources.published.current.obstacleToRecoveryPoints
+            ?? (reported == nil ? Self.noLeader : status.failure?.reason ?? "uploads are under way")
+        problems.append("no recovery point for \(age / .seconds(1)) seconds: \(reason)")
+        return problems
+    }
+}

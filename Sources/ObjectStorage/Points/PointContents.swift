@@ -1,0 +1,56 @@
+package import ClusterMetadata
+package import KafkaMessages
+import KafkaProtocol
+import LogStorage
+
+/// Sums up the parts of a recovery point for its root.
+package struct PointContents: Sendable {
+    private struct Topic {
+        var partitions: Set<Int32> = []
+        var isComplete = true
+        var byteCount = 0
+    }
+
+    private var topics: [KafkaUUID: Topic] = [:]
+    private var highestEpoch: Int32 = 0
+
+    package init() {}
+
+    package func adding(_ part: RecoveryPart) -> PointContents {
+        var sum = self
+        for partition in part.partitions {
+            let (id, manifest) = (partition.topicID, partition.manifest)
+            sum.topics[id, default: Topic()].partitions.insert(partition.index)
+            sum.topics[id]?.byteCount += manifest.byteCount
+            if !manifest.isComplete { sum.topics[id]?.isComplete = false }
+            sum.highestEpoch = max(
+                sum.highestEpoch,
+                manifest.state.raftTerm.rawValue,
+                manifest.state.epochs.latest.rawValue
+            )
+        }
+        return sum
+    }
+
+    package func has(_ topicID: KafkaUUID, _ index: Int32) -> Bool {
+        topics[topicID]?.partitions.contains(index) ?? false
+    }
+
+    /// A topic that was created during the cut has no record yet, and so lacks none.
+    package func topics(of image: MetadataImage) -> [RecoveryPoint.Topic] {
+        image.sortedTopics.filter { !$0.isInternal }.map {
+            RecoveryPoint.Topic(
+                name: $0.name,
+                id: $0.id,
+                partitions: $0.partitions.count,
+                isTiered: topics[$0.id]?.isComplete ?? true,
+                byteCount: topics[$0.id]?.byteCount ?? 0
+            )
+        }
+    }
+
+    package func highestEpoch(in image: MetadataImage) -> Int32 {
+        image.sortedTopics.lazy.flatMap(\.partitions).map(\.leadership.epoch)
+            .reduce(highestEpoch, max)
+    }
+}

@@ -1,0 +1,78 @@
+import ClusterMetadata
+package import Platform
+
+/// The place of the next recovery point, found before its cut begins.
+///
+/// A point takes the number after the newest, and only one root can be written under a number. So
+/// the points of a prefix form one sequence in which each cut begins after the last root existed,
+/// however many nodes believe that they lead the metadata (docs/decisions/0049).
+package struct PointPlan: Sendable {
+    package let id: RecoveryPointID
+    /// The points that the new one keeps, oldest first.
+    package let predecessors: [RecoveryPointID]
+    /// The newest point so far, if it can be read.
+    package let previous: RecoveryPoint?
+
+    /// `kept` counts the new point too.
+    package init(in bucket: Bucket, keeping kept: Int) async throws(ObjectStoreError) {
+        try await bucket.confirmOwnership()
+        let source = bucket.reader
+        var existing = try await RecoveryPoint.list(in: source)
+        let newest = existing.last
+        guard let incarnation = bucket.claim?.incarnation, newest?.incarnation ?? 0 <= incarnation
+        else {
+            throw source.error(
+                .notOwner,
+                newest?.key ?? "",
+                "a later cluster has recovery points here; choose another object.store.url"
+            )
+        }
+        let last = newest?.incarnation == incarnation ? newest?.number ?? 0 : 0
+        id = RecoveryPointID(incarnation: incarnation, number: last + 1)
+        previous = try await Self.readIfIntact(newest, from: source)
+        if let previous {
+            // A root that its successor does not name has expired, or arrived too late.
+            let valid = Set(previous.predecessors + [previous.id])
+            existing.removeAll { !valid.contains($0) }
+        }
+        predecessors = existing.suffix(max(0, kept - 1))
+    }
+
+    /// A damaged point must not prevent the next.
+    private static func readIfIntact(
+        _ id: RecoveryPointID?,
+        from source: any ObjectSource
+    ) async throws(ObjectStoreError) -> RecoveryPoint? {
+        guard let id else { return nil }
+        do {
+            return try await RecoveryPoint.read(id, from: source)
+        } catch {
+            guard error.reason == .damaged else { throw error }
+            return nil
+        }
+    }
+}
+
+/// Proof that a point's root was written in its turn, which entitles its writer to collect.
+package struct PublishedPoint: Sendable {
+    package let point: RecoveryPoint
+    /// The roots that the point does not keep.
+    let expired: [RecoveryPointID]
+
+    /// Writes the root; all of its parts must be in the bucket.
+    package init(writing point: RecoveryPoint, to bucket: Bucket) async throws(ObjectStoreError) {
+        try await bucket.write(point.encoded(), to: point.id.key, .ifAbsent)
+        // The number may have been free again because that point has expired since it was planned.
+        let existing = try await RecoveryPoint.list(in: bucket.reader)
+        guard existing.last == point.id else {
+            throw bucket.reader.error(
+                .alreadyExists,
+                point.id.key,
+                "another node has written a newer recovery point meanwhile"
+            )
+        }
+        let kept = Set(point.predecessors + [point.id])
+        self.point = point
+        expired = existing.filter { !kept.contains($0) }
+    }
+}

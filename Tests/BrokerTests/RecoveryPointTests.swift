@@ -1,0 +1,301 @@
+import Admin
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import ObjectStorage
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+
+@Suite struct `Recovery points` {
+    /// A point with all of its parts.
+    private struct Saved {
+        let root: RecoveryPoint
+        let image: MetadataImage
+        let parts: [RecoveryPart]
+
+        func manifest(_ topic: String, _ index: Int32 = 0) throws -> PartitionManifest {
+            let found = parts.flatMap(\.partitions).filter {
+                $0.topicID == image.topic(topic)?.id && $0.index == index
+            }
+            try #require(found.count == 1)
+            return found[0].manifest
+        }
+
+        var objects: [ObjectName] { parts.flatMap(\.usage.named.keys).sorted() }
+    }
+
+    private func request(
+        _ cluster: TieredCluster,
+        through node: Int32 = 1
+    ) throws -> RecoveryPointOutcome {
+        let admin = try #require(cluster[node].node).admin
+        return try cluster.nodes.perform(seconds: 90) { _ in await admin.takeRecoveryPoint() }
+    }
+
+    @discardableResult
+    private func take(_ cluster: TieredCluster, through node: Int32 = 1) throws -> Saved {
+        try read(request(cluster, through: node), in: cluster)
+    }
+
+    private func read(_ outcome: RecoveryPointOutcome, in cluster: TieredCluster) throws -> Saved {
+        var id: RecoveryPointID?
+        if case .written(let summary) = outcome { id = RecoveryPointID(summary.id) }
+        let (known, store) = (try #require(id, "\(outcome)"), cluster.store)
+        return try cluster.nodes.perform { _ in
+            let root = try await RecoveryPoint.read(known, from: store)
+            var parts: [RecoveryPart] = []
+            for part in root.parts { parts.append(try await part.read(from: store)) }
+            return Saved(root: root, image: try await root.readMetadata(from: store), parts: parts)
+        }
+    }
+
+    private func storeProblems(_ cluster: TieredCluster, on node: Int32 = 1) throws -> [String] {
+        let admin = try #require(cluster[node].node).admin
+        return try cluster.nodes.perform { _ in await admin.health() }.problems.compactMap {
+            if case .other(let text) = $0 {
+                text.hasPrefix("node") ? String(text.dropFirst(8)) : text
+            } else {
+                nil
+            }
+        }
+    }
+
+    private func metadataLeader(_ cluster: TieredCluster) throws -> Int32 {
+        let admin = try #require(cluster.nodes.up.first?.node).admin
+        return try #require(try cluster.nodes.perform { _ in await admin.metadataLeader() })
+    }
+
+    private func roots(_ cluster: TieredCluster) -> [RecoveryPointID] {
+        cluster.store.objects.keys.compactMap(RecoveryPointID.init(key:)).sorted()
+    }
+
+    private func commit(_ offset: Int64, of group: String, in cluster: TieredCluster) throws {
+        var find = FindCoordinatorRequest()
+        find.key = group
+        var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
+        (partition.committedOffset, partition.committedMetadata) = (offset, "note")
+        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+        (topic.name, topic.partitions) = (TieredCluster.topic, [partition])
+        var request = OffsetCommitRequest()
+        (request.groupId, request.topics) = (group, [topic])
+        try cluster.wait("the offset is committed") {
+            let found = try cluster.nodes.ask(find, version: 3)
+            guard found.errorCode == 0 else { return false }
+            return try cluster.nodes.ask(request, version: 8, of: cluster[found.nodeId])
+                .topics[0].partitions[0].errorCode == 0
+        }
+    }
+
+    @Test(arguments: [1, 3])
+    func `a requested point has all that was acknowledged`(nodes: Int) throws {
+        let cluster = try TieredCluster(nodes) {
+            $0.objectStorage?.uploadIntervalMilliseconds = 3_600_000
+        }
+        try cluster.createTopic(partitions: 2, ["retention.ms": "86400001"])
+        try cluster.createTopic("local", ["remote.storage.enable": "false"])
+        try cluster.produce(4, to: "local")
+        for node in 1...Int32(nodes) {
+            try cluster.produce(3)
+            try commit(Int64(node), of: "readers", in: cluster)
+            let saved = try take(cluster, through: node)
+            let manifest = try saved.manifest("orders")
+            #expect(manifest.offsets == Offset(0)..<Offset(Int64(3 * node)) && manifest.isComplete)
+            #expect(manifest.extents.allSatisfy { $0.content != nil })
+            #expect(saved.objects.allSatisfy { cluster.store.objects[$0.key] != nil })
+            #expect(try saved.manifest("orders", 1).offsets.isEmpty)
+            #expect(try saved.manifest("local").offsets == Offset(4)..<Offset(4))
+            #expect(
+                saved.root.topics.map { "\($0.name) \($0.isTiered)" } == [
+                    "local false", "orders true",
+                ]
+            )
+            #expect(saved.root.nodeCount == nodes && saved.root.highestEpoch > 0)
+            #expect(saved.image.topic("orders")?.configs["retention.ms"] == "86400001")
+            let offsets = saved.parts.flatMap(\.groups).flatMap(\.offsets)
+            #expect(offsets.map { "\($0.offset) \($0.metadata)" } == ["\(node) note"])
+        }
+    }
+
+    // Scenario 45: Redpanda documents that it does not promise this.
+    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    func `a transaction is committed in all of its partitions or in none`(seed: UInt64) throws {
+        let cluster = try TieredCluster(seed: seed) { $0.broker.transactionPartitions = 2 }
+        let topics = ["a", "b", "c"]
+        for (node, name) in zip(1...3 as ClosedRange<Int32>, topics) {
+            try cluster.nodes.createTopic(name, on: [[node]])
+            try #require(try cluster.alter(name, ["remote.storage.enable": "true"]) == nil)
+        }
+        let producer = try TransactionalProducer(cluster.nodes, bumpsEpoch: seed == 2)
+        let admin = try #require(cluster[1].node).admin
+        for round in 0..<12 as Range<Int64> {
+            for topic in topics { try producer.send("value", to: topic) }
+            // The commit comes ever later into the cut.
+            let point = Task(executorPreference: cluster.nodes.clients.loops[0]) {
+                await admin.takeRecoveryPoint()
+            }
+            let session = cluster.store.requests.lists
+            _ = cluster.nodes.simulation.run(for: .seconds(5)) {
+                cluster.store.requests.lists >= session + 2
+            }
+            _ = cluster.nodes.simulation.run(for: .milliseconds(2 * round))
+            try producer.end(commits: true)
+            let saved = try read(cluster.nodes.perform { _ in await point.value }, in: cluster)
+            // A transaction is a record and a marker.
+            let commits = try topics.map { try saved.manifest($0).offsets.upperBound.rawValue / 2 }
+            #expect(Set(commits).count == 1 && commits[0] >= round, "round \(round): \(commits)")
+            cluster.run(seconds: 1)
+        }
+    }
+
+    @Test func `a commit that lacks a marker prevents the point until it has it`() throws {
+        let cluster = try TieredCluster { $0.broker.transactionPartitions = 1 }
+        let producer = try TransactionalProducer(cluster.nodes, bumpsEpoch: false)
+        let coordinator = try producer.coordinator().id
+        let absent = try #require(
+            [1, 2, 3].first { try $0 != coordinator && $0 != metadataLeader(cluster) }
+        )
+        for (node, name) in [(coordinator, "a"), (absent, "b")] {
+            try cluster.nodes.createTopic(name, on: [[node]])
+            try #require(try cluster.alter(name, ["remote.storage.enable": "true"]) == nil)
+            try producer.send("value", to: name)
+        }
+        cluster[absent].kill()
+        try producer.end(commits: true)
+        let outcome = try request(cluster, through: coordinator)
+        #expect(outcome == .failed(reason: "no recovery point was written: b-0 has no leader"))
+        try cluster.start([cluster[absent]])
+        let saved = try take(cluster)
+        #expect(
+            try ["a", "b"].map { try saved.manifest($0).offsets.upperBound.rawValue } == [2, 2]
+        )
+    }
+
+    @Test func `the timer goes on when the metadata leader fails`() throws {
+        let cluster = try TieredCluster { $0.objectStorage?.recoveryIntervalMilliseconds = 2_000 }
+        try cluster.createTopic()
+        try cluster.wait("two points") { roots(cluster).count >= 2 }
+        cluster[try metadataLeader(cluster)].kill()
+        let count = roots(cluster).count
+        try cluster.wait("three more points") { roots(cluster).count >= count + 3 }
+        for machine in cluster.nodes.up {
+            let admin = try #require(machine.node).admin
+            let listing = try cluster.nodes.perform { _ in
+                await admin.sampleMetrics()
+                return await admin.recoveryPoints()
+            }
+            let age = admin.metrics.prometheusText().split(separator: "\n")
+                .first { $0.hasPrefix("chronik_recovery_point_age_seconds ") }?.split(
+                    separator: " "
+                ).last
+            #expect(age.flatMap { Int($0) } ?? .max <= 3)
+            guard case .listed(let points, []) = listing else { throw CutError("\(listing)") }
+            #expect(points.count >= count + 3 && points.last?.id == "1-1")
+        }
+    }
+
+    @Test func `a deleted topic's objects go once no kept point names them`() throws {
+        let cluster = try TieredCluster { $0.objectStorage?.keptRecoveryPoints = 2 }
+        try cluster.createTopic()
+        try cluster.produce(100)
+        let objects = try take(cluster).objects
+        try cluster.nodes.deleteTopic("orders")
+        try take(cluster)
+        cluster.run(seconds: 2)
+        #expect(!objects.isEmpty && objects.allSatisfy { cluster.store.objects[$0.key] != nil })
+        try take(cluster)
+        cluster.run(seconds: 2)
+        // The owner, and a root and its metadata per point.
+        #expect(cluster.store.objects.count == 5, "\(cluster.store.objects.keys.sorted())")
+    }
+
+    @Test func `collection amid uploads to a slow store deletes nothing that is named later`()
+        throws
+    {
+        let cluster = try TieredCluster {
+            $0.objectStorage?.keptRecoveryPoints = 1
+            $0.objectStorage?.recoveryIntervalMilliseconds = 100
+            $0.objectStorage?.uploadIntervalMilliseconds = 50
+        }
+        try cluster.createTopic()
+        cluster.store.condition = .slow(.milliseconds(50))
+        for _ in 0..<100 {
+            try cluster.produce(2)
+            _ = cluster.nodes.simulation.run(for: .milliseconds(60))
+            let named = try cluster.remote().extents.compactMap { $0.content?.object.key }
+            #expect(named.filter { cluster.store.objects[$0] == nil } == [])
+        }
+        #expect(roots(cluster).last?.number ?? 0 >= 4)
+    }
+
+    @Test func `health names a failing store and an overdue point, while produces go on`() throws {
+        let cluster = try TieredCluster { $0.objectStorage?.recoveryIntervalMilliseconds = 1_000 }
+        try cluster.createTopic()
+        try take(cluster)
+        #expect(try storeProblems(cluster) == [])
+        cluster.store.condition = .refusingCredentials
+        try cluster.produce(3)
+        #expect("\(try request(cluster, through: 2))".contains("the credentials are refused"))
+        cluster.run(seconds: 5)
+        for node in 1...3 as ClosedRange<Int32> {
+            let problems = try storeProblems(cluster, on: node)
+            #expect(problems.contains { $0.hasPrefix("the object store fails") }, "\(problems)")
+            #expect(
+                problems.contains {
+                    $0.hasPrefix("no recovery point for") && $0.hasSuffix("refused")
+                },
+                "\(problems)"
+            )
+            let admin = try #require(cluster[node].node).admin
+            #expect(try cluster.nodes.perform { _ in await admin.readiness() } == .ready)
+        }
+        cluster.store.condition = .healthy
+        try cluster.wait("health returns") { try storeProblems(cluster).isEmpty }
+    }
+
+    @Test func `health names an object that a kept point has lost`() throws {
+        let cluster = try TieredCluster()
+        try cluster.createTopic()
+        try cluster.produce(3)
+        let lost = try #require(try take(cluster).objects.first).key
+        cluster.store.objects[lost] = nil
+        try take(cluster)
+        try cluster.wait("the loss is reported") {
+            try storeProblems(cluster, on: 3).contains { $0.contains(lost) }
+        }
+    }
+
+    @Test func `a node without a store is named, and no point omits its partitions`() throws {
+        let cluster = try TieredCluster { if $0.broker.nodeID == 3 { $0.objectStorage = nil } }
+        try cluster.createTopic()
+        try cluster.produce(100)
+        try cluster.nodes.createTopic("far", on: [[3]])
+        #expect(try request(cluster, through: 3) == .noStore)
+        #expect(
+            "\(try request(cluster))".contains("node 3: it is starting, or has no object.store.url")
+        )
+        #expect(
+            try storeProblems(cluster).contains { $0.contains("orders-0, but no object store") }
+        )
+    }
+
+    @Test func `a point of 200 partitions takes no request per partition`() throws {
+        let cluster = try TieredCluster(1) {
+            $0.objectStorage?.uploadIntervalMilliseconds = 3_600_000
+            $0.objectStorage?.uploadBytes = 1 << 20
+        }
+        try cluster.createTopic(partitions: 200)
+        for index in 0..<200 as Range<Int32> { try cluster.produce(1, to: "orders", index) }
+        cluster.store.requests = .init()
+        _ = try request(cluster)
+        cluster.run(seconds: 2)
+        #expect(cluster.store.requests.count < 40)
+        #expect(
+            try take(cluster).parts.flatMap(\.partitions).count { $0.manifest.byteCount > 0 } == 200
+        )
+    }
+}

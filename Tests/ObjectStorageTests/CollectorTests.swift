@@ -1,0 +1,242 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import LogStorage
+import ObjectStorage
+import Platform
+import Simulator
+import Testing
+
+@Suite struct `Recovery points in the bucket` {
+    /// The steps of one writer of a point, which a test interleaves with those of others.
+    private struct Round {
+        let world: StoreWorld
+        let bucket: Bucket
+        let plan: PointPlan
+        let collector: Collector
+
+        init(
+            _ world: StoreWorld,
+            _ bucket: Bucket,
+            kept: Int = 2,
+            after token: String? = nil
+        ) throws {
+            (self.world, self.bucket) = (world, bucket)
+            let plan = try world.run { try await PointPlan(in: bucket, keeping: kept) }
+            self.plan = plan
+            collector = try world.run {
+                try await Collector(listing: bucket, after: token, for: plan)
+            }
+        }
+
+        func writeParts(
+            groups: [RecoveryPart.Group] = [group(0)],
+            live: Set<ObjectName> = [],
+            partBytes: Int = 1 << 20
+        ) throws -> RecoveryPoint {
+            var writer = PartWriter(to: bucket, on: world.platform.makeWorker(name: "points"))
+            writer.partBytes = partBytes
+            return try world.run { [writer, plan] in
+                let metadata = try await writer.write(MetadataImage())
+                var point = RecoveryPoint(
+                    id: plan.id,
+                    time: 5,
+                    clusterID: "c",
+                    nodeCount: 1,
+                    metadata: metadata
+                )
+                point.predecessors = plan.predecessors
+                point.parts = try await writer.write([], groups, live: live)
+                return point
+            }
+        }
+
+        func publish(_ point: RecoveryPoint) throws -> PublishedPoint {
+            try world.run { [bucket] in try await PublishedPoint(writing: point, to: bucket) }
+        }
+
+        func collect(after point: PublishedPoint) throws -> Collector.Report {
+            try world.run { [collector] in try await collector.collect(after: point) }
+        }
+
+        @discardableResult
+        func finish(live: Set<ObjectName> = []) throws -> Collector.Report {
+            try collect(after: publish(writeParts(live: live)))
+        }
+    }
+
+    private static func group(_ number: Int) -> RecoveryPart.Group {
+        let offset = RecoveryPart.SavedOffset(
+            topic: "t",
+            topicID: .zero,
+            partition: 1,
+            offset: Int64(number),
+            leaderEpoch: 2,
+            metadata: "m"
+        )
+        return RecoveryPart.Group(id: "group \(number)", partition: 3, offsets: [offset])
+    }
+
+    private let world = StoreWorld()
+    private let bucket: Bucket
+
+    init() { bucket = world.bucket() }
+
+    private func points() throws -> [String] {
+        try world.run { [world] in try await RecoveryPoint.list(in: world.store).map(\.description)
+        }
+    }
+
+    private func addObjects(_ count: Int) -> [ObjectName] {
+        let names = (0..<count).compactMap { _ in bucket.makeName() }
+        for name in names { world.store.objects[name.key] = ByteSlice("records") }
+        return names
+    }
+
+    private func existing(_ names: [ObjectName]) -> [ObjectName] {
+        names.filter { world.store.objects[$0.key] != nil }
+    }
+
+    private func isWhole(_ point: RecoveryPoint) -> Bool {
+        existing(([point.metadata] + point.parts).map(\.name)).count == point.parts.count + 1
+    }
+
+    private func reason(_ body: () throws -> Any) -> ObjectStoreError.Reason? {
+        #expect(throws: ObjectStoreError.self) { try body() }?.reason
+    }
+
+    @Test func `the newest are kept with their parts, and nothing else`() throws {
+        for _ in 0..<11 { try Round(world, bucket).finish() }
+        #expect(try points() == ["1-10", "1-11"])
+        #expect(world.store.objects.keys.count { $0.hasPrefix("data/") } == 4)
+    }
+
+    @Test func `objects stay if they are live, new, foreign or of a later cluster`() throws {
+        let old = addObjects(2)
+        let later = ObjectName(incarnation: 2, writer: 1, sequence: 1).key
+        let foreign = ["data/notes.txt", "data/1/A/01", "points/latest", "points/01-1", later]
+        for key in foreign { world.store.objects[key] = ByteSlice("x") }
+        let round = try Round(world, bucket)
+        let new = addObjects(1)
+        let report = try round.finish(live: [old[0]])
+        #expect(existing(old + new) == [old[0]] + new)
+        #expect(report.deletedObjects == 1 && report.deletedBytes == 7)
+        #expect(foreign.allSatisfy { world.store.objects[$0] != nil })
+    }
+
+    // AutoMQ #2660 and #3392.
+    @Test func `1,001 objects are collected, also if single keys fail to be deleted`() throws {
+        let names = addObjects(1_001)
+        let round = try Round(world, bucket)
+        let published = try round.publish(round.writeParts())
+        world.store.condition = .flaky(percent: 2)
+        let report = try round.collect(after: published)
+        #expect(!report.failures.isEmpty && report.failures.count == existing(names).count)
+        #expect(report.deletedObjects == 1_001 - report.failures.count)
+        world.store.condition = .healthy
+        #expect(try Round(world, bucket).finish().deletedObjects == report.failures.count)
+        #expect(existing(names).isEmpty)
+    }
+
+    @Test func `a bucket beyond one round's listing is collected in turns`() throws {
+        let names = addObjects(Collector.maxPages + 50)
+        world.store.pageKeys = 1
+        let first = try Round(world, bucket)
+        #expect(try first.finish().deletedObjects == Collector.maxPages)
+        let second = try Round(world, bucket, after: first.collector.nextToken)
+        #expect(try second.finish().missing.isEmpty)
+        #expect(existing(names).isEmpty && second.collector.nextToken == nil)
+    }
+
+    @Test func `a late root loses to the point that collected its parts`() throws {
+        let deposed = try Round(world, bucket)
+        let late = try deposed.writeParts()
+        try Round(world, bucket).finish()
+        #expect(!isWhole(late))
+        #expect(reason { try deposed.publish(late) } == .alreadyExists)
+    }
+
+    @Test func `a late root that wins is whole, and the loser collects nothing`() throws {
+        let deposed = try Round(world, bucket)
+        let late = try deposed.writeParts()
+        let successor = try Round(world, bucket)
+        _ = try deposed.publish(late)
+        #expect(reason { try successor.finish() } == .alreadyExists)
+        try Round(world, bucket).finish()
+        #expect(isWhole(late))
+    }
+
+    @Test func `a root under the number of an expired point is neither reported nor kept`() throws {
+        let deposed = try Round(world, bucket)
+        let late = try deposed.writeParts()
+        for _ in 0..<3 { try Round(world, bucket).finish() }
+        #expect(reason { try deposed.publish(late) } == .alreadyExists)
+        #expect(try Round(world, bucket, kept: 10).finish().missing.isEmpty)
+        #expect(try points() == ["1-2", "1-3", "1-4"])
+    }
+
+    @Test func `a slow collector spares the points that follow its own`() throws {
+        let slow = try Round(world, bucket)
+        let published = try slow.publish(slow.writeParts())
+        let next = try Round(world, bucket)
+        let point = try next.writeParts()
+        _ = try next.publish(point)
+        #expect(try slow.collect(after: published).deletedObjects == 0)
+        #expect(try isWhole(point) && points() == ["1-1", "1-2"])
+    }
+
+    @Test(arguments: [true, false])
+    func `nothing is deleted while a kept point is damaged`(isRoot: Bool) throws {
+        try Round(world, bucket).finish()
+        let round = try Round(world, bucket)
+        let point = try round.writeParts()
+        _ = try round.publish(point)
+        let key = isRoot ? point.id.key : point.parts[0].name.key
+        world.store.objects[key] = ByteSlice([UInt8](repeating: 1, count: 200))
+        let garbage = addObjects(1)
+        let error = #expect(throws: ObjectStoreError.self) { try Round(world, bucket).finish() }
+        #expect(error?.location.hasSuffix(key) == true)
+        #expect(try existing(garbage) == garbage && points() == ["1-1", "1-2", "1-3"])
+        try Round(world, bucket).finish()
+        #expect(try existing(garbage).isEmpty && points() == ["1-3", "1-4"])
+    }
+
+    @Test
+    func `a cluster that lost the prefix deletes nothing, and its successor keeps its points`()
+        throws
+    {
+        try Round(world, bucket).finish()
+        let garbage = addObjects(1)
+        let old = try Round(world, bucket, kept: 1)
+        let published = try old.publish(old.writeParts())
+        let successor = try Round(world, world.bucket(incarnation: 2))
+        #expect(reason { try old.collect(after: published) } == .notOwner)
+        #expect(existing(garbage) == garbage)
+        try successor.finish()
+        #expect(try points() == ["1-2", "2-1"] && isWhole(published.point))
+    }
+
+    @Test func `many groups are divided into bounded parts`() throws {
+        let groups = (0..<100).map(Self.group)
+        let point = try Round(world, bucket).writeParts(groups: groups, partBytes: 1_000)
+        #expect(point.parts.count > 1 && point.parts.allSatisfy { $0.byteCount <= 1_000 })
+        let read = try point.parts.flatMap { part in
+            try world.run { [world] in try await part.read(from: world.store).groups }
+        }
+        #expect(read == groups)
+    }
+
+    @Test func `every changed or missing byte of a root is an error`() throws {
+        let point = try Round(world, bucket).writeParts()
+        let bytes = point.encoded().bytes
+        #expect(try RecoveryPoint(decoding: bytes) == point)
+        for place in 0..<bytes.count {
+            var changed = bytes.withUnsafeBytes { Array($0) }
+            changed[place] ^= 0x10
+            #expect(throws: MalformedBytes.self) { try RecoveryPoint(decoding: ByteSlice(changed)) }
+            #expect(throws: MalformedBytes.self) {
+                try RecoveryPoint(decoding: bytes.prefix(place))
+            }
+        }
+    }
+}
