@@ -44,7 +44,7 @@ extension ClusterHealth {
     var json: JSONValue {
         var counts: [(name: String, value: Int)] = [
             "leaderless", "under_replicated", "node_down", "disk_full", "other", "offline",
-            "damaged",
+            "damaged", "object_store",
         ].map { ($0, $0 == "damaged" ? unlistedDamage : 0) }
         for problem in problems {
             if let index = counts.firstIndex(where: { $0.name == problem.kind }) {
@@ -68,6 +68,7 @@ extension ClusterHealth.Problem {
         case .diskFull: "disk_full"
         case .offline: "offline"
         case .damaged: "damaged"
+        case .objectStore: "object_store"
         case .other: "other"
         }
     }
@@ -96,6 +97,7 @@ extension ClusterHealth.Problem {
                 ("first_offset", .optional(records.offsets.lowerBound)),
                 ("last_offset", .optional(last)),
             ]
+        case .objectStore(let node, _): members += [("node", .optional(node))]
         case .other: break
         }
         members.append(("message", .string(message)))
@@ -115,6 +117,7 @@ extension ClusterHealth.Problem {
         case .damaged(let node, let records):
             "offsets \(records.offsets.lowerBound) to \(records.offsets.upperBound - 1) of"
                 + " \(records.topic)-\(records.partition) are damaged in \(records.file) on node \(node)"
+        case .objectStore(let node, let text): node.map { "node \($0): \(text)" } ?? text
         case .other(let text): text
         }
     }

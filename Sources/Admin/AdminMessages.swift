@@ -63,4 +63,6 @@ package enum AdminAnswer: Sendable {
     case now(AdminResponse)
     /// Runs on an event loop; what it returns writes the response elsewhere.
     case asking(@Sendable () async -> @Sendable () -> AdminResponse)
+    /// Like `asking`, for a request that waits for the object store and so gets more time.
+    case askingStore(@Sendable () async -> @Sendable () -> AdminResponse)
 }

@@ -9,16 +9,19 @@ import Synchronization
 /// | `/metrics`, `/admin/cluster/members`, `…/partitions`, `…/health` | GET | when there is one |
 /// | `/admin/cluster/transfer-leader/{topic}/{partition}/{to_node}` | POST | when there is one |
 /// | `/admin/cluster/replace-node/{node}`, `…/remove-node/{node}` | POST | when there is one |
+/// | `/admin/cluster/recovery-points` | GET | when there is one |
+/// | `/admin/cluster/recovery-point` | POST | when there is one |
 package final class AdminRoutes: Sendable {
     private enum Route {
         case live, ready, metrics, members, partitions, health
+        case recoveryPoints, takeRecoveryPoint
         case transfer(String, Int32, Int32)
         case replace(Int32)
         case remove(Int32)
 
         var isOrder: Bool {
             switch self {
-            case .transfer, .replace, .remove: true
+            case .transfer, .replace, .remove, .takeRecoveryPoint: true
             default: false
             }
         }
@@ -27,7 +30,8 @@ package final class AdminRoutes: Sendable {
     private static let fixed: [(path: String, route: Route)] = [
         ("/livez", .live), ("/readyz", .ready), ("/metrics", .metrics),
         ("/admin/cluster/members", .members), ("/admin/cluster/partitions", .partitions),
-        ("/admin/cluster/health", .health),
+        ("/admin/cluster/health", .health), ("/admin/cluster/recovery-points", .recoveryPoints),
+        ("/admin/cluster/recovery-point", .takeRecoveryPoint),
     ]
     private static let transferPrefix = "/admin/cluster/transfer-leader"
     private static let transferPath = transferPrefix + "/{topic}/{partition}/{to_node}"
@@ -132,6 +136,16 @@ package final class AdminRoutes: Sendable {
             .asking {
                 let health = await node.health()
                 return { .json(health.json) }
+            }
+        case .recoveryPoints:
+            .askingStore {
+                let listing = await node.recoveryPoints()
+                return { listing.response }
+            }
+        case .takeRecoveryPoint:
+            .askingStore {
+                let outcome = await node.takeRecoveryPoint()
+                return { outcome.response }
             }
         case .transfer(let topic, let partition, let to):
             .asking {

@@ -29,6 +29,9 @@ package protocol AdminView: Sendable {
     func replaceNode(_ id: Int32) async -> NodeFarewell
     /// Takes a node that is down and has no replicas out of the cluster, for good.
     func removeNode(_ id: Int32) async -> NodeFarewell
+    /// Returns once a recovery point that began after this call is in the object store.
+    func takeRecoveryPoint() async -> RecoveryPointOutcome
+    func recoveryPoints() async -> RecoveryPointListing
 }
 
 /// What became of the wish to go on without a node, or without its data directory.
@@ -178,6 +181,8 @@ package struct ClusterHealth: Sendable, Equatable {
         /// The node's replica could not be started, or has failed.
         case offline(node: Int32, topic: String, partition: Int32)
         case damaged(node: Int32, DamagedRecords)
+        /// A node cannot use the object store; without a node, recovery points are in trouble.
+        case objectStore(node: Int32?, String)
         /// What has no name of its own, as a sentence.
         case other(String)
     }

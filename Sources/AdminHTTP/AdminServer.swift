@@ -20,6 +20,8 @@ package final class AdminServer: Sendable {
         package var idleSeconds = 10
         /// Time after which a request the node has not answered is a 503.
         package var deadlineNanoseconds = Int64.seconds(5)
+        /// The same for a request that waits for the object store.
+        package var storeDeadlineNanoseconds = RecoveryPointOutcome.timeout + .seconds(5)
 
         package init() {}
     }
@@ -40,6 +42,8 @@ package final class AdminServer: Sendable {
     private let loop: EventLoop
     private let limits: Limits
     private let deadlines: Deadlines
+    private let storeDeadlines: Deadlines
+    private let deadlineWorker: Worker
     private let state = Mutex(State())
     private let connections: Mutex<OpenConnections>
 
@@ -56,6 +60,8 @@ package final class AdminServer: Sendable {
         self.limits = limits
         connections = Mutex(OpenConnections(limit: limits.connections))
         deadlines = Deadlines(limits.deadlineNanoseconds, on: worker, clock: loop.clock)
+        deadlineWorker = worker
+        storeDeadlines = Deadlines(limits.storeDeadlineNanoseconds, on: worker, clock: loop.clock)
     }
 
     /// Listens on `address` and serves; tasks that ask the node run on `loop`, and `platform` gives
@@ -106,7 +112,9 @@ package final class AdminServer: Sendable {
         }
         guard let daemon else { return }
         for exchange in waiting.values { exchange.settle { .error(503, "the node is stopping") } }
+        storeDeadlines.stop()
         deadlines.stop()
+        deadlineWorker.stop()
         MHD_stop_daemon(daemon.pointer)
         Unmanaged.passUnretained(self).release()
     }
@@ -196,16 +204,8 @@ package final class AdminServer: Sendable {
         )
         switch routes.answer(request) {
         case .now(let response): return send(response, connection)
-        case .asking(let ask):
-            let descriptor = chronik_mhd_descriptor(connection)
-            guard connections.withLock({ $0.waitForNode(descriptor) }) else {
-                return send(.error(503, "too many requests wait for the node; retry"), connection)
-            }
-            guard suspend(exchange, connection) else {
-                return send(.error(503, "the node is stopping"), connection)
-            }
-            start(exchange, ask)
-            return .YES
+        case .asking(let ask): return start(exchange, connection, ask, deadlines)
+        case .askingStore(let ask): return start(exchange, connection, ask, storeDeadlines)
         }
     }
 
@@ -221,10 +221,20 @@ package final class AdminServer: Sendable {
 
     private func start(
         _ exchange: Exchange,
-        _ ask: @escaping @Sendable () async -> @Sendable () -> AdminResponse
-    ) {
+        _ connection: OpaquePointer,
+        _ ask: @escaping @Sendable () async -> @Sendable () -> AdminResponse,
+        _ deadlines: Deadlines
+    ) -> MHD_Result {
+        let descriptor = chronik_mhd_descriptor(connection)
+        guard connections.withLock({ $0.waitForNode(descriptor) }) else {
+            return send(.error(503, "too many requests wait for the node; retry"), connection)
+        }
+        guard suspend(exchange, connection) else {
+            return send(.error(503, "the node is stopping"), connection)
+        }
         deadlines.begin(exchange)
         Task(executorPreference: loop) { exchange.settle(await ask()) }
+        return .YES
     }
 
     private func forget(_ exchange: Exchange) {

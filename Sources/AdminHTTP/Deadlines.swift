@@ -38,7 +38,6 @@ final class Deadlines: Sendable {
             state.isStopped = true
             state.queue = []
         }
-        worker.stop()
     }
 
     private func schedule(_ state: inout State) {

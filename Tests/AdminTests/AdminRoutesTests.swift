@@ -27,7 +27,7 @@ import Testing
         )
         switch (given ?? routes()).answer(request) {
         case .now(let response): return response
-        case .asking(let ask): return await ask()()
+        case .asking(let ask), .askingStore(let ask): return await ask()()
         }
     }
 
@@ -64,7 +64,8 @@ import Testing
         let body = await get("/admin/cluster/health").body
         #expect(
             body == #"{"healthy":false,"counts":{"leaderless":1,"under_replicated":1,"#
-                + #""node_down":1,"disk_full":1,"other":1,"offline":0,"damaged":0},"reasons":["#
+                + #""node_down":1,"disk_full":1,"other":1,"offline":0,"damaged":0,"#
+                + #""object_store":0},"reasons":["#
                 + #"{"kind":"leaderless","topic":"t","partition":3,"message":"t-3 has no leader"},"#
                 + #"{"kind":"under_replicated","topic":"t","partition":4,"missing":[2,3],"#
                 + #""message":"t-4 is not in sync on node 2, node 3"},"#
@@ -81,7 +82,7 @@ import Testing
             unlistedDamage: 6
         )
         let body = await get("/admin/cluster/health").body
-        #expect(body.contains(#""offline":1,"damaged":7}"#))
+        #expect(body.contains(#""offline":1,"damaged":7,"#))
         #expect(
             body.contains(
                 #"{"kind":"damaged","node":2,"topic":"t","partition":4,"file":"0.log","#
@@ -90,6 +91,37 @@ import Testing
             )
         )
         #expect(body.contains(#"{"kind":"offline","node":3,"topic":"t","partition":1,"#))
+    }
+
+    @Test func `health names failures of the object store`() async {
+        view.health = ClusterHealth([
+            .objectStore(node: 2, "full"), .objectStore(node: nil, "late"),
+        ])
+        #expect(
+            await get("/admin/cluster/health").body.hasSuffix(
+                #""object_store":2},"reasons":["#
+                    + #"{"kind":"object_store","node":2,"message":"node 2: full"},"#
+                    + #"{"kind":"object_store","node":null,"message":"late"}]}"# + "\n"
+            )
+        )
+    }
+
+    @Test func `a recovery point is taken by POST, and the points are listed by GET`() async {
+        let (take, list) = ("/admin/cluster/recovery-point", "/admin/cluster/recovery-points")
+        #expect(await get(take).status == 405)
+        #expect(await get(take, method: "POST", origin: "http://page").status == 403)
+        #expect(await get(take, method: "POST", from: routes(token: "secret")).status == 401)
+        #expect(await get(take, method: "POST").status == 409)
+        #expect(await get(list).body.contains("object.store.url"))
+        view.point = .failed(reason: "t-0 has no leader")
+        #expect(await get(take, method: "POST") == .error(503, "t-0 has no leader"))
+        view.point = .written(.init(id: "1-2", time: 7, topics: 3, tieredTopics: 2, byteCount: 9))
+        let point = #"{"id":"1-2","time_ms":7,"topics":3,"tiered_topics":2,"bytes":9}"#
+        #expect(await get(take, method: "POST").body == point + "\n")
+        #expect(
+            await get(list).body
+                == #"{"recovery_points":[\#(point)],"unreadable":["points/1-1: damaged"]}"# + "\n"
+        )
     }
 
     @Test func `many reasons are counted, and not all written`() async {

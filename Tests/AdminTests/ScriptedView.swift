@@ -10,6 +10,7 @@ final class ScriptedView: AdminView, Sendable {
         var ready = Readiness.ready
         var health = ClusterHealth()
         var transfer = LeadershipTransfer.transferred
+        var point = RecoveryPointOutcome.noStore
         var asked: String?
         var stalls = false
         var stalled: [UnsafeContinuation<Void, Never>] = []
@@ -33,6 +34,10 @@ final class ScriptedView: AdminView, Sendable {
     var transfer: LeadershipTransfer {
         get { state.withLock { $0.transfer } }
         set { state.withLock { $0.transfer = newValue } }
+    }
+    var point: RecoveryPointOutcome {
+        get { state.withLock { $0.point } }
+        set { state.withLock { $0.point = newValue } }
     }
     /// The last transfer that was asked for.
     var asked: String? { state.withLock { $0.asked } }
@@ -87,6 +92,16 @@ final class ScriptedView: AdminView, Sendable {
     }
 
     func health() async -> ClusterHealth { health }
+
+    func takeRecoveryPoint() async -> RecoveryPointOutcome { point }
+
+    func recoveryPoints() async -> RecoveryPointListing {
+        switch point {
+        case .written(let summary): .listed([summary], unreadable: ["points/1-1: damaged"])
+        case .noStore: .noStore
+        case .failed(let reason): .failed(reason: reason)
+        }
+    }
 
     func replaceNode(_ id: Int32) async -> NodeFarewell {
         id == 3 ? .done : id == 1 ? .refused(reason: "node 1 is alive") : .unknownNode

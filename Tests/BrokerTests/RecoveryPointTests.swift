@@ -57,11 +57,7 @@ import Testing
     private func storeProblems(_ cluster: TieredCluster, on node: Int32 = 1) throws -> [String] {
         let admin = try #require(cluster[node].node).admin
         return try cluster.nodes.perform { _ in await admin.health() }.problems.compactMap {
-            if case .other(let text) = $0 {
-                text.hasPrefix("node") ? String(text.dropFirst(8)) : text
-            } else {
-                nil
-            }
+            if case .objectStore(_, let text) = $0 { text } else { nil }
         }
     }
 

@@ -188,9 +188,9 @@ package final class NodeAdmin: AdminView {
             problems.append(.other("node \(id) has partitions that are offline; its log says why"))
         }
         for (id, report) in view.reports.sorted(by: { $0.key < $1.key }) {
-            problems += report.objectStore.map { .other("node \(id): \($0)") }
+            problems += report.objectStore.map { .objectStore(node: id, $0) }
         }
-        problems += await ofPoints.map { .other($0) }
+        problems += await ofPoints.map { .objectStore(node: nil, $0) }
         problems += await worker.run { [view] in view.replicaProblems + view.problems(readings) }
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
         return ClusterHealth(problems, unlistedDamage: unlisted)

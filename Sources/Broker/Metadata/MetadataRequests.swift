@@ -43,7 +43,7 @@ extension MetadataService {
             }
         case .describeQuorum: return await describeLedQuorum()?.encoded() ?? ByteSlice()
         case .nodeStatus, .transferLeadership, .forwardProduce, .cleanedOffsets, .replicaDamage,
-            .readRange, .remoteLog, .verifyTransaction, .writeMarkers:
+            .readRange, .remoteLog, .verifyTransaction, .writeMarkers, .cutStep, .recoveryPoint:
             return nil
         }
     }
