@@ -377,6 +377,9 @@ final class Machine: @unchecked Sendable {
     /// From its next start on it is configured with so many nodes.
     func configure(nodes count: Int) { settings.cluster?.nodes = Self.nodes(count) }
 
+    /// From its next start on it has no object store.
+    func removeObjectStore() { settings.objectStorage = nil }
+
     /// From its next start on it accepts feature levels up to this one.
     func support(_ level: FeatureLevel) { settings.broker.maxFeatureLevel = level }
 
