@@ -57,11 +57,9 @@ package struct RemoteBlock: Sendable {
     /// The first record within `range` with at least that timestamp; it decompresses, so on a worker.
     package func firstRecord(
         atOrAfter timestamp: Int64,
-        in range: Range<Offset>
-    )
-        -> TimeLookup.Found?
-    {
-        let decoder = RecordDecoder()
+        in range: Range<Offset>,
+        decoder: RecordDecoder = RecordDecoder()
+    ) -> TimeLookup.Found? {
         var found: TimeLookup.Found?
         for batch in batches(in: range) where batch.maxTimestamp >= timestamp && found == nil {
             batch.forEachTimestamp(from: range.lowerBound, decoder) { record in
@@ -72,8 +70,10 @@ package struct RemoteBlock: Sendable {
     }
 
     /// The first record within `range` with the largest timestamp; it decompresses, so on a worker.
-    package func newestRecord(in range: Range<Offset>) -> TimeLookup.Found? {
-        let decoder = RecordDecoder()
+    package func newestRecord(
+        in range: Range<Offset>,
+        decoder: RecordDecoder = RecordDecoder()
+    ) -> TimeLookup.Found? {
         var found: TimeLookup.Found?
         for batch in batches(in: range) where batch.maxTimestamp > found?.timestamp ?? -1 {
             batch.forEachTimestamp(from: range.lowerBound, decoder) { record in

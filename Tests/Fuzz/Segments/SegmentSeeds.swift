@@ -9,6 +9,7 @@ import Simulator
 /// What an input's first byte selects.
 enum Parser: UInt8, CaseIterable {
     case checkpoint, compaction, segment, snapshot, batch, aborted
+    case remoteLog, extent, recoveryRoot, recoveryPart, manifest
 }
 
 /// Inputs made of what a log really writes and sends.
@@ -44,11 +45,10 @@ enum SegmentSeeds {
             let batch = SampleLog.batch(0, codec: codec)
             seeds.append(seed("batch-\(codec)", .batch, [0, 2] + batch.bytes.array))
         }
-        return seeds
+        return seeds + RemoteSeeds.all()
     }
 
-    private static func seed(_ name: String, _ parser: Parser, _ bytes: [UInt8]) -> FuzzProgram.Seed
-    {
+    static func seed(_ name: String, _ parser: Parser, _ bytes: [UInt8]) -> FuzzProgram.Seed {
         (name, [parser.rawValue] + bytes)
     }
 

@@ -9,5 +9,10 @@ FuzzProgram.run(seeds: SegmentSeeds.all) { bytes in
     case .snapshot: ForgedSnapshot.check(&input)
     case .batch: ThinnedBatch.check(&input)
     case .aborted: ForgedAbortedFile.check(&input)
+    case .remoteLog: UploadDecisions.check(&input)
+    case .extent: ForgedExtent.check(&input)
+    case .recoveryRoot: ForgedRecoveryPoint.checkRoot(&input)
+    case .recoveryPart: ForgedRecoveryPoint.checkPart(&input)
+    case .manifest: ForgedRecoveryPoint.checkManifest(&input)
     }
 }
