@@ -96,6 +96,7 @@ final class ClusterLink: NodeCalls {
             case .nodeStatus, .transferLeadership, .cutStep, .recoveryPoint:
                 let admin = self?.admin.withLock { $0 }
                 return await admin?.serve(operation, call.wholePayload)
+            case .repack: return await RepackCall.serve(call.wholePayload, on: shards)
             case .cleanedOffsets:
                 return await CleanedOffsets.serve(call.wholePayload, from: shards)
             case .replicaDamage, .readRange, .remoteLog:

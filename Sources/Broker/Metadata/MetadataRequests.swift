@@ -43,7 +43,8 @@ extension MetadataService {
             }
         case .describeQuorum: return await describeLedQuorum()?.encoded() ?? ByteSlice()
         case .nodeStatus, .transferLeadership, .forwardProduce, .cleanedOffsets, .replicaDamage,
-            .readRange, .remoteLog, .verifyTransaction, .writeMarkers, .cutStep, .recoveryPoint:
+            .readRange, .remoteLog, .verifyTransaction, .writeMarkers, .cutStep, .recoveryPoint,
+            .repack:
             return nil
         }
     }

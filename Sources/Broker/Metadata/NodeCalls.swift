@@ -38,6 +38,8 @@ enum NodeOperation: UInt8, Sendable {
     /// A ``PointRequest`` to the metadata leader, answered by a ``PointStatus``. Since feature
     /// level 2.
     case recoveryPoint = 21
+    /// Move extents out of some objects: see ``RepackCall``. Since feature level 2.
+    case repack = 30
     /// What the bucket has of a partition: a ``PartitionReference``, answered by a ``RemoteLog``.
     /// Since feature level 2.
     case remoteLog = 19

@@ -178,6 +178,7 @@ actor PointScheduler: LoopActor {
             metrics.collectedObjects.increment(by: report.deletedObjects)
             metrics.collectedBytes.increment(by: report.deletedBytes)
             (failure, missing) = (report.failures.first, report.missing)
+            await RepackCall.send(report.sparse, from: sources.shards)
         } catch {
             failure = error
         }

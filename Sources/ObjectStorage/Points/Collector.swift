@@ -13,6 +13,8 @@ package struct Collector: Sendable {
         package var deletedBytes = 0
         /// Objects that a kept point names and the bucket lacks; known only of a complete listing.
         package var missing: [ObjectName] = []
+        /// Objects that would go if their leaders moved their extents elsewhere.
+        package var sparse: [ObjectName] = []
         /// Deletions that failed; a later round repeats them.
         package var failures: [ObjectStoreError] = []
     }
@@ -55,8 +57,9 @@ package struct Collector: Sendable {
     package func collect(after published: PublishedPoint) async throws(ObjectStoreError) -> Report {
         precondition(published.point.id == pointID, "the listing is for another point")
         var report = Report()
-        let (garbage, missing) = try await mark(published.point)
-        report.missing = missing
+        var sparse = SparseObjects(listed: listed)
+        let (garbage, missing) = try await mark(published.point, noting: &sparse)
+        (report.missing, report.sparse) = (missing, sparse.chosen(in: pointID.number))
         // Roots go first, and ownership is checked again after them: a restore that has claimed
         // the prefix and then found its root still has all of the point's objects.
         report.failures = try await bucket.delete(published.expired.map(\.key))
@@ -75,13 +78,16 @@ package struct Collector: Sendable {
 
     /// Reads one part at a time, so memory does not grow with the number of kept points.
     private func mark(
-        _ newest: RecoveryPoint
+        _ newest: RecoveryPoint,
+        noting sparse: inout SparseObjects
     ) async throws(ObjectStoreError) -> (garbage: [ObjectName], missing: [ObjectName]) {
         var garbage = Set(listed.keys.lazy.filter { $0.incarnation <= pointID.incarnation })
         var missing: Set<ObjectName> = []
         for part in [newest.metadata] + newest.parts {
             let usage = try await part.readUsage(from: bucket.reader)
             garbage.subtract([part.name] + usage.named.keys)
+            sparse.addNewest(usage.named)
+            if newest.predecessors.isEmpty { sparse.addOldest(usage.named) }
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .collectorIgnoresUploads { continue }
             #endif
@@ -93,7 +99,9 @@ package struct Collector: Sendable {
             #endif
             let point = try await RecoveryPoint.read(id, from: bucket.reader)
             for part in [point.metadata] + point.parts {
-                let names = [part.name] + (try await part.readUsage(from: bucket.reader)).named.keys
+                let named = try await part.readUsage(from: bucket.reader).named
+                if id == newest.predecessors.first { sparse.addOldest(named) }
+                let names = [part.name] + named.keys
                 garbage.subtract(names)
                 // These points were whole before the listing began.
                 if isComplete { missing.formUnion(names.lazy.filter { listed[$0] == nil }) }
