@@ -19,6 +19,36 @@ import Testing
         #expect(sample.store.requests.bytesRead <= stored)
     }
 
+    /// The default sizes, divided by 256: the cache holds nearly eight extents.
+    @Test(arguments: [(1, 1.4), (2, 1.4), (4, 1.4), (5, 1.4), (10, 7.0), (40, 20.0)])
+    func `partitions that are read by turns share the read-ahead`(
+        partitions: Int,
+        requestsPerExtent: Double
+    ) throws {
+        let sample = RemoteSample(cacheBytes: 512 << 10)
+        let extents = partitions > 5 ? 4 : 20
+        sample.append(extents: partitions * extents, of: 16, bytes: 4_100)
+        try sample.world.run {
+            var rests = (0..<Int64(partitions)).map {
+                Offset($0 * Int64(16 * extents))..<Offset(($0 + 1) * Int64(16 * extents))
+            }
+            while rests.contains(where: { !$0.isEmpty }) {
+                for (number, rest) in rests.enumerated() where !rest.isEmpty {
+                    guard case .records(_, let end) = sample.read(rest, stream: UInt64(number))
+                    else {
+                        continue
+                    }
+                    rests[number] = end..<rest.upperBound
+                }
+                await sample.world.platform.loops[0].sleep(nanoseconds: .milliseconds(1))
+            }
+        }
+        let requests = sample.store.requests
+        #expect(Double(requests.gets) / Double(partitions * extents) <= requestsPerExtent)
+        let stored = sample.store.objects.values.reduce(0) { $0 + $1.count }
+        #expect(requests.bytesRead <= stored + stored / 20)
+    }
+
     @Test func `a look at one record downloads a few blocks`() throws {
         let sample = RemoteSample()
         sample.append(extents: 3, of: 200)

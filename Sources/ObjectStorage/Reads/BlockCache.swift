@@ -164,7 +164,7 @@ struct BlockCache: @unchecked Sendable {
         readAheadLimit / (streams.count + (streams[stream] == nil ? 1 : 0))
     }
 
-    private var readAheadLimit: Int { limit - limit / 4 }
+    var readAheadLimit: Int { limit - limit / 4 }
 
     /// - Returns: False if it would take space or a request from those who wait.
     mutating func startReadAhead(_ request: DownloadRequest, stream: UInt64, now: Int64) -> Bool {

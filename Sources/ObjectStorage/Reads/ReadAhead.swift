@@ -26,8 +26,9 @@ struct ReadAhead {
         self.stream = stream
         self.now = now
         let share = cache.readAheadShare(of: stream)
-        // The download being read and the last one started both reach beyond the window.
-        largestRequest = min(Self.maxRequestBytes, share / 2)
+        // Each stream can hold one request of its whole share, and gets a second while the cache has
+        // space. A lone stream's two must fit, or nothing would be downloaded while it reads.
+        largestRequest = min(Self.maxRequestBytes, share, cache.readAheadLimit / 2)
         window = min(wanted, Self.maxWindow, share / 2)
         requestBytes = min(max(window, cache.blockBytes), largestRequest)
     }
