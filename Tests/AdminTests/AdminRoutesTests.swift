@@ -110,7 +110,9 @@ import Testing
         let (take, list) = ("/admin/cluster/recovery-point", "/admin/cluster/recovery-points")
         #expect(await get(take).status == 405)
         #expect(await get(take, method: "POST", origin: "http://page").status == 403)
-        #expect(await get(take, method: "POST", from: routes(token: "secret")).status == 401)
+        #expect(
+            await get(take, method: "POST", from: routes(token: "0123456789abcdef")).status == 401
+        )
         #expect(await get(take, method: "POST").status == 409)
         #expect(await get(list).body.contains("object.store.url"))
         view.point = .failed(reason: "t-0 has no leader")

@@ -70,6 +70,19 @@ import Testing
         cluster.store.objects.keys.compactMap(RecoveryPointID.init(key:)).sorted()
     }
 
+    private func metric(_ name: String, of admin: NodeAdmin) throws -> Int {
+        let line = admin.metrics.prometheusText().split(separator: "\n").first {
+            $0.hasPrefix(name + " ")
+        }
+        return try #require(line.flatMap { Int($0.dropFirst(name.count + 1)) })
+    }
+
+    private func age(on machine: Machine, in cluster: TieredCluster) throws -> Int {
+        let admin = try #require(machine.node).admin
+        try cluster.nodes.perform { _ in await admin.sampleMetrics() }
+        return try metric("chronik_recovery_point_age_seconds", of: admin)
+    }
+
     private func commit(_ offset: Int64, of group: String, in cluster: TieredCluster) throws {
         var find = FindCoordinatorRequest()
         find.key = group
@@ -118,34 +131,80 @@ import Testing
     }
 
     // Scenario 45: Redpanda documents that it does not promise this.
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
-    func `a transaction is committed in all of its partitions or in none`(seed: UInt64) throws {
-        let cluster = try TieredCluster(seed: seed) { $0.broker.transactionPartitions = 2 }
+    @Test(arguments: [false, true])
+    func `a transaction is committed in all of its partitions or in none`(bumpsEpoch: Bool) throws {
+        let cluster = try TieredCluster { $0.broker.transactionPartitions = 6 }
         let topics = ["a", "b", "c"]
         for (node, name) in zip(1...3 as ClosedRange<Int32>, topics) {
             try cluster.nodes.createTopic(name, on: [[node]])
             try #require(try cluster.alter(name, ["remote.storage.enable": "true"]) == nil)
         }
-        let producer = try TransactionalProducer(cluster.nodes, bumpsEpoch: seed == 2)
-        let admin = try #require(cluster[1].node).admin
-        for round in 0..<12 as Range<Int64> {
+        let leader = try metadataLeader(cluster)
+        let producers = try (0..<6).map {
+            try TransactionalProducer(cluster.nodes, id: "app \($0)", bumpsEpoch: bumpsEpoch)
+        }
+        let producer = try #require(try producers.first { try $0.coordinator().id != leader })
+        // One node takes each step 40 ms after the others, and gets markers without that delay.
+        let slow = 6 - leader - (try producer.coordinator().id)
+        let simulation = cluster.nodes.simulation
+        simulation.network.clog(from: "node\(leader)", to: "node\(slow)", by: .milliseconds(40))
+        let admin = try #require(cluster[leader].node).admin
+        var outcomes: Set<Int64> = []
+        for round in 0..<14 as Range<Int64> {
             for topic in topics { try producer.send("value", to: topic) }
-            // The commit comes ever later into the cut.
             let point = Task(executorPreference: cluster.nodes.clients.loops[0]) {
                 await admin.takeRecoveryPoint()
             }
-            let session = cluster.store.requests.lists
-            _ = cluster.nodes.simulation.run(for: .seconds(5)) {
-                cluster.store.requests.lists >= session + 2
-            }
-            _ = cluster.nodes.simulation.run(for: .milliseconds(2 * round))
+            // The commit comes ever later into the cut.
+            _ = simulation.run(for: .milliseconds(20 * round))
             try producer.end(commits: true)
             let saved = try read(cluster.nodes.perform { _ in await point.value }, in: cluster)
             // A transaction is a record and a marker.
             let commits = try topics.map { try saved.manifest($0).offsets.upperBound.rawValue / 2 }
-            #expect(Set(commits).count == 1 && commits[0] >= round, "round \(round): \(commits)")
+            #expect(Set(commits).count == 1, "round \(round): \(commits)")
+            outcomes.insert(commits[0] - round)
             cluster.run(seconds: 1)
         }
+        #expect(outcomes == [0, 1], "points from before and after the commit")
+    }
+
+    @Test func `a restart keeps the age of the newest point, and takes none early`() throws {
+        let cluster = try TieredCluster(1) {
+            $0.objectStorage?.recoveryIntervalMilliseconds = 60_000
+        }
+        try cluster.wait("the first point") { roots(cluster).count == 1 }
+        cluster.run(seconds: 30)
+        cluster[1].kill()
+        try cluster.start([cluster[1]])
+        cluster.run(seconds: 20)
+        #expect(try roots(cluster).count == 1 && age(on: cluster[1], in: cluster) >= 50)
+        cluster.run(seconds: 15)
+        #expect(try roots(cluster).count == 2 && age(on: cluster[1], in: cluster) <= 6)
+    }
+
+    @Test func `a topic that is deleted during its upload does not cost the point`() throws {
+        let cluster = try TieredCluster(1) {
+            $0.objectStorage?.uploadIntervalMilliseconds = 3_600_000
+        }
+        for name in ["orders", "gone"] {
+            try cluster.createTopic(name)
+            try cluster.produce(3, to: name)
+        }
+        cluster.run(seconds: 3)
+        for name in ["orders", "gone"] { try cluster.produce(3, to: name) }
+        let admin = try #require(cluster[1].node).admin
+        let failures = try metric("chronik_recovery_point_failures_total", of: admin)
+        cluster.store.condition = .slow(.seconds(1))
+        let puts = cluster.store.requests.puts
+        let point = Task(executorPreference: cluster.nodes.clients.loops[0]) {
+            await admin.takeRecoveryPoint()
+        }
+        try cluster.nodes.eventually("the upload begins") { cluster.store.requests.puts > puts }
+        try cluster.nodes.deleteTopic("gone")
+        let saved = try read(cluster.nodes.perform { _ in await point.value }, in: cluster)
+        #expect(saved.root.topics.map(\.name) == ["orders"])
+        #expect(try saved.manifest("orders").offsets.upperBound == Offset(6))
+        #expect(try metric("chronik_recovery_point_failures_total", of: admin) == failures)
     }
 
     @Test func `a commit that lacks a marker prevents the point until it has it`() throws {
@@ -180,15 +239,8 @@ import Testing
         try cluster.wait("three more points") { roots(cluster).count >= count + 3 }
         for machine in cluster.nodes.up {
             let admin = try #require(machine.node).admin
-            let listing = try cluster.nodes.perform { _ in
-                await admin.sampleMetrics()
-                return await admin.recoveryPoints()
-            }
-            let age = admin.metrics.prometheusText().split(separator: "\n")
-                .first { $0.hasPrefix("chronik_recovery_point_age_seconds ") }?.split(
-                    separator: " "
-                ).last
-            #expect(age.flatMap { Int($0) } ?? .max <= 3)
+            #expect(try age(on: machine, in: cluster) <= 3)
+            let listing = try cluster.nodes.perform { _ in await admin.recoveryPoints() }
             guard case .listed(let points, []) = listing else { throw CutError("\(listing)") }
             #expect(points.count >= count + 3 && points.last?.id == "1-1")
         }
@@ -272,7 +324,9 @@ import Testing
         try cluster.nodes.createTopic("far", on: [[3]])
         #expect(try request(cluster, through: 3) == .noStore)
         #expect(
-            "\(try request(cluster))".contains("node 3: it is starting, or has no object.store.url")
+            "\(try request(cluster))".contains(
+                "node 3: it is starting or stopping, or has no object.store.url"
+            )
         )
         #expect(
             try storeProblems(cluster).contains { $0.contains("orders-0, but no object store") }

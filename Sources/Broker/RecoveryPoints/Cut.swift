@@ -197,7 +197,7 @@ actor Cut: LoopActor {
             return (try? CutResponse(decoding: bytes)) ?? .failed("its response is malformed")
         } catch {
             guard case .refused = error else { return .failed("it did not respond (\(error))") }
-            return .failed("it is starting, or has no object.store.url")
+            return .failed("it is starting or stopping, or has no object.store.url")
         }
     }
 }

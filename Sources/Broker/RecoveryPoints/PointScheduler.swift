@@ -85,26 +85,35 @@ actor PointScheduler: LoopActor {
         guard attempt == nil, let term = leaders.epoch(of: MetadataService.groupID), now >= dueTime
         else { return }
         let cut = CutID(term: term, number: status.lastCut.number + 1)
+        let wasRequested = isRequested
         (status.lastCut, isRequested) = (cut, false)
-        attempt = Task(executorPreference: loop) { await self.run(cut) }
+        attempt = Task(executorPreference: loop) { await self.run(cut, wasRequested: wasRequested) }
     }
 
+    private var interval: Int64 { .milliseconds(settings.recoveryIntervalMilliseconds) }
+
+    private var regularTime: Int64 { status.newest.map { $0.began + interval } ?? .min }
+
     private var dueTime: Int64 {
-        let interval = Int64.milliseconds(settings.recoveryIntervalMilliseconds)
-        let regular = isRequested ? now : status.newest.map { $0.began + interval } ?? now
+        let regular = isRequested ? Int64.min : regularTime
         guard let failures else { return regular }
         let limit = min(interval, isRequested ? Self.requestedBackoff : Self.longestBackoff)
         let backoff = min(.milliseconds(50) << min(failures.count, 16), limit)
         return max(regular, failures.time + backoff)
     }
 
-    private func run(_ cut: CutID) async {
+    private func run(_ cut: CutID, wasRequested: Bool) async {
         defer { attempt = nil }
         let began = now
         if let obstacle = await obstacle() { return fail(cut, obstacle) }
         do {
             let plan = try await PointPlan(in: sources.bucket, keeping: settings.keptRecoveryPoints)
             if status.newest == nil, let previous = plan.previous { remember(previous) }
+            // Repeated restarts must not push the older points out.
+            guard wasRequested || now >= regularTime else {
+                (status.failure, failures) = (nil, nil)
+                return
+            }
             let collector = try await collector(for: plan)
             let point = try await Cut(
                 cut,
