@@ -232,6 +232,24 @@ final class TieredCluster {
         run(seconds: 1)
     }
 
+    /// The values that a node's fetches return from offset 0 on, up to the first error.
+    func served(by node: Int32, _ topic: String = topic, _ index: Int32 = 0) throws -> [ByteSlice] {
+        var found: [ByteSlice] = []
+        while found.count < produced(topic, index).count {
+            var request = FetchRequest(topic, index, from: Int64(found.count))
+            (request.minBytes, request.maxWaitMs) = (1, 500)
+            let response = try nodes.ask(request, version: 11, of: self[node])
+            var rest = response.responses.first?.partitions.first?.records?.joined() ?? ByteSlice()
+            let before = found.count
+            while let batch = try? RecordBatch.framed(rest) {
+                found += try batch.records().compactMap(\.value)
+                rest = rest.dropFirst(batch.bytes.count)
+            }
+            if found.count == before { break }
+        }
+        return found
+    }
+
     /// The values from the log's start on, taken straight from the objects and checked.
     func uploaded(_ topic: String = topic, _ index: Int32 = 0) throws -> [ByteSlice] {
         let remote = try remote(topic, index)

@@ -1,0 +1,124 @@
+import KafkaMessages
+import KafkaProtocol
+import Testing
+
+@testable import ClusterMetadata
+
+/// The topic keys of tiered storage, and the rules between them.
+@Suite struct TieringConfigurationTests {
+    private static let enable = "remote.storage.enable"
+
+    private struct Cluster {
+        var controller: MetadataController
+
+        init(hasStore: Bool = true, defaults: [String: String] = [:]) {
+            var image = MetadataImage()
+            image.replay(.featureLevel(.level2))
+            controller = MetadataController(
+                settings: .init(nodeID: 1, brokerConfigs: defaults, hasObjectStore: hasStore),
+                committed: image
+            )
+        }
+
+        /// The refusal's message; empty if there is none.
+        mutating func create(_ name: String, _ configs: [String: String]) -> String {
+            let topic = MetadataController.NewTopic(name: name, configs: configs.map { ($0, $1) })
+            let id = KafkaUUID(high: 1, low: UInt64(controller.decided.topicCount + 1))
+            do { _ = try controller.createTopic(topic, id: id) } catch { return error.message }
+            return ""
+        }
+
+        mutating func alter(_ name: String, _ configs: [String: String?]) -> String {
+            let changes = configs.map { key, value in
+                (key, value.map(MetadataController.ConfigChange.set) ?? .delete)
+            }
+            do {
+                _ = try controller.alterTopicConfigs(name, changes, validateOnly: false)
+            } catch {
+                return error.message
+            }
+            return ""
+        }
+    }
+
+    private static func tiering(
+        _ topic: [String: String],
+        broker: [String: String] = [:]
+    ) -> TopicTiering {
+        ConfigurationLookup(topic: topic, dynamicBroker: broker, staticBroker: [:]).effective
+            .tiering
+    }
+
+    @Test func `without an object store it cannot be switched on`() {
+        var cluster = Cluster(hasStore: false)
+        #expect(cluster.create("t", [Self.enable: "true"]).contains("object.store.url"))
+        #expect(cluster.create("t", [Self.enable: "false"]) == "")
+        #expect(cluster.alter("t", [Self.enable: "TRUE"]).contains("object.store.url"))
+        let error = #expect(throws: MetadataProblem.self) {
+            try cluster.controller.alterBrokerConfigs(
+                [("log.remote.storage.enable", .set("true"))],
+                validateOnly: false
+            )
+        }
+        #expect(error?.message.contains("object.store.url") == true)
+    }
+
+    @Test func `the broker's own topics are never tiered`() {
+        var cluster = Cluster(defaults: ["log.remote.storage.enable": "true"])
+        #expect(cluster.create("__consumer_offsets", [:]) == "")
+        #expect(cluster.alter("__consumer_offsets", [Self.enable: "true"]).contains("never tiered"))
+        #expect(cluster.alter("__consumer_offsets", [Self.enable: "false"]) == "")
+    }
+
+    @Test(arguments: ["bytes", "ms"])
+    func `a local limit lies within the whole log's`(unit: String) {
+        let (local, total) = ("local.retention.\(unit)", "retention.\(unit)")
+        var cluster = Cluster()
+        #expect(cluster.create("t", [Self.enable: "true", total: "100", local: "100"]) == "")
+        #expect(cluster.alter("t", [local: "101"]).hasPrefix(local))
+        #expect(cluster.alter("t", [local: "-1"]).hasPrefix(local))
+        #expect(cluster.alter("t", [total: "99"]).hasPrefix(local))
+        #expect(cluster.alter("t", [total: "-1", local: "-1"]) == "")
+        #expect(cluster.alter("t", [local: "5"]) == "")
+        #expect(cluster.alter("t", ["remote.log.copy.disable": "true"]).contains("must be -2"))
+        #expect(cluster.alter("t", ["remote.log.copy.disable": "true", local: "-2"]) == "")
+        #expect(cluster.create("untiered", [total: "1", local: "2"]) == "")
+    }
+
+    @Test func `an inherited local limit refuses no topic`() {
+        var cluster = Cluster(defaults: [
+            "log.remote.storage.enable": "true", "log.local.retention.ms": "3600000",
+        ])
+        #expect(cluster.create("t", ["retention.ms": "1000"]) == "")
+    }
+
+    @Test(arguments: [[:], ["log.remote.storage.enable": "true"]])
+    func `switching it off needs the consent to delete`(defaults: [String: String]) {
+        var cluster = Cluster(defaults: defaults)
+        #expect(cluster.create("t", defaults.isEmpty ? [Self.enable: "true"] : [:]) == "")
+        #expect(
+            cluster.alter("t", [Self.enable: "false"]).contains("remote.log.delete.on.disable=true")
+        )
+        if defaults.isEmpty { #expect(cluster.alter("t", [Self.enable: nil]) != "") }
+        #expect(
+            cluster.alter("t", [Self.enable: "false", "remote.log.delete.on.disable": "true"]) == ""
+        )
+    }
+
+    @Test func `only a topic's own values delete its remote records`() {
+        let consent = ["remote.log.delete.on.disable": "true"]
+        let on = ["log.remote.storage.enable": "true"]
+        #expect(Self.tiering(consent, broker: on).mode == .uploading)
+        #expect(Self.tiering(consent, broker: [:]).mode == .notUploading)
+        #expect(Self.tiering([Self.enable: "false"], broker: on).mode == .notUploading)
+        #expect(Self.tiering(["remote.log.copy.disable": "true"], broker: on).mode == .notUploading)
+        let off = consent.merging([Self.enable: "false"]) { $1 }
+        #expect(Self.tiering(off, broker: on).mode == .deletingRemote)
+    }
+
+    @Test func `a local limit of -2 is the whole log's`() {
+        let tiering = Self.tiering(["retention.bytes": "-7", "retention.ms": "9"])
+        #expect(tiering.localBytes == -1 && tiering.localMilliseconds == 9)
+        #expect(Self.tiering([:], broker: ["log.local.retention.bytes": "0"]).localBytes == 0)
+    }
+}

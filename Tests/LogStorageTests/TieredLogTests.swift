@@ -1,0 +1,228 @@
+import Bytes
+import KafkaProtocol
+import Platform
+import Testing
+
+@testable import LogStorage
+
+/// One replica's log with records in the bucket: what it uploads, drops and sends.
+@Suite struct TieredLogTests {
+    private static let batchBytes = LogFixture.batch().bytes.count
+
+    /// Forty batches of one record, a second apart from 1,000 ms on, in segments of five.
+    private final class Tiered {
+        let fixture: LogFixture
+        /// Above the entries of the batches.
+        private var raftIndex: UInt64 = 10_000
+
+        var log: PartitionLog { fixture.log }
+
+        init(localBytes: Int = -1, localMilliseconds: Int64 = -1, count: Int = 40) throws {
+            var configuration = LogConfiguration(
+                segmentBytes: 5 * batchBytes,
+                retentionMilliseconds: -1
+            )
+            configuration.localRetention = .init(
+                bytes: Int64(localBytes),
+                milliseconds: localMilliseconds
+            )
+            fixture = try LogFixture(configuration: configuration)
+            fixture.append(count: count)
+            try fixture.flush()
+        }
+
+        func upload(_ offsets: Range<Int64>, at now: Int64 = 50_000) throws {
+            var batches: [RecordBatch] = []
+            try log.localBatches(from: Offset(offsets.lowerBound), maxBytes: .max).forEach {
+                batches.append($0)
+                return $0.nextOffset.rawValue < offsets.upperBound
+            }
+            raftIndex += 1
+            let name = ObjectName(incarnation: 1, writer: 1, sequence: raftIndex)
+            var builder = ObjectBuilder(name: name, blockBytes: 1_000)
+            let command = UploadCommand(
+                term: LeaderEpoch(1),
+                logStart: log.logStartOffset,
+                extents: [builder.add(batches, uploaded: now)]
+            )
+            log.apply(command, raftIndex: raftIndex, term: LeaderEpoch(1))
+        }
+
+        func uploadAll() throws {
+            for base in stride(from: Int64(0), to: 40, by: 4) { try upload(base..<base + 4) }
+        }
+
+        func nextIndex() -> UInt64 {
+            raftIndex += 1
+            return raftIndex
+        }
+
+        func retain(now: Int64 = 50_000) throws {
+            if log.applyRetention(now: now) { try fixture.flush() }
+        }
+    }
+
+    @Test func `only segments that are wholly uploaded go, and the start stays`() throws {
+        let tiered = try Tiered(localBytes: 0)
+        try tiered.retain()
+        #expect(tiered.log.segments.count == 8)
+        try tiered.upload(0..<14)
+        #expect(tiered.log.isRetentionDue && tiered.log.applyDeferredRetention(now: 50_000))
+        try tiered.fixture.flush()
+        try tiered.fixture.reopen()
+        #expect(tiered.log.logStartOffset == .zero && tiered.log.localStartOffset == Offset(10))
+        #expect(!tiered.fixture.names.contains(LogFixture.name(5)))
+        #expect(try tiered.fixture.read(from: 9) == nil)
+        try tiered.fixture.checkAll(from: 10)
+    }
+
+    @Test func `a log without a segment still starts at its first remote record`() throws {
+        let tiered = try Tiered(localMilliseconds: 1)
+        try tiered.uploadAll()
+        try tiered.retain()
+        try tiered.fixture.reopen()
+        try tiered.retain()
+        #expect(tiered.log.segments.isEmpty && tiered.log.logStartOffset == .zero)
+        tiered.fixture.append(count: 2)
+        try tiered.fixture.flush()
+        #expect(tiered.log.localStartOffset == Offset(40))
+        try tiered.fixture.checkAll(from: 40)
+    }
+
+    @Test func `a compacted log, and one that does not upload, keep their segments`() throws {
+        let tiered = try Tiered(localBytes: 0)
+        try tiered.uploadAll()
+        tiered.log.configuration.isCompacted = true
+        try tiered.retain()
+        tiered.log.configuration.isCompacted = false
+        tiered.log.configuration.localRetention = nil
+        tiered.log.configuration.retentionBytes = 0
+        try tiered.retain()
+        #expect(tiered.log.segments.count == 8 && tiered.log.logStartOffset == .zero)
+    }
+
+    @Test(arguments: [-1, 0, 12, 22])
+    func `retention by size never leaves less than its limit, and at most two units more`(
+        localBatches: Int
+    ) throws {
+        let tiered = try Tiered(localBytes: max(-1, localBatches * Self.batchBytes))
+        try tiered.uploadAll()
+        try tiered.retain()
+        for kept in 1...45 {
+            tiered.log.configuration.retentionBytes = Int64(kept * Self.batchBytes)
+            let left = 40 - Int(tiered.log.tieredStart(now: 50_000).rawValue)
+            #expect((min(kept, 40)...kept + 9).contains(left), "\(left) left of \(kept)")
+        }
+    }
+
+    @Test func `retention by time deletes old extents, unless the clock is in doubt`() throws {
+        let tiered = try Tiered(localBytes: 0)
+        try tiered.uploadAll()
+        try tiered.retain()
+        tiered.log.configuration.retentionMilliseconds = 40_000
+        // The record at offset 9 is just not too old.
+        #expect(tiered.log.tieredStart(now: 50_000) == Offset(8))
+        #expect(tiered.log.tieredStart(now: 90_000) == Offset(40))
+        #expect(tiered.log.tieredStart(now: 90_000, expires: false) == .zero)
+    }
+
+    // KAFKA-17995
+    @Test(arguments: [50_001, Int64.max])
+    func `a retention longer than the time since 1970 deletes nothing`(milliseconds: Int64) throws {
+        for localBytes in [-1, 0] {
+            let tiered = try Tiered(localBytes: localBytes, localMilliseconds: milliseconds)
+            tiered.log.configuration.retentionMilliseconds = milliseconds
+            try tiered.uploadAll()
+            try tiered.retain()
+            #expect(tiered.log.tieredStart(now: 50_000) == .zero)
+            #expect(tiered.log.segments.count == (localBytes == 0 ? 1 : 8))
+        }
+    }
+
+    @Test func `the end of tiering starts the log where it is local`() throws {
+        let tiered = try Tiered(localBytes: 0)
+        try tiered.upload(0..<14)
+        try tiered.retain()
+        tiered.log.endTiering(logStart: Offset(5), raftIndex: tiered.nextIndex())
+        #expect(!tiered.log.remote.isTiered && tiered.log.logStartOffset == Offset(10))
+        try tiered.upload(10..<12)
+        #expect(tiered.log.remote.start == Offset(10) && tiered.log.remote.end == Offset(12))
+    }
+
+    @Test func `batches are read from segments and memory without a gap or a repeat`() throws {
+        let tiered = try Tiered()
+        try tiered.fixture.reopen()
+        tiered.fixture.append(count: 7)
+        try tiered.fixture.flush()
+        tiered.fixture.append(count: 3)
+        for first in 0..<50 {
+            var found: [RecordBatch] = []
+            let offset = Offset(Int64(first))
+            try tiered.log.localBatches(from: offset, maxBytes: .max).forEach {
+                found.append($0)
+                return true
+            }
+            #expect(found == Array(tiered.fixture.batches[first...]))
+            let error = tiered.log.estimatedBytes(from: offset) - found.count * Self.batchBytes
+            #expect(abs(error) <= 1)
+        }
+    }
+
+    @Test func `a slow partition has a logarithmic number of extents per block`() throws {
+        let tiered = try Tiered(count: 0)
+        var (written, most) = (0, 0)
+        for end in Int64(1)...128 {
+            tiered.fixture.append()
+            var plan = UploadPlan(tiered.log, from: tiered.log.remote.end)
+            plan.absorbExtents(of: tiered.log, maxBytes: 64 * Self.batchBytes, now: 50_000)
+            try tiered.upload(plan.start.rawValue..<end)
+            written += Int(end - plan.start.rawValue)
+            most = max(most, tiered.log.remote.extents.count)
+        }
+        #expect(tiered.log.remote.extents.map(\.offsets.upperBound) == [Offset(64), Offset(128)])
+        #expect(most == 7 && written == 512)
+    }
+
+    @Test func `an extent that would outlive its retention is not absorbed`() throws {
+        let tiered = try Tiered(count: 2)
+        try tiered.upload(0..<1, at: 0)
+        tiered.log.configuration.extentMilliseconds = 1_000
+        for (now, start) in [(Int64(500), Offset.zero), (501, Offset(1))] {
+            var plan = UploadPlan(tiered.log, from: Offset(1))
+            plan.absorbExtents(of: tiered.log, maxBytes: 1 << 20, now: now)
+            #expect(plan.start == start)
+        }
+    }
+
+    @Test(arguments: [(Int64(32), false, Int64(30)), (40, false, 40), (40, true, 0)])
+    func `a snapshot has only the segments that the bucket lacks`(
+        uploaded: Int64,
+        isCompacted: Bool,
+        localStart: Int64
+    ) throws {
+        let leader = try Tiered()
+        leader.log.configuration.isCompacted = isCompacted
+        try leader.upload(0..<uploaded)
+        if isCompacted { try leader.fixture.flush() }
+        let follower = try Tiered(count: 7)
+        let snapshot = leader.log.snapshot()
+        let intake = LogSnapshotIntake(
+            directory: follower.fixture.claimed,
+            raftIndex: snapshot.raftIndex,
+            membership: ByteSlice(),
+            configuration: follower.fixture.configuration,
+            own: follower.log.prefix
+        )
+        while intake.next < snapshot.byteCount {
+            let count = min(300, snapshot.byteCount - intake.next)
+            try intake.write(try snapshot.read(at: intake.next, count: Int(count)))
+        }
+        follower.log.beginReplacing()
+        follower.log.finishReplacing(with: try intake.install())
+        try snapshot.release()
+        try follower.fixture.reopen()
+        #expect(follower.log.remote == leader.log.remote && follower.log.logStartOffset == .zero)
+        #expect(follower.log.localStartOffset == Offset(localStart))
+        #expect(follower.log.byteCount == Int(40 - localStart) * Self.batchBytes)
+    }
+}
