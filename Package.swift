@@ -262,6 +262,7 @@ let package = Package(
                 "ClusterSimulation",
             ]
         ),
+        tests("S3Tests", ["Bytes", "Platform", "S3", "Simulator"]),
         tests("ConfigurationTests", ["Platform", "Configuration", "S3"]),
         tests("AdminTests", ["Bytes", "Platform", "Admin", "AdminHTTP"]),
         tests(

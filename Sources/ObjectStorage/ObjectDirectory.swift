@@ -98,9 +98,12 @@ struct ObjectDirectory: Sendable {
                 failures.append(error)
             }
         }
-        // Children before their parents; a directory that is not empty stays.
+        // Children before their parents. The root's own entries stay: they may be symbolic links.
         let directories = changed.sorted(by: >)
-        for directory in directories where directory != root { try? files.remove(directory) }
+        for directory in directories
+        where ![directory, FileSystem.parent(of: directory)].contains(root) {
+            if (try? files.list(directory))?.isEmpty == true { try? files.remove(directory) }
+        }
         do {
             try syncDirectories(directories)
         } catch {

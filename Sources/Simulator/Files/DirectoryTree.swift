@@ -81,10 +81,12 @@ struct DirectoryTree {
     mutating func rename(_ from: String, to: String) {
         guard let entry = entry(from) else { return }
         let (source, target) = (Self.split(from), Self.split(to))
-        precondition(
-            source.directory == target.directory,
-            "a rename from \(from) to \(to): directories of their own are not simulated"
-        )
+        guard source.directory == target.directory else {
+            precondition(file(from) != nil, "a move of the directory \(from) is not simulated")
+            // Each name is durable only with its own directory.
+            link(to, entry)
+            return unlink(from)
+        }
         change(
             Change(
                 directory: source.directory,

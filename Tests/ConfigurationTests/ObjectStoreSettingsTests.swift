@@ -1,0 +1,92 @@
+import S3
+import Testing
+
+@testable import Configuration
+
+@Suite struct `Settings of the object store` {
+    static let store =
+        "standalone --object-store-url s3://b/p --object-store-endpoint http://127.0.0.1:1"
+    static let keys = ["AWS_ACCESS_KEY_ID": "hunter2id", "AWS_SECRET_ACCESS_KEY": "hunter2"]
+
+    @Test func `the check names the address and the source of credentials, and no secret`() {
+        let toml = """
+            [object.store]
+            access.key.id = "hunter2id"
+            secret.access.key = "hunter2"
+            session.token = "hunter2token"
+            """
+        let text = Parsed.refusal { try Parsed(Self.store + " --config-check", toml: toml) }
+        #expect(text.contains("# object.store.secret.access.key is set, and not shown  # c.toml:3"))
+        #expect(
+            text.contains(
+                "s3://b/p at http://127.0.0.1:1/b in us-east-1, with credentials from "
+                    + "object.store.access.key.id"
+            )
+        )
+        #expect(!text.contains("hunter2"))
+    }
+
+    @Test(arguments: [
+        "--object-store-secret-access-key hunter2é", "--object-store-secret-key hunter2",
+        "--object-store-secret-key=hunter2", "--object-store-secret-access-key= hunter2",
+        "--set object.store.secret.key=hunter2", "--set object.store.secret.access.key:hunter2",
+        "--set object.store.secret.access.key hunter2", "object.store.session.token=hunter2",
+        "--object-store-url s3://id:hunter2@b/p", "--object-store-endpoint id:hunter2@host",
+        "--object-store-sts-endpoint https://h/?token=hunter2", "s3://id:hunter2@b",
+        "--set object.store.uri=s3://id:hunter2@b",
+    ])
+    func `a mistake on the command line does not print the secret`(arguments: String) {
+        for command in ["standalone " + arguments, arguments + " standalone"] {
+            let message = Parsed.refusal { try Parsed(command) }
+            #expect(!message.isEmpty && !message.contains("hunter2"), "\(message)")
+        }
+    }
+
+    @Test(arguments: [
+        "object.store.secret.access.key = hunter2", "[object.store]\nurl = s3://id:hunter2@b",
+        "object.store.secret.access.key = 99999999999999999999999",
+        #"object.store.secret.access.key = "hunter2\n99999999""#,
+    ])
+    func `a mistake in the file does not print the secret`(toml: String) {
+        let message = Parsed.refusal { try Parsed(toml: toml) }
+        #expect(
+            !message.isEmpty && !message.contains("hunter2") && !message.contains("99999"),
+            "\(message)"
+        )
+    }
+
+    @Test func `warnings name secrets without showing them`() throws {
+        let twice = "object.store.session.token=hunter2a\nobject.store.session.token=hunter2b"
+        let warnings = try Parsed(properties: twice).warnings
+        #expect(warnings.count == 2 && !warnings.joined().contains("hunter2"), "\(warnings)")
+        let option = " --object-store-access-key-id a --object-store-secret-access-key hunter2"
+        let parsed = try Parsed(Self.store + option)
+        #expect(
+            parsed.warnings.count == 1 && parsed.warnings.joined().contains("on the command line")
+        )
+        #expect(!"\(parsed.server) \(parsed.server.given)".contains("hunter2"))
+    }
+
+    @Test func `what a start would lack is an error with its remedy`() {
+        #expect(Parsed.refusal { try Parsed(Self.store) }.contains("set AWS_ACCESS_KEY_ID"))
+        #expect(
+            Parsed.refusal {
+                try Parsed(Self.store + " --object-store-ca-file ca", environment: Self.keys)
+            }
+                == "the object store needs ca: missing"
+        )
+        #expect(
+            Parsed.refusal { try Parsed("standalone --log-remote-storage-enable") }
+                .contains("needs object.store.url")
+        )
+    }
+
+    @Test func `a directory needs no credentials, and local retention takes Kafka's -2`() throws {
+        let properties = "log.local.retention.ms=-2\nlog.local.retention.bytes=64MiB"
+        let server = try Parsed("standalone --object-store-url file:///b/", properties: properties)
+            .server
+        #expect(server.objectStore.url == .directory("/b"))
+        #expect(server.given["log.local.retention.ms"] == "-2")
+        #expect(server.given["log.local.retention.bytes"] == "67108864")
+    }
+}
