@@ -31,7 +31,7 @@ PYTEST := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-ser
 .PHONY: help setup setup-tests run build build-sim build-tests check test test-long test-quick \
 	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
-	lint format clean
+	test-object-storage lint format clean
 
 help: ## what each target does
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1: \2/p' Makefile
@@ -72,11 +72,11 @@ test: ## everything that has to pass, with each stage's time
 		'build build-sim build-tests | lint fuzz test-embedding' \
 		test-unit test-integration test-simulation test-compatibility test-clients test-cluster
 
-test-long: ## the runs before a release: timing, upgrade, planted bugs, long fuzzing and faults
+test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
 	@FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
 		scripts/stages setup setup-tests \
 		'build build-sim test-simulation test-planted | fuzz' \
-		test-timing test-upgrade test-cluster-long
+		test-timing test-upgrade test-object-storage test-cluster-long
 
 # Their stages
 
@@ -123,6 +123,13 @@ test-cluster: setup-tests build build-sim ## clusters of real processes: killed,
 test-cluster-long: setup-tests build build-sim ## the same over each transport, and 50 minutes of random faults
 	CHRONIK_CLUSTER_ROUNDS=10 CHRONIK_CLUSTER_TOPICS=2000 CHRONIK_CLUSTER_PARTITIONS=1000 \
 		CHRONIK_CLUSTER_SCHEDULES=50 CHRONIK_CLUSTER_SECONDS=60 $(PYTEST) Tests/Cluster
+
+test-object-storage: setup-tests build ## tiering and restores at full size, on moto and on SeaweedFS or MinIO
+	other=$${CHRONIK_S3_SERVER:-$$(.venv/bin/python scripts/s3_servers.py)} && \
+	for server in moto $$other; do \
+		CHRONIK_S3_SERVER=$$server CHRONIK_TIERED_MIB=2048 \
+			$(PYTEST) -m object_storage Tests/Cluster || exit 1; \
+	done
 
 test-timing: setup-tests build build-sim ## bounds on wall-clock time, one test at a time; needs an idle machine
 	$(PYTEST) -m timing Tests/Clients

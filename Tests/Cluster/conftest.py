@@ -15,6 +15,7 @@ import network as networks  # noqa: E402
 from cluster import Cluster, say  # noqa: E402
 from history import History  # noqa: E402
 from observer import Observer  # noqa: E402
+from tiering import Clusters  # noqa: E402
 
 # What a failure leaves behind: logs of the nodes and the history.
 KEPT = ROOT / ".build/cluster-failures"
@@ -105,6 +106,12 @@ def cluster_factory(request, tmp_path, history):
             say(f"\nlogs and history of {request.node.name}: {target}")
         assert not crashes, crashes[:3]
         assert clean, "a node did not end when it was asked to"
+
+
+@pytest.fixture
+def clusters(bucket, cluster_factory):
+    """Makes clusters that use the test's bucket."""
+    return Clusters(cluster_factory, bucket)
 
 
 @pytest.fixture
