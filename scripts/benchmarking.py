@@ -25,9 +25,11 @@ def free_port() -> int:
 
 
 class Broker:
-    def __init__(self, server: Path, data: Path, settings: tuple[str, ...]) -> None:
+    def __init__(
+        self, server: Path, data: Path, settings: tuple[str, ...], mode: str = "standalone"
+    ) -> None:
         self.port, self.admin = free_port(), f"127.0.0.1:{free_port()}"
-        command = [str(server), "standalone", "--listen-addr", f"127.0.0.1:{self.port}"]
+        command = [str(server), mode, "--listen-addr", f"127.0.0.1:{self.port}"]
         command += ["--admin-addr", self.admin, "--data-dir", str(data)]
         command += [part for setting in settings for part in ("--set", setting)]
         self.process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
@@ -37,11 +39,11 @@ class Broker:
             return str(response.read().decode())
 
     def wait_until_ready(self) -> None:
-        for _ in range(600):
+        for _ in range(15_000):
             with contextlib.suppress(OSError):
                 self.get("/readyz")
                 return
-            time.sleep(0.05)
+            time.sleep(0.002)
         sys.exit("the server is not ready after 30 s")
 
     def metric(self, name: str) -> float:

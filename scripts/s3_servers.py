@@ -50,6 +50,7 @@ def client(endpoint: str, access_key: str = ACCESS_KEY, secret_key: str = SECRET
     config = botocore.config.Config(
         proxies={},
         retries={"total_max_attempts": 1},
+        signature_version="s3v4",
         s3={"addressing_style": "path"},
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
@@ -109,10 +110,6 @@ class Bucket:
 
     def delete(self, key: str) -> None:
         self.client.delete_object(Bucket=self.name, Key=self.prefix + key)
-
-    def clear(self) -> None:
-        for key in self.sizes():
-            self.delete(key)
 
 
 def seaweedfs_command(directory: Path, ports: list[int]) -> list[str]:
