@@ -94,7 +94,7 @@ def sections(need):
     return [section for section, text in commands.items() if need_of(text) == need]
 
 
-def run_section(section, folder, replacements, environment=ENVIRONMENT):
+def run_section(section, folder, replacements):
     """Runs the examples of a section in order, in a folder that stands in for the checkout.
 
     A `toml` block becomes chronik.toml, and a `text` block is the output of the block before it.
@@ -117,10 +117,10 @@ def run_section(section, folder, replacements, environment=ENVIRONMENT):
         elif block.language == "toml":
             (folder / "chronik.toml").write_text(block.text)
         else:
-            printed = run(block, folder, replacements, environment)
+            printed = run(block, folder, replacements)
 
 
-def run(block, folder, replacements, environment):
+def run(block, folder, replacements):
     pattern = "|".join(map(re.escape, replacements))
     text = re.sub(pattern, lambda match: replacements[match[0]], block.text)
     interpreters = {"python": [sys.executable, "-c"], "sh": ["bash", "-euo", "pipefail", "-c"]}
@@ -131,7 +131,7 @@ def run(block, folder, replacements, environment):
         capture_output=True,
         text=True,
         timeout=BLOCK_SECONDS,
-        env=environment,
+        env=ENVIRONMENT,
     )
     assert done.returncode == 0, f"{block.place} failed:\n{done.stdout}{done.stderr}"
     return done.stdout

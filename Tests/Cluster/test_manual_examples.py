@@ -20,12 +20,10 @@ def test_the_examples_of_the_simulator_run(section, tmp_path):
 
 @pytest.mark.parametrize("section", manual.sections(manual.CLUSTER))
 def test_the_examples_of_a_cluster_run(section, tmp_path, needs_namespace):
-    environment = ENVIRONMENT | {
-        "CLUSTER_DATA": str(tmp_path / "data"),
-        "CHRONIK_SERVER": str(pathlib.Path(SERVER).resolve()),
-    }
+    (tmp_path / ".build/release").mkdir(parents=True)
+    (tmp_path / ".build/release/chronik-server").symlink_to(pathlib.Path(SERVER).resolve())
     try:
-        manual.run_section(section, tmp_path, {}, environment)
+        manual.run_section(section, tmp_path, {})
     finally:
-        stop = [ROOT / "scripts/cluster", "stop"]
-        subprocess.run(stop, env=environment, check=True, timeout=manual.BLOCK_SECONDS)
+        stop = [tmp_path / "scripts/cluster", "stop"]
+        subprocess.run(stop, env=ENVIRONMENT, check=True, timeout=manual.BLOCK_SECONDS)
