@@ -144,7 +144,9 @@ final class TransactionalProducer {
     }
 
     private func leader(of topic: String) -> Machine? {
-        cluster.up.first { $0.partition(topic)?.leadership.leader == $0.id }
+        // A standalone node reports no leaderships.
+        if cluster.machines.count == 1 { return cluster.up.first }
+        return cluster.up.first { $0.partition(topic)?.leadership.leader == $0.id }
     }
 
     /// The topic's first partition up to its last stable offset: values, "commit" and "abort".

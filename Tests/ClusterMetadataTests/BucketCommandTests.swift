@@ -1,0 +1,130 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Testing
+
+@Suite struct BucketCommandTests {
+    private static let first = BucketClaim(incarnation: 1, token: Cluster.id(11))
+    private static let second = BucketClaim(incarnation: 2, token: Cluster.id(12))
+    private static let restore = ClusterRestore(
+        point: "1-5",
+        epoch: 100_007,
+        firstProducerID: 9_000
+    )
+    private static let configs: [MetadataRecord] = [
+        .brokerConfig(key: "log.retention.ms", value: "5"),
+        .entityConfig(.broker(2), key: "log.retention.ms", value: "6"),
+        .entityConfig(.group("g"), key: "consumer.session.timeout.ms", value: "50000"),
+    ]
+    private static let steps: [BucketCommand] = [
+        .beginRestore(second, restore),
+        .restoreConfigs(configs + [.entityConfig(.broker(9), key: "log.retention.ms", value: "7")]),
+        .restoreTopics([topic("a", 1, partitions: 2), topic("b", 2, partitions: 1)]),
+        .advanceRestore(to: .partitions),
+        .advanceRestore(to: .done),
+    ]
+
+    private static func topic(
+        _ name: String,
+        _ number: Int,
+        partitions: Int32
+    ) -> MetadataCommand.TopicCreation {
+        .init(
+            id: Cluster.id(number),
+            name: name,
+            partitions: partitions,
+            replicationFactor: 3,
+            configs: [.init("remote.storage.enable", "true")]
+        )
+    }
+
+    private func cluster(maxPartitions: Int = 100) -> Cluster {
+        var cluster = Cluster(maxPartitions: maxPartitions)
+        var image = cluster.image
+        image.replay(.featureLevel(.level2))
+        cluster.log.append(.featureLevel(.level2))
+        cluster.controller.reset(to: image)
+        return cluster
+    }
+
+    private func refusal(_ answer: MetadataAnswer) -> String {
+        guard case .refused(let outcome) = answer else { return "not refused" }
+        return outcome.message ?? ""
+    }
+
+    @Test func `the first claim stays, and none is made below level 2`() {
+        var old = Cluster()
+        #expect(refusal(old.run(.bucket(.claim(Self.first)))).contains("needs level 2"))
+        var cluster = cluster()
+        for claim in [Self.first, Self.second] { cluster.run(.bucket(.claim(claim))) }
+        #expect(cluster.image.bucketClaim == Self.first)
+    }
+
+    @Test func `each step of a restore takes effect once, however late it is repeated`() throws {
+        var cluster = cluster()
+        cluster.run(.bucket(.claim(Self.first)))
+        for (count, step) in Self.steps.enumerated() {
+            #expect(cluster.run(.bucket(step)) == .outcomes([.done]))
+            if count == 3 { cluster.run(.deleteTopics([Cluster.id(2)])) }
+            let records = cluster.log.count
+            for earlier in Self.steps[...count] {
+                #expect(cluster.run(.bucket(earlier)) == .outcomes([.done]))
+            }
+            #expect(cluster.log.count == records)
+            #expect(cluster.image.isRestoring == (count < 4))
+        }
+        cluster.create("later", number: 3)
+        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        for log in [cluster.log, snapshot] {
+            let image = try MetadataImage(
+                log: log.map { try MetadataRecord(decoding: $0.encoded()) }
+            )
+            #expect(image.bucketClaim == Self.second && image.nextProducerID == 9_000)
+            #expect(image.restore == cluster.image.restore)
+            #expect(image.configRecords == Self.configs)
+            #expect(image.topic("a")?.configs == ["remote.storage.enable": "true"])
+            #expect(
+                image.allGroups.map { image.restore?.includes(group: $0) } == [true, true, false]
+            )
+        }
+    }
+
+    @Test func `only a new cluster is restored, from one point`() {
+        var used = cluster()
+        used.create("t")
+        #expect(refusal(used.run(.bucket(Self.steps[0]))).contains("has topics already"))
+        #expect(refusal(used.run(.bucket(Self.steps[2]))).contains("not being restored"))
+        var cluster = cluster()
+        cluster.run(.bucket(Self.steps[0]))
+        let other = ClusterRestore(point: "1-6", epoch: 1, firstProducerID: 1)
+        #expect(refusal(cluster.run(.bucket(.beginRestore(Self.first, other)))).contains("1-5"))
+        let creation = MetadataCommand.Request.createTopics(
+            [.init(id: Cluster.id(7), name: "a")],
+            validateOnly: false
+        )
+        #expect(refusal(cluster.run(creation)).contains("being restored"))
+        let foreign = BucketCommand.restoreConfigs([.removeTopic(id: Cluster.id(1))])
+        #expect(refusal(cluster.run(.bucket(foreign))).contains("no configuration"))
+    }
+
+    @Test func `topics beyond the limit of partitions leave nothing decided`() {
+        var cluster = cluster(maxPartitions: 2)
+        cluster.run(.bucket(Self.steps[0]))
+        #expect(refusal(cluster.run(.bucket(Self.steps[2]))).contains("limit of 2"))
+        #expect(cluster.image.topicCount == 0)
+    }
+
+    @Test func `commands survive their coding, and cut ones are refused`() throws {
+        for step in Self.steps + [.claim(Self.first)] {
+            let command = MetadataCommand(.bucket(step))
+            let bytes = command.encoded()
+            #expect(try MetadataCommand(decoding: bytes) == command)
+            for count in 0..<bytes.count {
+                #expect(throws: MalformedBytes.self) {
+                    try MetadataCommand(decoding: bytes.prefix(count))
+                }
+            }
+        }
+    }
+}
