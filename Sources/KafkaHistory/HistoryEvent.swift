@@ -126,6 +126,12 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case wrongAnswer = "wrong answer"
         /// What only a simulation can tell: two members of a group owned a partition at once.
         case twoOwners = "two owners"
+        /// What only a simulation can tell: the bucket lacks an object that is needed.
+        case objectLost = "object lost"
+        /// What only a simulation can tell: the bucket keeps an object that nothing names.
+        case objectLeaked = "object leaked"
+        /// What only a simulation can tell: a cluster changed a prefix that it does not own.
+        case notOwner = "not the owner"
     }
 
     package let rule: Rule

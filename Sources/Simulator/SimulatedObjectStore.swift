@@ -37,6 +37,8 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
     package var objects: [String: ByteSlice] = [:]
     package var requests = Requests()
     package var pageKeys = ObjectPage.maxKeys
+    /// Called when a request has written or deleted an object, with what the key held before.
+    package var onChange: ((_ key: String, _ old: ByteSlice?) -> Void)?
     private let simulation: Simulation
     private var generator: SeededGenerator
 
@@ -62,7 +64,8 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
             guard precondition == .always || objects[key] == nil else {
                 throw error(.alreadyExists, key, "the object exists already")
             }
-            objects[key] = body.copied()
+            let old = objects.updateValue(body.copied(), forKey: key)
+            onChange?(key, old)
         }
     }
 
@@ -104,8 +107,8 @@ package final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
             for key in keys {
                 if drawsFault() {
                     failed.append(error(.unavailable, key, "the object was not deleted"))
-                } else {
-                    objects[key] = nil
+                } else if let old = objects.removeValue(forKey: key) {
+                    onChange?(key, old)
                 }
             }
             return failed

@@ -22,7 +22,7 @@ struct ClusterSettings: Equatable {
             case "--endless" where parts.count == 1: isEndless = true
             case "--tally" where parts.count == 1: isTallied = true
             case "--seed", "--seeds", "--nodes", "--minutes", "--seconds", "--faults", "--plant",
-                "--processes", "--history":
+                "--processes", "--history", "--store":
                 guard let value = parts.count > 1 ? parts[1] : rest.popFirst() else {
                     throw .usage("\(flag) needs a value")
                 }
@@ -61,6 +61,10 @@ struct ClusterSettings: Equatable {
             if plan.faults != nil { return }
             expected =
                 "all, none, or of " + ClusterFaults.names.map(\.name).joined(separator: ",")
+        case "--store":
+            plan.hasStore = ["yes": true, "no": false][value]
+            if plan.hasStore != nil { return }
+            expected = "yes or no"
         case "--plant":
             plan.plant = PlantedClusterBug(rawValue: value)
             if let plant = plan.plant {

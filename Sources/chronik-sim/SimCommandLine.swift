@@ -162,6 +162,8 @@ enum SimCommandLine {
           --seconds S       The same in seconds; \(ClusterPlan.defaultSeconds) unless given.
           --faults LIST     all, none, or kinds with commas between them; without it the seed
                             chooses. Kinds:\(clusterKinds)
+          --store yes|no    Whether the nodes have an object store; without it they have one if
+                            --faults needs one, or else in a quarter of the seeds.
           --plant BUG       Makes a mistake on purpose: docs/cluster-simulation.md.
           --processes N     Runs at the same time, with --seeds or --endless.
           --tell            Prints everything that happens (a single seed).

@@ -317,7 +317,9 @@ import Testing
 
     @Test func `every rule of a history has a test`() {
         // Those that only a simulation can break are reported by it.
-        let elsewhere: Set<HistoryViolation.Rule> = [.notConverged, .wrongAnswer, .twoOwners]
+        let elsewhere: Set<HistoryViolation.Rule> = [
+            .notConverged, .wrongAnswer, .twoOwners, .objectLost, .objectLeaked, .notOwner,
+        ]
         #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 29)
     }
 }

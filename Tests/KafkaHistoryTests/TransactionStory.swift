@@ -8,7 +8,7 @@ struct TransactionStory {
     static let input = TopicPartition(topic: "in", partition: 0)
 
     private(set) var events: [HistoryEvent] = []
-    private var batches: [RecordBatch] = []
+    private(set) var batches: [RecordBatch] = []
     private var entries: [Int64: HistoryEvent.Entry] = [:]
     private var producerIDs: [String: Int64] = [:]
     private var sent = 0

@@ -153,9 +153,23 @@ final class Operator: @unchecked Sendable {
 
     /// Makes a topic that is being written a compacted one, as soon as the cluster accepts that.
     func beginCompaction(of topic: String, _ plan: CompactionPlan) async {
+        await configureSoon(topic, plan.configs + [plan.policy])
+    }
+
+    /// Tiers a topic that is being written, and ends its tiering for a while if the plan says so.
+    func beginTiering(of topic: String, _ plan: TieringPlan) async {
+        await configureSoon(topic, plan.configs)
+        guard plan.course == .interrupted else { return }
+        await client.rest(upTo: .seconds(3))
+        guard !world.isMended else { return }
+        await configureSoon(topic, TieringPlan.ending)
+        await configureSoon(topic, plan.configs)
+    }
+
+    private func configureSoon(_ topic: String, _ configs: [CompactionPlan.Config]) async {
         repeat {
             await client.rest(upTo: .seconds(2))
-        } while !(await configure(topic, plan.configs + [plan.policy])) && !world.isOver
+        } while !(await configure(topic, configs)) && !world.isOver
     }
 
     private func configure(
@@ -190,6 +204,7 @@ final class Operator: @unchecked Sendable {
         var part = DeleteRecordsRequest.DeleteRecordsPartition()
         part.partitionIndex = place.partition
         part.offset = Int64(client.generator.below(200))
+        world.deletesRecords(of: place, before: part.offset)
         var topic = DeleteRecordsRequest.DeleteRecordsTopic()
         topic.name = place.topic
         topic.partitions = [part]

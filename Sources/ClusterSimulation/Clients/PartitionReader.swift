@@ -50,6 +50,18 @@ final class PartitionReader: @unchecked Sendable {
         return request
     }
 
+    static func lookup(_ timestamp: Int64, in place: TopicPartition) -> ListOffsetsRequest {
+        var part = ListOffsetsRequest.ListOffsetsPartition()
+        part.partitionIndex = place.partition
+        part.timestamp = timestamp
+        var topic = ListOffsetsRequest.ListOffsetsTopic()
+        topic.name = place.topic
+        topic.partitions = [part]
+        var request = ListOffsetsRequest()
+        request.topics = [topic]
+        return request
+    }
+
     /// Fetches once, from the leader unless a node is chosen.
     func poll(
         waitMilliseconds: Int32,
@@ -136,14 +148,7 @@ final class PartitionReader: @unchecked Sendable {
 
     /// What was deleted is passed over; a node that is behind is asked again later.
     private func lookUpStart(at node: Int32) async {
-        var part = ListOffsetsRequest.ListOffsetsPartition()
-        part.partitionIndex = place.partition
-        part.timestamp = -2
-        var topic = ListOffsetsRequest.ListOffsetsTopic()
-        topic.name = place.topic
-        topic.partitions = [part]
-        var request = ListOffsetsRequest()
-        request.topics = [topic]
+        let request = Self.lookup(-2, in: place)
         guard let answer = await client.ask(node, request, version: 5),
             let found = answer.topics.first?.partitions.first, found.errorCode == 0
         else {

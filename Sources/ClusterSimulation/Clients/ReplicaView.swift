@@ -35,23 +35,31 @@ enum ReplicaView {
         var batches: [ByteSlice] = []
         var position = marks.low
         while position < marks.high {
-            let request = PartitionReader.request(place, position, waitMilliseconds: 0)
+            // Without a wait, a fetch from the bucket only begins the download.
+            let wait: Int32 = client.world.bucket == nil ? 0 : 5_000
+            let request = PartitionReader.request(place, position, waitMilliseconds: wait)
             guard let answer = await client.ask(node, request, version: 11),
                 let part = answer.responses.first?.partitions.first, part.errorCode == 0
             else { return nil }
-            var rest = part.records?.joined() ?? ByteSlice()
-            let before = position
-            while rest.count >= RecordBatch.headerBytes {
-                let length =
-                    Int(rest.loadBigEndian(at: 8) as Int32) + RecordBatch.lengthPrefixBytes
-                guard length >= RecordBatch.headerBytes, length <= rest.count else { break }
-                let bytes = rest.prefix(length)
-                batches.append(bytes)
-                position = RecordBatch(committed: bytes).nextOffset.rawValue
-                rest = rest.dropFirst(length)
-            }
-            guard position > before else { return nil }
+            let fetched = split(part.records?.joined() ?? ByteSlice())
+            guard let next = fetched.last.map({ RecordBatch(committed: $0).nextOffset.rawValue }),
+                next > position
+            else { return nil }
+            batches += fetched
+            position = next
         }
         return (marks.low, marks.high, batches)
+    }
+
+    /// The whole batches that these bytes begin with.
+    static func split(_ bytes: ByteSlice) -> [ByteSlice] {
+        var (rest, batches) = (bytes, [ByteSlice]())
+        while rest.count >= RecordBatch.headerBytes {
+            let length = Int(rest.loadBigEndian(at: 8) as Int32) + RecordBatch.lengthPrefixBytes
+            guard length >= RecordBatch.headerBytes, length <= rest.count else { break }
+            batches.append(rest.prefix(length))
+            rest = rest.dropFirst(length)
+        }
+        return batches
     }
 }

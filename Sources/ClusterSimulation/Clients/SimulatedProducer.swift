@@ -21,7 +21,7 @@ final class SimulatedProducer: @unchecked Sendable {
 
     /// Writes to a few partitions of its choice, or idempotently to all of `assigned`.
     init(_ number: Int, in world: ClusterWorld, assigned: [TopicPartition] = []) {
-        name = "p\(number)"
+        name = world.producerName("p\(number)")
         client = KafkaClient(name, in: world)
         isIdempotent = !assigned.isEmpty || client.generator.chance(3, in: 5)
         acks =

@@ -4,6 +4,7 @@ import ClusterMetadata
 import Compression
 import Coordinators
 import KafkaProtocol
+import ObjectStorage
 import Platform
 import RaftRuntime
 import Simulator
@@ -44,14 +45,25 @@ final class SimulatedNode: @unchecked Sendable {
     /// Told what happens to it.
     var tell: (String) -> Void = { _ in }
 
-    init(_ id: Int32, of count: Int, _ simulation: Simulation, _ shape: ClusterShape) {
+    init(
+        _ id: Int32,
+        of count: Int,
+        _ simulation: Simulation,
+        _ shape: ClusterShape,
+        bucket: AuditedBucket?
+    ) {
         self.id = id
         self.simulation = simulation
         disk = SimulatedFileSystem(simulation, sectorBytes: shape.sectorBytes)
-        settings = shape.settings(of: id, in: count)
+        var settings = shape.settings(of: id, in: count)
+        settings.objectStorage = bucket.flatMap {
+            let store = StoreClient(of: shape.host(of: id), incarnation: shape.incarnation, to: $0)
+            return shape.objectStorage?.settings(store)
+        }
+        self.settings = settings
     }
 
-    var host: String { "node\(id)" }
+    var host: String { address.host }
     var address: SocketAddress { settings.broker.listen }
     var isUp: Bool { state == .up }
     var isRunning: Bool { platform?.isOn == true }
@@ -185,6 +197,11 @@ struct ClusterShape {
     var codec: Codec?
     var cleaner = CleanerSettings()
     var scrubIntervalMilliseconds: Int64 = 2_000
+    var objectStorage: ObjectStoragePlan?
+    /// Counts the clusters of a run; a restore begins the second.
+    var incarnation: UInt32 = 1
+
+    func host(of id: Int32) -> String { incarnation == 1 ? "node\(id)" : "restored\(id)" }
 
     /// What the seed makes of it.
     ///
@@ -229,7 +246,7 @@ struct ClusterShape {
     func settings(of id: Int32, in count: Int) -> Node.Settings {
         var broker = BrokerSettings()
         broker.nodeID = id
-        broker.listen = SocketAddress(host: "node\(id)", port: 9092)
+        broker.listen = SocketAddress(host: host(of: id), port: 9092)
         broker.dataDirectory = "/data"
         broker.offsetsPartitions = offsetsPartitions
         broker.transactionPartitions = min(2, offsetsPartitions)
@@ -245,6 +262,9 @@ struct ClusterShape {
             broker.brokerConfigs["log.retention.bytes"] = "20000"
             broker.brokerConfigs["log.segment.bytes"] = "16384"
         }
+        for (name, value) in objectStorage?.brokerConfigs ?? [] {
+            broker.brokerConfigs[name] = value
+        }
         var wal = WALConfiguration(
             directory: "/data/wal",
             fileBytes: walFileBytes,
@@ -258,9 +278,9 @@ struct ClusterShape {
         groups.keptRecords = 0
         groups.consumer.sessionTimeout = Int32(groupSessionMilliseconds)
         groups.consumer.assignmentInterval = 200
-        let raftAddress = { (id: Int) in SocketAddress(host: "node\(id)", port: 5001) }
+        let raftAddress = { (id: Int) in SocketAddress(host: host(of: Int32(id)), port: 5001) }
         var cluster = ClusterSettings(
-            clusterID: "simulated-cluster-0001",
+            clusterID: "simulated-cluster-000\(incarnation)",
             nodes: (1...count).map { .init(id: Int32($0), raft: raftAddress($0)) },
             raftListen: raftAddress(Int(id)),
             raftAdvertised: raftAddress(Int(id)),

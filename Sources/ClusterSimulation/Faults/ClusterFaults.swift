@@ -54,11 +54,31 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let newestWAL = ClusterFaults(rawValue: 1 << 22)
     /// Nodes that end in the middle of writing the files of partitions.
     package static let tornFlushes = ClusterFaults(rawValue: 1 << 23)
+    /// An object store whose requests take up to seconds.
+    package static let slowStore = ClusterFaults(rawValue: 1 << 24)
+    /// Requests to the store that fail before, after or long before they take effect.
+    package static let flakyStore = ClusterFaults(rawValue: 1 << 25)
+    /// A store that is down or full, or refuses the credentials.
+    package static let storeOutages = ClusterFaults(rawValue: 1 << 26)
+    /// Objects that are read with a flipped bit, or not found.
+    package static let objectDamage = ClusterFaults(rawValue: 1 << 27)
+    /// A cluster that is given up, and restored from its bucket on other machines.
+    package static let restores = ClusterFaults(rawValue: 1 << 28)
+
+    /// Those that need an object store.
+    package static let ofStore: ClusterFaults = [
+        .slowStore, .flakyStore, .storeOutages, .objectDamage, .restores,
+    ]
+    /// Those that destroy a copy, and so need other nodes.
+    static let needingPeers: ClusterFaults = [
+        .damage, .newestWAL, .wipes, .segmentDamage, .checkpointDamage, .readErrors,
+    ]
 
     package static let all: ClusterFaults = [
         .clogs, .resets, .partitions, .oneWay, .pauses, .kills, .powerCuts, .blackouts, .restarts,
         .syncErrors, .fullDisks, .damage, .wipes, .clocks, .upsets, .losses, .drift, .readErrors,
         .upgrades, .segmentDamage, .indexDamage, .checkpointDamage, .newestWAL, .tornFlushes,
+        .ofStore,
     ]
 
     package static let names: [(name: String, fault: ClusterFaults)] = [
@@ -71,6 +91,8 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("upgrades", .upgrades), ("segment-damage", .segmentDamage),
         ("index-damage", .indexDamage), ("checkpoint-damage", .checkpointDamage),
         ("newest-wal", .newestWAL), ("torn-flushes", .tornFlushes),
+        ("slow-store", .slowStore), ("flaky-store", .flakyStore), ("store-outages", .storeOutages),
+        ("object-damage", .objectDamage), ("restores", .restores),
     ]
 
     /// Parses `all`, `none`, or names with commas between them.
@@ -102,11 +124,13 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     /// Those that are in force, in the order of their names' table.
     var list: [ClusterFaults] { Self.names.map(\.fault).filter(contains) }
 
-    /// A mix of its own for each seed: from a sixth of the kinds to all of them.
+    /// A mix of its own for each seed: from a sixth of the kinds to all of them, but for the store's.
     static func draw(_ generator: inout ClusterGenerator) -> ClusterFaults {
         let share = 1 + generator.below(6)
         var drawn: ClusterFaults = []
-        for (_, fault) in names where generator.chance(share, in: 6) { drawn.insert(fault) }
+        for (_, fault) in names where !ofStore.contains(fault) && generator.chance(share, in: 6) {
+            drawn.insert(fault)
+        }
         // Until the upgrade, which a short run seldom completes, nothing is compacted or repaired.
         if generator.chance(2, in: 3) { drawn.remove(.upgrades) }
         return drawn

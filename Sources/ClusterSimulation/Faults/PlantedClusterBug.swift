@@ -55,6 +55,20 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case abortedRecordSupersedes = "aborted-record-supersedes"
     case abortedOffsetsCommitted = "aborted-offsets-committed"
     case pendingOffsetsIgnored = "pending-offsets-ignored"
+    case uploadNotAwaited = "upload-not-awaited"
+    case localDroppedBeforeUpload = "local-dropped-before-upload"
+    case snapshotOmitsRemote = "snapshot-omits-remote"
+    case remoteReadNotChecked = "remote-read-not-checked"
+    case extentEndIgnored = "extent-end-ignored"
+    case cleanedBeforeUpload = "cleaned-before-upload"
+    case commitMarkersNotHeld = "commit-markers-not-held"
+    case pointNotUploaded = "point-not-uploaded"
+    case collectorIgnoresOlderPoints = "collector-ignores-older-points"
+    case collectorIgnoresUploads = "collector-ignores-uploads"
+    case ownershipNotChecked = "ownership-not-checked"
+    case openTransactionsCommitted = "open-transactions-committed"
+    case producerIDsReused = "producer-ids-reused"
+    case offsetsNotRestored = "offsets-not-restored"
 
     /// Whether this build has it.
     package var isAvailable: Bool {
@@ -129,6 +143,20 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .abortedRecordSupersedes: .abortedRecordSupersedes
         case .abortedOffsetsCommitted: .abortedOffsetsCommitted
         case .pendingOffsetsIgnored: .pendingOffsetsIgnored
+        case .uploadNotAwaited: .uploadNotAwaited
+        case .localDroppedBeforeUpload: .localDroppedBeforeUpload
+        case .snapshotOmitsRemote: .snapshotOmitsRemote
+        case .remoteReadNotChecked: .remoteReadNotChecked
+        case .extentEndIgnored: .extentEndIgnored
+        case .cleanedBeforeUpload: .cleanedBeforeUpload
+        case .commitMarkersNotHeld: .commitMarkersNotHeld
+        case .pointNotUploaded: .pointNotUploaded
+        case .collectorIgnoresOlderPoints: .collectorIgnoresOlderPoints
+        case .collectorIgnoresUploads: .collectorIgnoresUploads
+        case .ownershipNotChecked: .ownershipNotChecked
+        case .openTransactionsCommitted: .openTransactionsCommitted
+        case .producerIDsReused: .producerIDsReused
+        case .offsetsNotRestored: .offsetsNotRestored
         default: nil
         }
     }

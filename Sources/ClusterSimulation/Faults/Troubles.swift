@@ -26,7 +26,7 @@ final class Troubles {
     init(_ world: ClusterWorld) {
         self.world = world
         generator = world.simulation.makeGenerator()
-        faults = world.faults.list
+        faults = world.faults.subtracting(.ofStore).list
         pace = .milliseconds([1_000, 3_000, 8_000][generator.below(3)])
         counts = ClusterFaults.names.map { ($0.name, 0) }
     }
@@ -41,6 +41,11 @@ final class Troubles {
         watchNodes()
         if !faults.isEmpty { planNext() }
         if faults.contains(.upgrades) { upgrades.watch() }
+        if faults.contains(.upsets), world.origin != nil { upsets.beginRestore() }
+        world.bucket?.faults.begin(in: world) { [weak self] in
+            self?.count($0)
+            self?.tell($1)
+        }
     }
 
     /// Checks elections and lost log ends from inside the nodes, and times targeted faults.
@@ -88,7 +93,7 @@ final class Troubles {
     private func check(_ node: SimulatedNode) {
         // One that cannot write asks the others to start again, too.
         guard world.faults.isDisjoint(with: [.fullDisks, .syncErrors, .readErrors]),
-            !world.faults.damagesWAL,
+            !world.faults.damagesWAL, world.origin == nil || !world.faults.contains(.objectDamage),
             let problem = node.problem, complaints.insert(node.id).inserted
         else { return }
         world.report(.notConverged, "node \(node.id) does not start: \(problem)")
@@ -117,10 +122,14 @@ final class Troubles {
         return (hosts[from], hosts[to])
     }
 
-    private func make(_ fault: ClusterFaults) {
+    func count(_ fault: ClusterFaults) {
         if let index = ClusterFaults.names.firstIndex(where: { $0.fault == fault }) {
             counts[index].count += 1
         }
+    }
+
+    private func make(_ fault: ClusterFaults) {
+        count(fault)
         switch fault {
         case .clogs, .losses, .resets, .partitions, .oneWay: troubleNetwork(fault)
         case .syncErrors, .readErrors, .fullDisks, .damage, .newestWAL, .wipes, .tornFlushes:
@@ -436,6 +445,7 @@ final class Troubles {
         isOn = false
         world.isMended = true
         upsets.end()
+        world.bucket?.faults.end()
         if faults.contains(.upgrades) { upgrades.end() }
         for a in hosts {
             for b in hosts where a != b {

@@ -16,6 +16,17 @@ final class Upsets {
         .segmentDamageFound, .rangeRepaired, .replicaQuarantined, .transactionTimedOut,
         .transactionFenced, .transactionResumed,
     ]
+    /// The same in a run with an object store.
+    private static let storeMoments: [CoverageMark] = [
+        .uploadCommitted, .uploadPacked, .localSegmentDropped, .remoteRetentionApplied,
+        .generationUploaded, .commitMarkersHeld, .cutCaptured, .recoveryPointWritten,
+        .recoveryPointDeleted,
+    ]
+    /// The same while a cluster is restored.
+    private static let restoreMoments: [CoverageMark] = [
+        .restoreClaimed, .prefixClaimed, .partitionRestored, .restoredTransactionAborted,
+        .offsetsRestored,
+    ]
     /// Those at which it is decided who leads.
     private static let elections = 2
 
@@ -43,7 +54,8 @@ final class Upsets {
     /// Watches for a few moments of the kinds it draws.
     func begin() {
         let isElection = generator.chance(1, in: 2)
-        let kinds = isElection ? Array(Self.moments.prefix(Self.elections)) : Self.moments
+        var kinds = isElection ? Array(Self.moments.prefix(Self.elections)) : Self.moments
+        if world.bucket != nil, generator.chance(1, in: 2) { kinds = Self.storeMoments }
         watched = []
         for _ in 0..<1 + generator.below(3) { watched.insert(kinds[generator.below(kinds.count)]) }
         left = 1 + generator.below(6)
@@ -53,6 +65,12 @@ final class Upsets {
         let leader = world.nodes.first { $0.id == world.controller && generator.chance(1, in: 2) }
         let node = leader ?? world.nodes[generator.below(world.nodes.count)]
         if node.isRunning { changePlaces(node) }
+    }
+
+    /// Watches a restore from its first moment: it is over before other faults would come.
+    func beginRestore() {
+        watched = Set(Self.restoreMoments.shuffled(using: &generator).prefix(2))
+        (left, rarity) = (1 + generator.below(3), 1 + generator.below(2))
     }
 
     func end() {

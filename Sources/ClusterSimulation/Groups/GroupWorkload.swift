@@ -102,8 +102,9 @@ final class GroupWorkload: @unchecked Sendable {
     func hasLease(_ member: String) -> Bool { ledger.partitions(of: member, now: now) != nil }
 
     func grant(_ partitions: Set<TopicPartition>, to member: String, until end: Int64) {
+        // Coordinators may disagree on whether a deleted topic exists.
         for conflict in ledger.grant(partitions, to: member, until: end, now: now)
-        where !isDeleted(conflict.partition.topic) {
+        where !world.isDeleted(conflict.partition.topic) {
             world.report(
                 .twoOwners,
                 "\(member) was assigned \(conflict.partition) while \(conflict.owner) owned it"
@@ -118,11 +119,6 @@ final class GroupWorkload: @unchecked Sendable {
     }
 
     func endLease(of member: String) { ledger.endLease(of: member) }
-
-    /// Coordinators may disagree on whether such a topic exists.
-    private func isDeleted(_ topic: String) -> Bool {
-        world.history.contains { if case .deleteTopic(topic) = $0.what { true } else { false } }
-    }
 
     // MARK: Every partition has an owner
 

@@ -11,6 +11,8 @@ package struct ClusterPlan: Sendable, Equatable {
     /// `nil`: the seed draws the mix.
     package var faults: ClusterFaults?
     package var plant: PlantedClusterBug?
+    /// Whether the nodes have an object store; `nil`: if `faults` needs one, or else the seed draws it.
+    package var hasStore: Bool?
     /// For scripted runs; `nil`: the seed draws them.
     var groupProtocols: GroupWorkload.Protocols?
     /// For scripted runs; `nil`: the seed draws whether there are transactions, and which.
@@ -45,6 +47,7 @@ package struct ClusterPlan: Sendable, Equatable {
         if nodes != Self.defaultNodes { words.append("--nodes \(nodes)") }
         if seconds != Self.defaultSeconds { words.append("--seconds \(seconds)") }
         if let faults { words.append("--faults \(faults.text)") }
+        if let hasStore { words.append("--store \(hasStore ? "yes" : "no")") }
         if let plant { words.append("--plant \(plant.rawValue)") }
         return words.joined(separator: " ")
     }
@@ -80,4 +83,21 @@ package struct ClusterOutcome: Sendable {
     package var lastEvents: [String] = []
     /// Everything clients saw, as lines; only when it was asked for.
     package var history: [String] = []
+
+    /// Adds the counts of the cluster that this one was restored from.
+    mutating func add(earlier: ClusterOutcome) {
+        faults = earlier.faults
+        violations = earlier.violations + violations
+        let counts: [WritableKeyPath<Self, Int>] = [
+            \.produced, \.acknowledged, \.polled, \.commits, \.transactions, \.topics, \.leaders,
+            \.answered, \.episodes, \.replaced,
+        ]
+        for count in counts { self[keyPath: count] += earlier[keyPath: count] }
+        let all = earlier.troubles + troubles
+        troubles = ClusterFaults.names
+            .map { kind in
+                (kind.name, all.filter { $0.name == kind.name }.reduce(0) { $0 + $1.count })
+            }
+            .filter { $0.1 > 0 }
+    }
 }

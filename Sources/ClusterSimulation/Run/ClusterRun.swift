@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaHistory
 import KafkaProtocol
+import ObjectStorage
 import Platform
 import Simulator
 
@@ -18,17 +19,21 @@ package final class ClusterRun {
     private let configurer: Configurer
     private let groupWorkload: GroupWorkload
     private let transactions: TransactionWorkload
+    private let backups: BackupWorkload?
+    private let restore: RestoreWorkload?
     private var generator: ClusterGenerator
     private var outcome = ClusterOutcome()
 
-    private init(_ plan: ClusterPlan, tell: ((String) -> Void)?) {
-        world = ClusterWorld(plan, tell: tell)
+    private init(_ world: ClusterWorld) {
+        self.world = world
         troubles = Troubles(world)
         operatorClient = Operator(in: world)
         configurer = Configurer(in: world)
         groupWorkload = GroupWorkload("churn", in: world)
         transactions = TransactionWorkload(in: world)
         generator = world.simulation.makeGenerator()
+        backups = BackupWorkload(in: world)
+        restore = RestoreWorkload(in: world)
     }
 
     /// Plays a run to its end; `tell` hears what happens, as it happens.
@@ -37,10 +42,12 @@ package final class ClusterRun {
         keepsHistory: Bool = false,
         tell: ((String) -> Void)? = nil
     ) -> ClusterOutcome {
-        play(plan, keepsHistory: keepsHistory, tell: tell) { world, troubles in
-            troubles.begin()
-            _ = world.simulation.run(for: .seconds(plan.seconds))
-        }
+        play(plan, keepsHistory: keepsHistory, tell: tell, script: playDrawnFaults)
+    }
+
+    private static func playDrawnFaults(_ world: ClusterWorld, _ troubles: Troubles) {
+        troubles.begin()
+        _ = world.simulation.run(for: .seconds(world.faultSeconds))
     }
 
     /// Plays a run whose faults are those of `script`, which runs while the clients work.
@@ -54,22 +61,35 @@ package final class ClusterRun {
         PlantedClusterBug.plant(plan.plant)
         CoverageMark.startCounting()
         defer { CoverageMark.watch(nil) }
-        let run = ClusterRun(plan, tell: tell)
-        run.play(script)
+        let run = ClusterRun(ClusterWorld(plan, tell: tell)).play(script)
         if keepsHistory { run.outcome.history = run.world.history.map(\.line) }
         return run.outcome
     }
 
-    private func play(_ script: (ClusterWorld, Troubles) -> Void) {
+    /// Returns the run of the last cluster: this one, or the one restored from its bucket.
+    private func play(_ script: (ClusterWorld, Troubles) -> Void) -> ClusterRun {
         if boot() {
             begin()
             script(world, troubles)
+            if let plan = world.shape.objectStorage?.restore, awaitRestorablePoint() {
+                return playRestore(plan)
+            }
             heal()
         }
+        check()
+        endMachines()
+        return self
+    }
+
+    private func check(restored: WrittenPoint? = nil) {
         world.isOver = true
         recordCompactedTopics()
         world.add(HistoryChecker.check(world.history))
+        backups?.checkPoints(restored: restored)
         conclude()
+    }
+
+    private func endMachines() {
         for node in world.nodes { node.platform?.end() }
     }
 
@@ -105,6 +125,63 @@ package final class ClusterRun {
         return wait(what, seconds: seconds) { flag.isSet }
     }
 
+    // MARK: The restore
+
+    /// If the faults have let no recent point through, they are healed for one.
+    private func awaitRestorablePoint() -> Bool {
+        guard let backups else { return false }
+        let isRecent = backups.restorablePoints.last?.requestedAt ?? 0 > world.history.count / 3
+        if !isRecent || generator.chance(1, in: 6) {
+            troubles.mend()
+            guard bringUp(), waitForNewestLevel() else { return false }
+            _ = world.simulation.run(for: .seconds(3)) {
+                world.transactions == nil || world.counts.transactions >= 4
+            }
+            backups.awaitPoint()
+            _ = world.simulation.run(for: .milliseconds(Int64(generator.below(500))))
+        }
+        return world.violations.isEmpty && !backups.restorablePoints.isEmpty
+    }
+
+    private func playRestore(_ plan: ObjectStoragePlan.Restore) -> ClusterRun {
+        troubles.mend()
+        world.tell("the cluster \(plan.leavesOldClusterRunning ? "is given up" : "is destroyed")")
+        if !plan.leavesOldClusterRunning {
+            destroy()
+            // A root that is still on its way would expire the point that is chosen.
+            _ = world.simulation.run(for: StoreFaults.longestDelay)
+        }
+        let points = backups?.restorablePoints ?? []
+        let chosen =
+            generator.chance(1, in: 3) ? points.dropLast().last ?? points.last : points.last
+        if chosen != nil { troubles.count(.restores) }
+        check(restored: chosen)
+        guard let point = chosen, world.violations.isEmpty else {
+            endMachines()
+            return self
+        }
+        world.tell("recovery point \(point.root.id) is restored to \(plan.nodes) nodes")
+        let next = ClusterRun(ClusterWorld(restoring: point, of: world, nodes: plan.nodes))
+        world.onTell = nil
+        if next.restore?.prepareNodes() == true {
+            for node in next.world.nodes { node.start() }
+            next.begin()
+            Self.playDrawnFaults(next.world, next.troubles)
+            destroy()
+            next.heal()
+        }
+        next.check()
+        next.endMachines()
+        next.outcome.add(earlier: outcome)
+        // Events that this cluster has planned refer to it until the simulation ends.
+        return withExtendedLifetime(self) { next }
+    }
+
+    private func destroy() {
+        for node in world.nodes { node.wipe() }
+        world.clients.end()
+    }
+
     // MARK: The beginning
 
     private func boot() -> Bool {
@@ -117,6 +194,10 @@ package final class ClusterRun {
         var generator = generator
         let configs = world.topics.map { Self.drawConfigs(of: $0, &generator) }
         self.generator = generator
+        for (topic, config) in zip(world.topics, configs)
+        where config.contains(where: { $0.name == "retention.bytes" }) {
+            world.limitedTopics.insert(topic.name)
+        }
         return perform("topics are created", seconds: 60) {
             for (topic, config) in zip(world.topics, configs) {
                 while !(await operatorClient.create(
@@ -141,6 +222,7 @@ package final class ClusterRun {
         }
         if generator.chance(1, in: 3) { configs.append(("retention.bytes", "40000")) }
         if let plan = topic.compaction, !plan.beginsLate { configs += plan.configs + [plan.policy] }
+        if let plan = topic.tiering, plan.course == .fromCreation { configs += plan.configs }
         return configs
     }
 
@@ -165,7 +247,12 @@ package final class ClusterRun {
         for topic in world.topics {
             guard let plan = topic.compaction, plan.beginsLate else { continue }
             let client = Operator(in: world)
-            Task(executorPreference: loop) { await client.beginCompaction(of: topic.name, plan) }
+            administer { await client.beginCompaction(of: topic.name, plan) }
+        }
+        for topic in world.topics {
+            guard let plan = topic.tiering, plan.course != .fromCreation else { continue }
+            let client = Operator(in: world)
+            administer { await client.beginTiering(of: topic.name, plan) }
         }
         for (number, place) in places.enumerated()
         where world.isTransactional(place.topic) || generator.chance(2, in: 3) {
@@ -194,12 +281,22 @@ package final class ClusterRun {
             Task(executorPreference: loop) { await observer.run() }
         }
         let (operatorClient, configurer) = (operatorClient, configurer)
-        Task(executorPreference: loop) { await operatorClient.run() }
-        Task(executorPreference: loop) { await configurer.run() }
+        administer { await operatorClient.run() }
+        administer { await configurer.run() }
         transactions.begin()
         groups.append((groupWorkload.name, world.places))
         groupWorkload.start()
+        backups?.begin()
+        if let restore { Task(executorPreference: loop) { await restore.run() } }
         troubles.watchMarks()
+    }
+
+    /// Starts a client that changes topics; in a restored cluster, once those have been checked.
+    private func administer(_ body: @escaping @Sendable () async -> Void) {
+        Task(executorPreference: loop) { [restore, loop] in
+            while restore?.stage == .starting { await loop.sleep(nanoseconds: .milliseconds(20)) }
+            await body()
+        }
     }
 
     // MARK: The end
@@ -254,7 +351,7 @@ package final class ClusterRun {
                 seconds: 120,
                 {
                     members.allSatisfy(\.hasEnded) && committers.allSatisfy(\.hasEnded)
-                        && groupWorkload.hasEnded
+                        && groupWorkload.hasEnded && restore?.stage ?? .checked == .checked
                 }
             )
         else { return }
@@ -263,6 +360,7 @@ package final class ClusterRun {
         for node in world.nodes where node.isWiped && node.isUp {
             world.report(.wrongAnswer, "node \(node.id) was wiped, and taken in all the same")
         }
+        if world.violations.isEmpty { backups?.awaitCollection() }
     }
 
     /// Nobody ends the transactions of crashed producers but their coordinators.
@@ -289,7 +387,8 @@ package final class ClusterRun {
         var damage: [String] = []
         for seconds in [1, 2, 4, 8, 15, 30, 60, 0] as [Int64] {
             damage = expected.flatMap { FileCheck.damage(on: $0, in: world) }
-            if damage.isEmpty { return true }
+            guard let first = damage.first else { return true }
+            world.tell("not yet repaired: \(first)")
             _ = world.simulation.run(for: .seconds(seconds))
         }
         for line in damage { world.report(.notConverged, "not repaired within 120 s: \(line)") }
@@ -348,7 +447,9 @@ package final class ClusterRun {
         outcome.trace = world.simulation.trace.description
         outcome.time = world.simulation.clock.monotonicNanoseconds
         outcome.steps = world.simulation.steps
-        outcome.produced = HistoryChecker.records(world.history)
+        outcome.produced = HistoryChecker.records(
+            Array(world.history.dropFirst(world.restoredEvents))
+        )
         outcome.acknowledged = world.counts.acknowledged
         outcome.polled = world.counts.polled
         outcome.commits = world.counts.commits
@@ -361,10 +462,5 @@ package final class ClusterRun {
         outcome.troubles = troubles.counts.filter { $0.count > 0 }
         outcome.lastEvents = world.lastEvents
         outcome.marks = CoverageMark.tally
-    }
-
-    private final class Flag: @unchecked Sendable {
-        // Unchecked: the simulation runs on one thread.
-        var isSet = false
     }
 }

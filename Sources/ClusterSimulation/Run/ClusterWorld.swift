@@ -10,12 +10,13 @@ import Simulator
 struct WorkTopic {
     let name: String
     let partitions: Int32
-    let replicas: Int16
+    var replicas: Int16
     /// Moves leave it as many replicas as it has.
     let keepsReplicas: Bool
     var compaction: CompactionPlan?
     /// Transactions write to it, and its consumers are `read_committed`.
     var isTransactional = false
+    var tiering: TieringPlan?
 
     var places: [TopicPartition] {
         (0..<partitions).map { TopicPartition(topic: name, partition: $0) }
@@ -66,7 +67,19 @@ struct WorldCounts {
 /// A cluster of whole nodes, its clients, and what was seen of them.
 final class ClusterWorld: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
+    /// The recovery point that a cluster is restored from.
+    struct Origin {
+        let point: WrittenPoint
+        let state: SavedState
+    }
+
     let plan: ClusterPlan
+    /// How long this cluster has faults: a run with a restore divides its time between two.
+    let faultSeconds: Int64
+    /// `nil` in a run without an object store.
+    let bucket: AuditedBucket?
+    /// `nil` for the first cluster of a run.
+    let origin: Origin?
     let faults: ClusterFaults
     let shape: ClusterShape
     /// `nil` in a run without transactions.
@@ -111,6 +124,13 @@ final class ClusterWorld: @unchecked Sendable {
     var finalEnds: [TopicPartition: Int64] = [:]
     /// The Raft groups of topics that somebody asked to delete.
     private var deletedGroups: Set<UInt64> = []
+    private var deletedTopics: Set<String> = []
+    /// The offsets below which somebody asked to delete records, or a restore had none.
+    private var deletedRecords: [TopicPartition: Int64] = [:]
+    /// The topics that have a `retention.bytes`.
+    var limitedTopics: Set<String> = []
+    /// The events that stand for what a restored cluster begins with.
+    private(set) var restoredEvents = 0
     private var producerIDs: [Int64: String] = [:]
     private var probeGenerator: ClusterGenerator
 
@@ -119,27 +139,99 @@ final class ClusterWorld: @unchecked Sendable {
         onTell = tell
         simulation = Simulation(seed: plan.seed)
         var generator = simulation.makeGenerator()
-        faults = plan.faults ?? ClusterFaults.draw(&generator)
-        let shape = ClusterShape.draw(&generator, for: plan)
+        var storeGenerator = ObjectStoragePlan.generator(for: plan)
+        let storeFaults = ObjectStoragePlan.drawFaults(plan, &storeGenerator)
+        faults = (plan.faults?.subtracting(.ofStore) ?? ClusterFaults.draw(&generator)).union(
+            storeFaults ?? []
+        )
+        faultSeconds = faults.contains(.restores) ? plan.seconds - plan.seconds / 3 : plan.seconds
+        var shape = ClusterShape.draw(&generator, for: plan)
+        shape.objectStorage = storeFaults.map { ObjectStoragePlan(plan, $0, &storeGenerator) }
         self.shape = shape
+        bucket = shape.objectStorage.map { [simulation] in AuditedBucket(simulation, $0) }
+        origin = nil
         clients = SimulatedPlatform(simulation, host: "clients")
         probeGenerator = generator.fork()
         retention = generator.chance(1, in: 3) ? 900_000 : 604_800_000
         calmPace = .seconds(plan.isLong ? [5, 20, 60][generator.below(3)] : 0)
         course = Course(seconds: 0, from: 0, &generator)
         victimIndex = generator.below(plan.nodes)
-        transactions = plan.transactions ?? TransactionPlan.draw(&generator, isLong: plan.isLong)
+        var transactions =
+            plan.transactions ?? TransactionPlan.draw(&generator, isLong: plan.isLong)
+        // Transactions are what a recovery point can tear, so most runs with a store have them.
+        for _ in 0..<2 where storeFaults != nil && transactions == nil {
+            transactions = TransactionPlan.draw(&storeGenerator, isLong: plan.isLong)
+        }
+        self.transactions = transactions
         self.generator = generator
+        makeNodes()
+        drawTopics()
+        for index in topics.indices where shape.objectStorage?.brokerConfigs.isEmpty == true {
+            topics[index].tiering = TieringPlan.draw(faults, &storeGenerator)
+        }
+    }
+
+    /// A new cluster on other machines, with the topics and kinds of clients of `old`.
+    init(restoring point: WrittenPoint, of old: ClusterWorld, nodes count: Int) {
+        var plan = old.plan
+        plan.nodes = count
+        self.plan = plan
+        (simulation, bucket, onTell) = (old.simulation, old.bucket, old.onTell)
+        faults = old.faults.subtracting(
+            count < 3 ? [.restores, .upgrades, .needingPeers] : [.restores, .upgrades]
+        )
+        faultSeconds = max(1, plan.seconds / 3)
+        var shape = old.shape
+        shape.incarnation += 1
+        shape.objectStorage?.restore = nil
+        self.shape = shape
+        let state = point.state
+        origin = Origin(point: point, state: state)
+        clients = SimulatedPlatform(simulation, host: "clients")
+        var generator = simulation.makeGenerator()
+        probeGenerator = generator.fork()
+        victimIndex = generator.below(count)
+        self.generator = generator
+        (transactions, retention, calmPace) = (old.transactions, old.retention, old.calmPace)
+        (course, clocks, story) = (old.course, old.clocks, old.story)
+        (topics, places, widePlaces) = (old.topics, old.places, old.widePlaces)
+        (limitedTopics, producerIDs) = (old.limitedTopics, old.producerIDs)
+        for index in topics.indices {
+            let saved = old.plan.nodes < count ? 3 : topics[index].replicas
+            topics[index].replicas = min(saved, Int16(count))
+        }
+        for log in state.logs { deletedRecords[log.place] = log.offsets.lowerBound }
+        let groups = Set(
+            (transactions?.applications ?? []).indices.map(TransactionalApplication.id)
+        )
+        history = RestoredHistory.events(
+            of: state,
+            compacted: compactedTopics,
+            transactional: groups
+        )
+        .map { HistoryEvent(time: 0, $0) }
+        restoredEvents = history.count
+        makeNodes()
+    }
+
+    private func makeNodes() {
+        bucket?.world = self
         nodes = (1...plan.nodes).map {
-            SimulatedNode(Int32($0), of: plan.nodes, simulation, shape)
+            SimulatedNode(Int32($0), of: plan.nodes, simulation, shape, bucket: bucket)
         }
         for node in nodes {
             node.tell = { [unowned self] in self.tell($0) }
             if faults.contains(.upgrades) { node.maxFeatureLevel = .initial }
             node.disk.lies.aboutSync = plan.plant == .lyingSync
         }
-        drawTopics()
     }
+
+    var incarnation: UInt32 { shape.incarnation }
+
+    /// Records carry their producer's name, so a restored cluster's producers need other names.
+    func producerName(_ name: String) -> String { origin == nil ? name : "new-" + name }
+
+    var compactedTopics: Set<String> { Set(topics.filter { $0.compaction != nil }.map(\.name)) }
 
     /// The one node that may lose data of all its partitions, or of the internal ones.
     var victim: SimulatedNode { nodes[victimIndex] }
@@ -159,7 +251,7 @@ final class ClusterWorld: @unchecked Sendable {
     /// Work begins now.
     func beginCourse() {
         course = Course(
-            seconds: plan.seconds,
+            seconds: faultSeconds,
             from: simulation.clock.monotonicNanoseconds,
             &generator
         )
@@ -221,6 +313,14 @@ final class ClusterWorld: @unchecked Sendable {
         history.append(HistoryEvent(time: simulation.clock.monotonicNanoseconds, what))
     }
 
+    /// How many events are known to precede a time by a node's wall clock.
+    func eventCount(before milliseconds: Int64) -> Int {
+        guard clocks == .right else { return restoredEvents }
+        let age = Int64.milliseconds(clients.clock.wallMilliseconds - milliseconds + 2)
+        let time = simulation.clock.monotonicNanoseconds - age
+        return max(restoredEvents, history.lastIndex { $0.time < time } ?? 0)
+    }
+
     func tell(_ line: String) {
         let seconds = simulation.clock.monotonicNanoseconds / 1_000_000
         let text = "\(seconds / 1_000).\(String(seconds % 1_000 + 1_000).dropFirst()) \(line)"
@@ -249,9 +349,27 @@ final class ClusterWorld: @unchecked Sendable {
 
     func deletes(_ topic: String) {
         record(.deleteTopic(topic))
+        deletedTopics.insert(topic)
         for known in nodes.compactMap({ $0.image.topic(topic) }) {
             deletedGroups.formUnion(known.partitions.map(\.groupID))
         }
+    }
+
+    func isDeleted(_ topic: String) -> Bool { deletedTopics.contains(topic) }
+
+    func deletesRecords(of place: TopicPartition, before offset: Int64) {
+        deletedRecords[place] = max(offset, deletedRecords[place] ?? 0)
+    }
+
+    /// The highest offset at which a log may start; `nil` if retention may have moved its start.
+    func latestStart(of place: TopicPartition) -> Int64? {
+        let expires =
+            plan.hasNights || (retention < 3_600_000 && (plan.isLong || clocks == .jumped))
+        guard let topic = topics.first(where: { $0.name == place.topic }), !expires,
+            topic.tiering?.course != .interrupted, !limitedTopics.contains(topic.name),
+            !shape.keepsLittle.contains(true)
+        else { return nil }
+        return deletedRecords[place] ?? 0
     }
 
     func producerStarted(_ name: String, id: Int64) {
@@ -263,6 +381,8 @@ final class ClusterWorld: @unchecked Sendable {
     /// Who has won an election, by group and term.
     private var winners: [[UInt64]: (node: Int32, life: Int)] = [:]
     private var newestTerms: [UInt64: UInt64] = [:]
+
+    func newestTerm(of group: UInt64) -> UInt64? { newestTerms[group] }
 
     /// The node that has won the highest term of a Raft group.
     func newestLeader(of group: UInt64) -> Int32? {
@@ -318,6 +438,8 @@ final class ClusterWorld: @unchecked Sendable {
         let key = stored.bytes[17..<RecordBatch.headerBytes].array
         let endings = [".wal", ".log"]
         let holders = nodes.count { $0.disk.durablyHolds(key, inFilesEndingWith: endings) }
+        // The acknowledgement of a retry may come when only the bucket has the batch.
+        if 2 * holders <= nodes.count, bucket?.holds(key) == true { return }
         record(
             .durable(
                 process: producer.name,

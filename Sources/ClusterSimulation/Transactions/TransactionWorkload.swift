@@ -91,16 +91,9 @@ final class TransactionWorkload: @unchecked Sendable {
     }
 
     private func latestOffset(of place: TopicPartition, isolationLevel: Int8) async -> Int64? {
-        var part = ListOffsetsRequest.ListOffsetsPartition()
-        part.partitionIndex = place.partition
-        part.timestamp = -1
-        var topic = ListOffsetsRequest.ListOffsetsTopic()
-        topic.name = place.topic
-        topic.partitions = [part]
-        var request = ListOffsetsRequest()
+        var request = PartitionReader.lookup(-1, in: place)
         request.replicaId = -1
         request.isolationLevel = isolationLevel
-        request.topics = [topic]
         let outcome = await auditor.send(request, version: 5, to: .leader(place), attempts: 3) {
             $0.topics.first?.partitions.first?.errorCode
         }

@@ -1,3 +1,4 @@
+import KafkaHistory
 import KafkaProtocol
 import Platform
 
@@ -26,13 +27,16 @@ final class TransactionalApplication: @unchecked Sendable {
     private var world: ClusterWorld { client.world }
 
     init(_ number: Int, _ plan: TransactionPlan.Application, in world: ClusterWorld) {
-        id = "app\(number)"
+        id = Self.id(number)
         self.plan = plan
         client = KafkaClient(id, in: world)
         outputs = world.transactionalPlaces
         let inputs = world.places + outputs
-        input = plan.consumes ? inputs[client.generator.below(inputs.count)] : nil
+        let drawn = plan.consumes ? inputs[client.generator.below(inputs.count)] : nil
+        input = world.origin?.state.offsets.first { $0.group == Self.id(number) }?.place ?? drawn
     }
+
+    static func id(_ number: Int) -> String { "app\(number)" }
 
     var hasEnded: Bool { !isSupervising && producers.allSatisfy(\.hasEnded) }
     var hasInitialized: Bool { !producerIDs.isEmpty }
@@ -40,7 +44,11 @@ final class TransactionalApplication: @unchecked Sendable {
     func run() async {
         for number in 1... {
             guard !world.areProducersEnding else { break }
-            let producer = TransactionalProducer("\(id)-\(number)", of: self, in: world)
+            let producer = TransactionalProducer(
+                world.producerName("\(id)-\(number)"),
+                of: self,
+                in: world
+            )
             producers = producers.filter { !$0.hasEnded } + [producer]
             Task(executorPreference: client.loop) { await producer.run() }
             repeat {

@@ -1,0 +1,26 @@
+package import KafkaProtocol
+package import LogStorage
+
+/// Where a replica has its records, for the simulator's checks.
+package struct ReplicaStorage: Sendable {
+    package let start: Offset
+    package let localStart: Offset
+    package let remote: RemoteLog
+    /// `nil` unless the replica serves as the leader.
+    package let leaderEpoch: Int32?
+
+    fileprivate init(_ partition: Partition) {
+        start = partition.log.logStartOffset
+        localStart = partition.log.localStartOffset
+        remote = partition.log.remote
+        leaderEpoch = partition.leaderEpoch
+    }
+}
+
+extension NodeAdmin {
+    package func storageOfReplicas() async -> [TopicPartition: ReplicaStorage] {
+        var all: [TopicPartition: ReplicaStorage] = [:]
+        for shard in shards { all.merge(await shard.readEach { ReplicaStorage($0) }) { $1 } }
+        return all
+    }
+}

@@ -1,0 +1,87 @@
+import Bytes
+import Platform
+import Simulator
+
+/// Makes the object store slow, unreliable or unusable for a while, beside the other faults.
+final class StoreFaults {
+    /// No request takes effect later than this after it was sent.
+    static let longestDelay = Int64.milliseconds(4_100)
+
+    private let store: SimulatedObjectStore
+    private var generator: ClusterGenerator
+    /// Of 100 reads of data so many are damaged.
+    private var damagedPercent = 0
+    /// Counts the times that the faults were begun or ended; what an earlier one planned is void.
+    private var period = 0
+
+    init(_ store: SimulatedObjectStore, _ generator: ClusterGenerator) {
+        self.store = store
+        self.generator = generator
+    }
+
+    /// `tell` gets each fault that begins, with its kind.
+    func begin(in world: ClusterWorld, tell: @escaping (ClusterFaults, String) -> Void) {
+        let kinds = world.faults.intersection(.ofStore).subtracting(.restores).list
+        let pause = Int64(generator.below([500, 2_000, 5_000][generator.below(3)]))
+        guard !kinds.isEmpty,
+            let delay = world.course.delay(of: .milliseconds(pause), at: world.simulation.clock.now)
+        else { return }
+        after(delay, in: world) { [self] in
+            let (kind, milliseconds) = (
+                kinds[generator.below(kinds.count)], 50 + generator.below(2_500)
+            )
+            tell(kind, "the store \(make(kind)) for \(milliseconds) ms")
+            after(.milliseconds(Int64(milliseconds)), in: world) { [self] in
+                end()
+                begin(in: world, tell: tell)
+            }
+        }
+    }
+
+    func end() {
+        (store.condition, damagedPercent) = (.healthy, 0)
+        period += 1
+    }
+
+    private func after(_ delay: Int64, in world: ClusterWorld, _ body: @escaping () -> Void) {
+        world.simulation.after(delay) { [self, period] in if self.period == period { body() } }
+    }
+
+    /// Returns what the store does now, in words.
+    private func make(_ kind: ClusterFaults) -> String {
+        switch kind {
+        case .slowStore:
+            let extra: Int64 = [30, 200, 1_000][generator.below(3)]
+            store.condition = .slow(.milliseconds(extra))
+            return "takes up to \(extra) ms longer each way"
+        case .flakyStore:
+            let percent = [10, 40, 80][generator.below(3)]
+            store.condition = .flaky(percent: percent)
+            return "fails \(percent) of 100 requests"
+        case .objectDamage:
+            damagedPercent = [10, 50][generator.below(2)]
+            return "damages \(damagedPercent) of 100 reads"
+        default:
+            let outages: [(SimulatedObjectStore.Condition, String)] = [
+                (.down, "is down"), (.full, "is full"),
+                (.refusingCredentials, "refuses the credentials"),
+            ]
+            let (condition, words) = outages[generator.below(outages.count)]
+            store.condition = condition
+            return words
+        }
+    }
+
+    /// What a node reads in place of these bytes: themselves, one bit flipped, or no object.
+    func damage(_ bytes: ByteSlice) -> ByteSlice? {
+        guard damagedPercent > 0, bytes.count > 0, generator.chance(damagedPercent, in: 100) else {
+            return bytes
+        }
+        guard generator.chance(3, in: 4) else { return nil }
+        var flipped = bytes.array
+        // A batch's own CRC leaves out its first bytes.
+        let reach = generator.chance(1, in: 4) ? min(16, flipped.count) : flipped.count
+        flipped[generator.below(reach)] ^= 1 << generator.below(8)
+        return ByteSlice(flipped)
+    }
+}

@@ -1,0 +1,88 @@
+package import Bytes
+package import KafkaProtocol
+
+/// What a recovery point holds, as read from the bucket; times are indexes of a history's events.
+package struct SavedState: Sendable {
+    package struct Log: Sendable {
+        package let place: TopicPartition
+        /// Empty for a partition that is not tiered.
+        package let offsets: Range<Int64>
+        package let batches: [ByteSlice]
+
+        package init(_ place: TopicPartition, offsets: Range<Int64>, batches: [ByteSlice]) {
+            self.place = place
+            self.offsets = offsets
+            self.batches = batches
+        }
+    }
+
+    package struct GroupOffset: Sendable, Equatable {
+        package let group: String
+        package let place: TopicPartition
+        package let offset: Int64
+
+        package init(group: String, _ place: TopicPartition, offset: Int64) {
+            self.group = group
+            self.place = place
+            self.offset = offset
+        }
+    }
+
+    package let name: String
+    /// The point must have all that was acknowledged before this event.
+    package let requestedAt: Int
+    /// The point can have nothing that began with this event or later.
+    package let writtenAt: Int
+    package let logs: [Log]
+    package let offsets: [GroupOffset]
+
+    package init(
+        name: String,
+        requestedAt: Int,
+        writtenAt: Int,
+        logs: [Log],
+        offsets: [GroupOffset]
+    ) {
+        self.name = name
+        self.requestedAt = requestedAt
+        self.writtenAt = writtenAt
+        self.logs = logs
+        self.offsets = offsets
+    }
+
+    package func offsets(of place: TopicPartition) -> Range<Int64>? {
+        logs.first { $0.place == place }?.offsets
+    }
+
+    func offset(of group: String, _ place: TopicPartition) -> Int64 {
+        offsets.first { $0.group == group && $0.place == place }?.offset ?? -1
+    }
+}
+
+/// The records of a ``SavedState/Log``, with those of open transactions counted as aborted.
+struct SavedRecords {
+    let content: ReplicaContent
+    /// By offset, the records of transactions, and whether a commit marker follows each.
+    private(set) var transactional: [Int64: (entry: HistoryEvent.Entry, isCommitted: Bool)] = [:]
+
+    init(_ log: SavedState.Log, isCompacted: Bool) {
+        let (low, high) = (log.offsets.lowerBound, log.offsets.upperBound)
+        content = ReplicaContent(0, log.place, low, high, log.batches, isCompacted: isCompacted)
+        for (entry, marker) in content.transactional {
+            transactional[entry.offset] = (entry, marker == .commit)
+        }
+    }
+
+    subscript(offset: Int64) -> HistoryEvent.Entry? {
+        content.records[offset] ?? transactional[offset]?.entry
+    }
+
+    /// What a `read_committed` consumer gets, by ascending offset.
+    var committed: [HistoryEvent.Entry] {
+        content.sortedRecords.filter { transactional[$0.offset]?.isCommitted ?? true }
+    }
+
+    var aborted: [HistoryEvent.Entry] {
+        content.transactional.filter { $0.marker != .commit }.map(\.entry)
+    }
+}

@@ -1,0 +1,43 @@
+import Platform
+import Testing
+
+@testable import ClusterSimulation
+
+extension ClusterSimulationTests {
+    /// Redpanda documents that its restore may tear transactions; the run's checks say that ours does not.
+    @Test(arguments: [(nodes: 3, isRunning: true), (nodes: 1, isRunning: false)])
+    func `a cluster is restored amid transactions, and goes on`(nodes: Int, isRunning: Bool) throws
+    {
+        let plans = (1...200).lazy.map {
+            ClusterPlan(seed: $0, seconds: 3, faults: [.restores, .flakyStore])
+        }
+        let plan = try #require(
+            plans.first {
+                let world = ClusterWorld($0, tell: nil)
+                let restore = world.shape.objectStorage?.restore
+                return restore?.nodes == nodes && restore?.leavesOldClusterRunning == isRunning
+                    && world.transactions != nil && world.widePlaces.isEmpty
+                    && world.topics.allSatisfy { $0.tiering?.course == .fromCreation }
+            }
+        )
+        let outcome = ClusterRun.play(plan)
+        #expect(outcome.violations == [], "\(plan.command)")
+        #expect(outcome.troubles.contains { $0 == ("restores", 1) })
+    }
+
+    @Test func `the store's faults come with a store, and leave the seed's other faults alone`() {
+        var withStore = 0
+        for seed in 1...40 as ClosedRange<UInt64> {
+            let worlds = [nil, true, false].map { hasStore in
+                var plan = ClusterPlan(seed: seed)
+                plan.hasStore = hasStore
+                return ClusterWorld(plan, tell: nil)
+            }
+            if worlds[0].bucket != nil { withStore += 1 }
+            #expect(worlds[1].bucket != nil && worlds[2].bucket == nil)
+            #expect(worlds[1].faults.subtracting(.ofStore) == worlds[2].faults)
+            #expect(ClusterWorld(ClusterPlan(seed: seed, faults: .kills), tell: nil).bucket == nil)
+        }
+        #expect((1..<20).contains(withStore))
+    }
+}
