@@ -150,8 +150,11 @@ import Testing
 
     private static func failSegmentWrites(on machine: Machine) {
         machine.disk.failure = { operation, path in
-            operation == .write && path.hasPrefix(directory) && path.hasSuffix(".log")
-                ? .noSpace : nil
+            // A snapshot without segments would need only its directory.
+            let needsSpace =
+                operation == .write && path.hasSuffix(".log")
+                || operation != .remove && path.contains("/snapshot-")
+            return needsSpace && path.hasPrefix(directory) ? .noSpace : nil
         }
     }
 
@@ -168,6 +171,25 @@ import Testing
         cluster.store.condition = .healthy
         try cluster.wait("the first segment is removed") { !cluster[1].disk.exists(path) }
         #expect(try cluster.served(by: 1) == cluster.produced())
+    }
+
+    @Test func `retention frees a full disk that commits nothing`() throws {
+        let cluster = try TieredCluster()
+        try cluster.createTopic(Self.topic, ["retention.ms": "20000"])
+        try cluster.produce(40, bytes: 1_000)
+        try cluster.waitUploaded()
+        try cluster.flush()
+        try cluster.produce(2, bytes: 1_000)
+        let path = try Self.firstSegment(cluster, on: 1)
+        Self.failSegmentWrites(on: cluster[1])
+        try cluster.flush()
+        for node in [2, 3] as [Int32] { cluster[node].kill() }
+        #expect(cluster[1].disk.exists(path))
+        try cluster.wait("the expired records are deleted") {
+            try !cluster[1].disk.exists(path)
+                && cluster.on(1) { $0.log.logStartOffset } >= Offset(40)
+        }
+        #expect(try cluster.on(1) { $0.log.remote.start } == .zero)
     }
 
     @Test func `produces stop short of a full disk while the store is down, and resume`() throws {

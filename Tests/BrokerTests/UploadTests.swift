@@ -18,6 +18,14 @@ extension TieredCluster {
         Set(store.objects.keys.filter { $0.hasPrefix(ObjectName.prefix) })
     }
 
+    /// Runs past the first recovery point, which uploads and makes requests of its own.
+    fileprivate func passFirstPoint() throws {
+        try wait("the first recovery point is written") {
+            store.objects.keys.contains { $0.hasPrefix("points/") }
+        }
+        run(seconds: 2)
+    }
+
     /// Every replica that is up has the same.
     fileprivate func waitStart(_ offset: Int64) throws {
         try wait("the log starts at \(offset)") {
@@ -55,6 +63,7 @@ extension TieredCluster {
     @Test func `a partition uploads by size without the timer, and its disk stays bounded`() throws
     {
         let cluster = try TieredCluster(change: Self.hourly)
+        try cluster.passFirstPoint()
         try cluster.createTopic(Self.topic, Self.small)
         try cluster.produce(100, bytes: 1_000)
         cluster.run(seconds: 1)
@@ -78,6 +87,7 @@ extension TieredCluster {
             $0.objectStorage?.uploadBytes = 1 << 20
             $0.objectStorage?.uploadIntervalMilliseconds = 30_000
         }
+        try cluster.passFirstPoint()
         try cluster.createTopic(partitions: 20)
         for index in Int32(0)..<20 { try cluster.produce(1, to: Self.topic, index) }
         var objects: Set<ObjectName?> = []
@@ -105,6 +115,28 @@ extension TieredCluster {
         }
         #expect(try cluster.remote().extents.count == 1)
         #expect(try cluster.uploaded() == cluster.produced())
+    }
+
+    @Test func `a busy partition overlaps a bounded number of writes`() throws {
+        let cluster = try TieredCluster(1, change: Self.hourly)
+        try cluster.passFirstPoint()
+        try cluster.createTopic()
+        try cluster.produce(1)
+        #expect(try cluster.requestUpload() == nil)
+        cluster.store.condition = .slow(.seconds(100_000))
+        let before = cluster.store.requests.count
+        try cluster.produce(60, bytes: 1_000)
+        cluster.run(seconds: 1)
+        #expect(cluster.store.requests.count - before == UploadSlots.perLoop)
+    }
+
+    @Test func `every loop may hold one object, and shares the further ones`() {
+        let slots = UploadSlots(shared: 1)
+        #expect(slots.acquire(holding: 0) && slots.acquire(holding: 1))
+        #expect(slots.acquire(holding: 0) && !slots.acquire(holding: 1))
+        slots.release(holding: 2)
+        slots.release(holding: 1)
+        #expect(slots.acquire(holding: 1) && !slots.acquire(holding: 2))
     }
 
     // Redpanda #15003, KAFKA-16511
@@ -251,6 +283,7 @@ extension TieredCluster {
 
     @Test func `an upload that outlives its term is never committed`() throws {
         let cluster = try TieredCluster(change: Self.hourly)
+        try cluster.passFirstPoint()
         try cluster.createTopic()
         let first = try cluster.leader()
         let shards = try #require(cluster[first].node).admin.shards
@@ -265,6 +298,9 @@ extension TieredCluster {
                 return names
             }
         }
+        // The leader confirms the bucket's owner with its first upload.
+        try cluster.produce(1)
+        #expect(try cluster.requestUpload() == nil)
         cluster.store.condition = .slow(.seconds(20))
         try cluster.produce(5, bytes: 1_000)
         let name = try #require(try inFlight().first)

@@ -183,6 +183,22 @@ import Testing
         #expect(most == 7 && written == 512)
     }
 
+    @Test func `a long list of extents grows by objects instead of blocks`() throws {
+        let tiered = try Tiered(count: 0)
+        for end in Int64(1)...1_200 {
+            tiered.fixture.append()
+            let limit = UploadPlan.absorbedBytes(
+                extents: tiered.log.remote.extents.count,
+                blockBytes: Self.batchBytes,
+                objectBytes: 16 * Self.batchBytes
+            )
+            var plan = UploadPlan(tiered.log, from: tiered.log.remote.end)
+            plan.absorbExtents(of: tiered.log, maxBytes: limit, now: 50_000)
+            try tiered.upload(plan.start.rawValue..<end)
+        }
+        #expect((1_000...1_024 + 176 / 8 + 4).contains(tiered.log.remote.extents.count))
+    }
+
     @Test func `an extent that would outlive its retention is not absorbed`() throws {
         let tiered = try Tiered(count: 2)
         try tiered.upload(0..<1, at: 0)

@@ -119,7 +119,8 @@ actor PartitionShard: LoopActor {
             retentionDue = now + environment.retentionNanoseconds
             retention.run(
                 on: partitions.values.sorted { $0.groupID < $1.groupID },
-                flusher: flusher
+                flusher: flusher,
+                isDiskFull: status.isDiskFull
             )
         }
         diskMonitor.check(self, at: now)

@@ -12,7 +12,7 @@ struct RetentionCheck {
         self.logger = logger
     }
 
-    mutating func run(on partitions: [Partition], flusher: SegmentFlusher) {
+    mutating func run(on partitions: [Partition], flusher: SegmentFlusher, isDiskFull: Bool) {
         let newest = partitions.lazy.compactMap { $0.log.maxTimestamp?.timestamp }
         let expires = expiry.mayExpire(by: clock, newest: newest.max()) { [logger] in
             logger.warning(
@@ -23,9 +23,7 @@ struct RetentionCheck {
         for partition in partitions {
             partition.proposeRetention(now: now, expires: expires)
             // A full disk may commit no command until retention has freed space.
-            if case let log = partition.log, log.remote.isTiered,
-                flusher.isDiskFull
-            {
+            if isDiskFull, case let log = partition.log, log.remote.isTiered {
                 log.deleteRecords(before: log.tieredStart(now: now, expires: expires))
             }
             apply(to: partition, now: now, expires: expires, flusher)

@@ -8,8 +8,7 @@ struct NodeObjectStorage: Sendable {
     let reader: RemoteReader
     /// Reads batches and lays out objects for the uploaders.
     let uploadWorker: Worker
-    /// Objects that one loop may be writing at once: together about an eighth of `memory.bytes`.
-    let writesPerLoop: Int
+    let uploadSlots: UploadSlots
     /// Free space that ``DiskHeadroom`` keeps.
     let headroomBytes: Int
     let uploadMetrics: UploadMetrics
@@ -19,8 +18,7 @@ struct NodeObjectStorage: Sendable {
         guard let settings = node.objectStorage else { return nil }
         self.settings = settings
         uploadWorker = platform.makeWorker(name: "uploads")
-        let share = node.broker.memoryBytes / 8 / platform.loops.count
-        writesPerLoop = min(4, max(1, share / settings.uploadBytes))
+        uploadSlots = UploadSlots(shared: node.broker.memoryBytes / 8 / settings.uploadBytes)
         headroomBytes = node.broker.memoryBytes / 2
         uploadMetrics = UploadMetrics(in: metrics)
         bucket = Bucket(

@@ -36,7 +36,8 @@ final class Uploader: @unchecked Sendable {
     /// May hold partitions that have left the state `queued` since.
     private var queue = Queue<PartitionUploads>()
     private var state = State.idle
-    private var writes = 0
+    /// Objects that are being built or written.
+    private var objects = 0
     /// Set while no object is begun because the last one failed.
     private var backoffTimer: LoopTimer?
     private var consecutiveFailures = 0
@@ -82,7 +83,7 @@ final class Uploader: @unchecked Sendable {
     /// Partitions wait for their turn, or the store has not taken an object since it failed.
     private var isBehind: Bool {
         state != .stopped
-            && (!queue.isEmpty || consecutiveFailures > 0 && (writes > 0 || state == .building))
+            && (!queue.isEmpty || consecutiveFailures > 0 && objects > 0)
     }
 
     private var ordered: [PartitionUploads] {
@@ -192,17 +193,20 @@ final class Uploader: @unchecked Sendable {
 
     /// After this turn, so that the partitions that become due in one turn share an object.
     private func planObject() {
-        guard state == .idle, backoffTimer == nil, writes < storage.writesPerLoop, !queue.isEmpty
+        guard state == .idle, backoffTimer == nil, !queue.isEmpty,
+            storage.uploadSlots.acquire(holding: objects)
         else { return }
         state = .building
+        objects += 1
         Task(executorPreference: loop) { [self] in
             let built = await buildObject()
             if state == .building { state = .idle }
-            guard let (name, body, members) = built else { return planObject() }
-            writes += 1
-            planObject()
-            await write(body, as: name, of: members)
-            writes -= 1
+            if let (name, body, members) = built {
+                planObject()
+                await write(body, as: name, of: members)
+            }
+            storage.uploadSlots.release(holding: objects)
+            objects -= 1
             planObject()
         }
     }
@@ -263,7 +267,11 @@ final class Uploader: @unchecked Sendable {
                 pause(uploads, after: .notClean(uploads.partition.id))
                 continue
             }
-            let absorbed = min(settings.blockBytes, upload.maxBytes)
+            let absorbed = UploadPlan.absorbedBytes(
+                extents: uploads.log.remote.extents.count,
+                blockBytes: settings.blockBytes,
+                objectBytes: upload.maxBytes - bytes
+            )
             let plan = uploads.begin(name, absorbing: absorbed, now: upload.now)
             if plan.absorbedExtents > 0 { CoverageMark.extentsAbsorbed.hit() }
             let batches = uploads.log.localBatches(from: plan.start, maxBytes: upload.maxBytes)

@@ -2,6 +2,8 @@ package import KafkaProtocol
 
 /// Where the next upload of a log begins.
 package struct UploadPlan: Sendable, Equatable {
+    private static let longList = 1024
+
     /// The first offset that is neither in the bucket nor deleted.
     package let firstNew: Offset
     /// Below `firstNew` if small extents are uploaded again, as one with the new batches.
@@ -12,6 +14,14 @@ package struct UploadPlan: Sendable, Equatable {
     package init(_ log: PartitionLog, from offset: Offset) {
         (firstNew, start) = (offset, offset)
         estimatedBytes = log.estimatedBytes(from: offset)
+    }
+
+    /// The size up to which extents are merged, where an object has `objectBytes` left.
+    ///
+    /// A block per interval would reach the limit of extents within months. So a long list is worth
+    /// uploading more bytes twice.
+    package static func absorbedBytes(extents: Int, blockBytes: Int, objectBytes: Int) -> Int {
+        extents < longList ? min(blockBytes, objectBytes) : objectBytes
     }
 
     /// Takes in the newest extents like the carry of a binary counter, so that a slow partition has
