@@ -114,6 +114,55 @@ import Testing
         #expect(try stored(cluster) == (17..<20).map { "\($0)" + long } + (0..<4).map { _ in long })
     }
 
+    /// The table that a consumer of the leader ends with; a fetch from the bucket may be empty.
+    private func table(of cluster: TieredCluster) throws -> [String: String] {
+        var (table, next) = ([String: String](), Int64(0))
+        try cluster.wait("the topic is read to its end") {
+            let (request, leader) = (
+                FetchRequest(Self.topic, 0, from: next), try cluster.leader(Self.topic)
+            )
+            let found = try cluster.nodes.ask(request, version: 11, of: cluster[leader]).responses[
+                0
+            ].partitions[0]
+            var rest = found.records?.joined() ?? ByteSlice()
+            while let batch = try? RecordBatch.framed(rest) {
+                for record in try batch.records() {
+                    table[TieredCluster.text(try #require(record.key))] = record.value.map(
+                        TieredCluster.text
+                    )
+                }
+                (rest, next) = (rest.dropFirst(batch.bytes.count), batch.nextOffset.rawValue)
+            }
+            return found.errorCode == 0 && next == found.highWatermark
+        }
+        return table
+    }
+
+    @Test(arguments: [(3, 1), (1, 3)])
+    func `a restored topic has no deleted key, and is compacted again`(from: Int, to: Int) throws {
+        let old = try TieredCluster(from, seed: 7) {
+            $0.broker.cleaner.backoffMilliseconds = 100
+            $0.objectStorage?.recoveryIntervalMilliseconds = 2_000
+        }
+        try old.createTopic(Self.topic, Changelog.compacted)
+        let log = Changelog(on: old.nodes)
+        try log.produce([("deleted", "1"), ("kept", "1"), ("replaced", "1")])
+        try old.waitUploaded(Self.topic)
+        try log.put("deleted", nil)
+        try log.expectEverywhere(["kept=1", "replaced=1"])
+        try old.nextPoint()
+
+        let new = try TieredCluster.empty(to, objects: old.store.objects)
+        try new.restore()
+        let restored = Changelog(on: new.nodes)
+        #expect(try table(of: new) == ["kept": "1", "replaced": "1"])
+        // It was served from the bucket: the cleaner's first check comes 15 s after the start.
+        #expect(try restored.inspect(restored.leader(), \.log.lacksPrefix) == true)
+        try restored.put("replaced", "2")
+        try new.wait("the bucket is clean", seconds: 120) { try stored(new) == ["1", "2"] }
+        try restored.expectEverywhere(["kept=1", "replaced=2"])
+    }
+
     @Test func `a damaged object is not downloaded, and is named`() throws {
         let (cluster, log) = try start(1, seed: 6, ["local.retention.bytes": "1"])
         for _ in 0..<8 { try log.put("key", String(repeating: ".", count: 900)) }

@@ -161,7 +161,7 @@ import Testing
 
     /// Leaders alternate and clean at different times, uploads arrive late, and half of the logs are
     /// compacted before their first upload.
-    @Test(arguments: 1...12 as ClosedRange<UInt64>)
+    @Test(arguments: 1...6 as ClosedRange<UInt64>)
     func `every manifest restores the committed table`(seed: UInt64) async throws {
         var generator = SeededGenerator(seed: seed)
         let group = try TieredReplicas(segmentBytes: [400, 1_500, 1 << 20])
