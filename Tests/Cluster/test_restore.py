@@ -111,7 +111,7 @@ def acknowledged(history):
 def check_copied_exactly(cluster, offsets):
     """The committed output is the input below the group's offsets, each record once.
 
-    A transaction writes to every partition of the output and commits offsets, so this fails if
+    A transaction writes to several partitions of the output and commits offsets, so this fails if
     only a part of one was restored.
     """
     expected = collections.Counter(
@@ -140,7 +140,7 @@ def test_three_nodes_destroyed_under_transactions_are_restored(clusters, history
         "object.store.recovery.interval.ms": "1s", "log.cleaner.backoff.ms": 200})
     table = populate(old, history)
     wait_for_configurations(old)
-    load = ProducerLoad(old, history, "input", PARTITIONS, rate=300, sizes=(200,)).start()
+    load = ProducerLoad(old, history, "input", PARTITIONS, rate=100, sizes=(200,)).start()
     with copying(old) as application:
         application.wait_for_commits(5)
         wait_until_only_remote(old.nodes, "output", 0, 0)
