@@ -33,6 +33,7 @@ package enum DirectoryLayout {
         case .deleteRecords(let before): .deleteRecords(before: Offset(before))
         case .uploaded(let command): .uploaded(command)
         case .endTiering(let logStart): .endTiering(logStart: Offset(logStart))
+        case .restore(let manifest): .restore(manifest)
         default: nil
         }
     }

@@ -117,7 +117,11 @@ struct PartitionInspection {
         for entry in log.entries where entry.index > applied {
             switch entry.content {
             case .other: continue
-            case .change: unflushed.append(entry)
+            case .change(let change):
+                unflushed.append(entry)
+                if case .restore(let saved) = change, endOffset == .zero {
+                    endOffset = saved.offsets.upperBound
+                }
             case .batch(let offsets):
                 accounted = max(accounted, entry.index)
                 if offsets.lowerBound != endOffset { fitsWAL = false }

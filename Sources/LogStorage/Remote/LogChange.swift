@@ -7,4 +7,6 @@ package enum LogChange: Sendable {
     case deleteRecords(before: Offset)
     case uploaded(UploadCommand)
     case endTiering(logStart: Offset)
+    /// An empty log becomes that of a recovery point.
+    case restore(PartitionManifest)
 }

@@ -1,0 +1,39 @@
+import Bytes
+import Inspection
+import LogStorage
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// The files of a restored node that has not flushed yet: only its WAL has the point's manifests.
+@Suite struct RestoredDirectoryTests {
+    @Test func `inspect finds no damage, and a repair keeps the restored records`() throws {
+        let old = try TieredCluster.takingPoints(1)
+        try old.createTopic()
+        try old.produce(20)
+        _ = try old.nextPoint()
+        let new = try TieredCluster.empty(1, objects: old.store.objects)
+        try new.restore()
+        try new.produce(2)
+        let (machine, directory) = (new[1], "/data/topics/\(TieredCluster.topic)-0")
+        machine.kill()
+        try #require(!machine.disk.exists(directory + "/checkpoint"))
+        try new.withDisk(of: machine) {
+            let findings = try DirectoryInspection("/data", files: machine.disk).findings
+            #expect(findings.filter { $0.severity == .damage }.map(\.message) == [])
+            try machine.disk.createDirectory(directory)
+            try machine.disk.replaceAtomically(
+                directory + "/partition.metadata",
+                with: ByteSlice("damaged")
+            )
+            try DirectoryRepair("/data", files: machine.disk).apply(
+                now: new.nodes.simulation.clock.wallMilliseconds
+            )
+        }
+        #expect(machine.disk.exists(directory + "/checkpoint"))
+        try new.start([machine])
+        #expect(try new.served() == (old.produced() + new.produced()).map(TieredCluster.text))
+    }
+}
