@@ -145,6 +145,11 @@ struct NodeBoot {
             in: environment,
             on: platform
         )
+        environment.configurations = CurrentConfigurations(
+            nodeID: settings.broker.nodeID,
+            staticConfigs: settings.broker.brokerConfigs,
+            loop: platform.loops[0]
+        )
         self.environment = environment
     }
 
@@ -221,6 +226,7 @@ struct NodeBoot {
             generators: shards.map { _ in platform.makeGenerator() }
         )
         environment.verifier?.connect(transactions)
+        environment.configurations?.connect(metadata)
         let reclaimer = WALReclaimer(wal: wal, managers: shards.map(\.manager), logger: log)
         let gate = ProduceGate(
             wal: wal,

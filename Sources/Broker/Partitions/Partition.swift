@@ -40,7 +40,7 @@ final class Partition: @unchecked Sendable {
     /// True while this partition is on the shard's list for produce timeouts.
     private var isSwept = false
     private var fetchSignals: [FetchSignal] = []
-    private let events: PartitionEvents
+    let events: PartitionEvents
 
     init(
         id: TopicPartition,

@@ -58,6 +58,8 @@ struct ShardEnvironment: Sendable {
     /// `nil` without `object.store.url`.
     var objectStorage: NodeObjectStorage?
     var restorer: PartitionRestorer?
+    /// Without them, no leader deletes records of a tiered log.
+    var configurations: CurrentConfigurations?
 
     var coldReader: Worker { coldReaders[0] }
 

@@ -18,14 +18,31 @@ extension Partition {
         proposeEndOfTiering()
         let start = log.tieredStart(now: now, expires: expires)
         guard start > current else { return }
-        CoverageMark.remoteRetentionApplied.hit()
-        propose(.deleteRecords(before: start.rawValue))
+        afterConfirmingConfiguration { [self] in
+            CoverageMark.remoteRetentionApplied.hit()
+            propose(.deleteRecords(before: start.rawValue))
+        }
     }
 
     func proposeEndOfTiering() {
         guard leaderEpoch != nil, log.remote.isTiered, configuration.tiering.mode == .deletingRemote
         else { return }
-        propose(.endTiering(logStart: log.localStartOffset.rawValue))
+        afterConfirmingConfiguration { [self] in
+            guard log.remote.isTiered else { return }
+            propose(.endTiering(logStart: log.localStartOffset.rawValue))
+        }
+    }
+
+    /// Calls `body` if this replica still leads, and its configuration is the cluster's current one.
+    ///
+    /// A deletion reaches every replica and the bucket, so an outdated configuration must not cause it.
+    private func afterConfirmingConfiguration(_ body: @escaping @Sendable () -> Void) {
+        guard let configurations = events.shard.environment.configurations else { return }
+        let (epoch, used) = (leaderEpoch, configuration)
+        Task(executorPreference: events.shard.loop) { [self] in
+            let current = await configurations.configuration(ofTopic: topicID)
+            if current == used, configuration == used, leaderEpoch == epoch { body() }
+        }
     }
 
     private func propose(_ command: PartitionCommand) {

@@ -1,0 +1,53 @@
+import ClusterMetadata
+import KafkaMessages
+import Platform
+import Synchronization
+
+/// Looks up topic configurations in metadata that is as new as the request.
+///
+/// A node may lead partitions while its own metadata is behind: after a restart, while it is cut off
+/// from the metadata leader, or once its metadata replica has failed.
+actor CurrentConfigurations: LoopActor {
+    private struct Connection {
+        weak var metadata: MetadataService?
+    }
+
+    nonisolated let loop: EventLoop
+    private let nodeID: Int32
+    private let staticConfigs: [String: String]
+    private let connection = Mutex(Connection())
+    private var running: Task<MetadataImage?, Never>?
+    /// Begins after `running`; all requests until then share it.
+    private var next: Task<MetadataImage?, Never>?
+
+    init(nodeID: Int32, staticConfigs: [String: String], loop: EventLoop) {
+        self.nodeID = nodeID
+        self.staticConfigs = staticConfigs
+        self.loop = loop
+    }
+
+    /// Until this is called, no configuration is known.
+    nonisolated func connect(_ metadata: MetadataService) {
+        connection.withLock { $0.metadata = metadata }
+    }
+
+    /// `nil` if the topic is deleted, or the metadata leader cannot be asked.
+    func configuration(ofTopic id: KafkaUUID) async -> EffectiveTopicConfiguration? {
+        let read = next ?? Task(executorPreference: loop) { await self.readImage() }
+        next = read
+        guard let image = await read.value, let topic = image.topic(id) else { return nil }
+        return ConfigurationLookup(
+            topic: topic.configs,
+            on: nodeID,
+            in: image,
+            staticBroker: staticConfigs
+        ).effective
+    }
+
+    private func readImage() async -> MetadataImage? {
+        _ = await running?.value
+        running = next.take()
+        defer { running = nil }
+        return try? await connection.withLock({ $0.metadata })?.linearizableImage()
+    }
+}

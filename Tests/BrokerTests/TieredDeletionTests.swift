@@ -1,0 +1,43 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// What may and may not delete the records that only the bucket has.
+@Suite struct TieredDeletionTests {
+    private static let topic = TieredCluster.topic
+
+    @Test func `a leader with outdated metadata deletes nothing by an old retention`() throws {
+        let cluster = try TieredCluster()
+        let network = cluster.nodes.simulation.network
+        try cluster.nodes.createTopic(Self.topic, on: [[3]])
+        let configs = [
+            "remote.storage.enable": "true", "retention.ms": "30000", "local.retention.ms": "1000",
+        ]
+        try #require(cluster.alter(Self.topic, configs) == nil)
+        try cluster.produce(20, bytes: 1_000)
+        try cluster.wait("the records are uploaded") { try cluster.remote().end == Offset(20) }
+        try cluster.flush()
+
+        for other in ["node1", "node2"] { network.partition("node3", other) }
+        cluster.run(seconds: 8)
+        try #require(cluster.alter(Self.topic, ["retention.ms": "-1"]) == nil)
+        cluster.run(seconds: 35)
+        try #require(cluster.on(3) { $0.log.configuration.retentionMilliseconds } == 30_000)
+        for other in ["node1", "node2"] { network.heal("node3", other) }
+        try cluster.wait("node 3 has the new retention") {
+            try cluster.on(3) { $0.log.configuration.retentionMilliseconds } == -1
+        }
+        cluster.run(seconds: 3)
+        #expect(try cluster.served(by: 3) == cluster.produced())
+
+        try #require(cluster.alter(Self.topic, ["retention.ms": "30000"]) == nil)
+        try cluster.wait("retention deletes the records") {
+            try cluster.remote().start == Offset(20)
+        }
+    }
+}
