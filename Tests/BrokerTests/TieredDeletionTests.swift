@@ -40,4 +40,28 @@ import Testing
             try cluster.remote().start == Offset(20)
         }
     }
+
+    @Test func `a node that starts with its clock far ahead expires no remote record`() throws {
+        let cluster = try TieredCluster(1)
+        // One per event loop.
+        let indexes: [Int32] = [0, 1]
+        try cluster.createTopic(partitions: 2, ["local.retention.ms": "1"])
+        for index in indexes {
+            try cluster.produce(5, to: Self.topic, index)
+            try cluster.waitUploaded(Self.topic, index)
+        }
+        try cluster.flush()
+        try cluster.wait("no record is local") {
+            try indexes.allSatisfy { try cluster.on(1, Self.topic, $0) { $0.log.byteCount == 0 } }
+        }
+        try cluster[1].stop()
+        cluster[1].start()
+        cluster[1].platform?.wallOffsetMilliseconds = 365 * 86_400_000
+        try cluster[1].waitReady()
+        cluster.run(seconds: 5)
+        for index in indexes {
+            let served = try cluster.served(by: 1, Self.topic, index)
+            #expect(served == cluster.produced(Self.topic, index))
+        }
+    }
 }

@@ -13,8 +13,7 @@ struct RetentionCheck {
     }
 
     mutating func run(on partitions: [Partition], flusher: SegmentFlusher, isDiskFull: Bool) {
-        let newest = partitions.lazy.compactMap { $0.log.maxTimestamp?.timestamp }
-        let expires = expiry.mayExpire(by: clock, newest: newest.max()) { [logger] in
+        let expires = expiry.mayExpire(by: clock, newest: Self.newest(in: partitions)) { [logger] in
             logger.warning(
                 "the system clock jumped; time-based retention is paused for an hour. Check the clock"
             )
@@ -28,6 +27,14 @@ struct RetentionCheck {
             }
             apply(to: partition, now: now, expires: expires, flusher)
         }
+    }
+
+    /// The time of the newest local record, or of the newest upload if that is earlier: a tiered log
+    /// may have no local record that shows a wrong clock.
+    private static func newest(in partitions: [Partition]) -> Int64? {
+        let local = partitions.lazy.compactMap { $0.log.maxTimestamp?.timestamp }.max()
+        let uploaded = partitions.lazy.compactMap { $0.log.remote.extents.last?.uploaded }.max()
+        return [local, uploaded].compactMap { $0 }.min()
     }
 
     /// Only what concerns the local copies of tiered logs, which is due more often.
