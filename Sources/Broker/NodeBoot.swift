@@ -264,6 +264,7 @@ struct NodeBoot {
                     groups: groups,
                     transactions: transactions,
                     published: published,
+                    staticConfigs: settings.broker.brokerConfigs,
                     bucket: storage.bucket,
                     worker: platform.makeWorker(name: "recovery-points")
                 ),

@@ -35,7 +35,13 @@ enum RestoreReport {
         return [
             "recovery point \(point.id) of \(utc(point.time)), cluster \(point.clusterID), \(nodes)",
             "",
-        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows)
+        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows) + defaults(of: point)
+    }
+
+    private static func defaults(of point: RecoveryPoint) -> [String] {
+        guard !point.logDefaults.isEmpty else { return [] }
+        return ["", "defaults of the old nodes, restored unless the new nodes set them:"]
+            + point.logDefaults.sorted { $0.key < $1.key }.map { "  \($0.key) = \($0.value)" }
     }
 
     /// Times are in milliseconds.

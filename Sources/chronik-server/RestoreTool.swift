@@ -63,8 +63,6 @@ struct RestoreTool: Sendable {
                 "",
                 "Prepare every other node with --point \(plan.point.id), then start all with"
                     + " object.store.url = \(source.url)",
-                "and the settings of the old cluster: a point has only those that were changed at"
-                    + " run time.",
                 "prepared \(path)",
             ])
         }

@@ -110,6 +110,24 @@ import Testing
         #expect(try new.served("payments", from: 6) == ["new", "commit"])
     }
 
+    @Test func `topic defaults of the old nodes are restored unless the new ones set them`() throws
+    {
+        let defaults = ["log.retention.ms": "-1", "log.roll.ms": "5000"]
+        let old = try TieredCluster(1, brokerConfigs: defaults) {
+            $0.objectStorage?.recoveryIntervalMilliseconds = 2_000
+        }
+        try old.createTopic()
+        try old.produce(3)
+        try old.nextPoint()
+        let new = try TieredCluster(1, brokerConfigs: ["log.roll.ms": "7000"])
+        try new.destroy()
+        new.store.objects = old.store.objects
+        try new.restore()
+        let configuration = try new.on(1) { $0.configuration }
+        #expect(configuration.retentionMilliseconds == -1)
+        #expect(configuration.segmentMilliseconds == 7_000)
+    }
+
     @Test func `nothing depends on the point once the restore is done`() throws {
         let saved = try Saved()
         let new = try TieredCluster.empty(3, kept: 1, objects: saved.objects)

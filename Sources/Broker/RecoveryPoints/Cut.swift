@@ -88,6 +88,7 @@ actor Cut: LoopActor {
         )
         point.predecessors = plan.predecessors
         point.parts = references
+        point.logDefaults = sources.staticConfigs.filter { $0.key.hasPrefix("log.") }
         (point.topics, point.highestEpoch) = await sources.worker.run { [contents] in
             (contents.topics(of: after), contents.highestEpoch(in: after))
         }

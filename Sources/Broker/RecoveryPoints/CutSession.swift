@@ -16,6 +16,7 @@ actor CutSession: LoopActor {
         let groups: GroupService
         let transactions: TransactionService
         let published: PublishedImage
+        let staticConfigs: [String: String]
         let bucket: Bucket
         let worker: Worker
     }

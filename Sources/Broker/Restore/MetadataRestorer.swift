@@ -162,7 +162,8 @@ struct MetadataRestorer: Sendable {
     }
 
     private func commitTopics(of cluster: SavedCluster) async throws(Failure) {
-        for records in Self.commands(cluster.image.configRecords, bytes: { $0.encoded().count }) {
+        let configs = cluster.configRecords(staticConfigs: settings.broker.brokerConfigs)
+        for records in Self.commands(configs, bytes: { $0.encoded().count }) {
             try await write(.restoreConfigs(records))
         }
         let topics = cluster.topics(
@@ -183,7 +184,7 @@ struct MetadataRestorer: Sendable {
         reportUntiered(cluster.point.topics)
     }
 
-    /// The old nodes may have had `log.remote.storage.enable` in their files, which no point holds.
+    /// This node's own `log.remote.storage.enable` counts before that of the old nodes.
     private func reportUntiered(_ topics: [RecoveryPoint.Topic]) {
         let image = published.current
         let untiered = topics.filter { saved in

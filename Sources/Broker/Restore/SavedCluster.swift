@@ -78,6 +78,18 @@ struct SavedCluster: Sendable {
         )
     }
 
+    /// The configurations of brokers and groups, for nodes that are started with `staticConfigs`.
+    ///
+    /// A default of the old nodes that the new ones lack becomes the cluster's dynamic default.
+    /// Otherwise a forgotten setting would expire the restored records, or end their uploads.
+    func configRecords(staticConfigs: [String: String]) -> [MetadataRecord] {
+        let lacking = point.logDefaults.filter { key, _ in
+            staticConfigs[key] == nil && image.brokerConfigs[key] == nil
+        }
+        return image.configRecords
+            + lacking.sorted { $0.key < $1.key }.map { .brokerConfig(key: $0.key, value: $0.value) }
+    }
+
     /// The topics for a cluster of `nodes`, sorted by name.
     ///
     /// A topic that had a replica on every node of a smaller cluster gets `defaultFactor` replicas.

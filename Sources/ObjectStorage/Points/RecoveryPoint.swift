@@ -10,6 +10,7 @@ package import Platform
 ///     predecessors: list of ids
 ///     topics: list of name text, id, partitions u32, is tiered flag, bytes i64
 ///     metadata: a ``PartReference``; parts: list of those
+///     log defaults: list of key text, value text
 ///     CRC-32C u32 of all before it
 package struct RecoveryPoint: Sendable, Equatable {
     package struct Topic: Sendable, Equatable {
@@ -52,6 +53,8 @@ package struct RecoveryPoint: Sendable, Equatable {
     ///
     /// They may also have partitions and offsets of topics that were deleted during the cut.
     package var parts: [PartReference] = []
+    /// The topic defaults under `log.` that the writing node was started with.
+    package var logDefaults: [String: String] = [:]
 
     package init(
         id: RecoveryPointID,
@@ -140,6 +143,10 @@ package struct RecoveryPoint: Sendable, Equatable {
         }
         metadata.write(to: &out)
         out.write(list: parts) { $1.write(to: &$0) }
+        out.write(list: logDefaults.sorted { $0.key < $1.key }) { out, entry in
+            out.write(text: entry.key)
+            out.write(text: entry.value)
+        }
         let checked = ObjectBody(out.finishContiguous())
         var whole = ByteWriter(capacity: checked.bytes.count + 4)
         whole.write(checked.bytes)
@@ -174,6 +181,10 @@ package struct RecoveryPoint: Sendable, Equatable {
         }
         metadata = try PartReference(from: &reader)
         parts = try reader.readList(elementBytes: 36, PartReference.init(from:))
+        let defaults = try reader.readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
+            (try reader.readText(), try reader.readText())
+        }
+        logDefaults = Dictionary(defaults) { first, _ in first }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
 }
