@@ -124,15 +124,23 @@ final class CurlTransfer {
         var text = String(cString: errorText).stripped
         // libcurl quotes the URL of a proxy with its password.
         if text.isEmpty || text.contains("@") { text = String(cString: ccurl_easy_strerror(code)) }
-        let remedy: String? =
+        let isUntrusted = [CURLE_PEER_FAILED_VERIFICATION, CURLE_SSL_CACERT_BADFILE].contains(code)
+        let remedy =
             switch code {
-            case CURLE_PEER_FAILED_VERIFICATION, CURLE_SSL_CACERT_BADFILE:
-                "use the host name of the server's certificate, and set object.store.ca.file to the "
-                    + "PEM file of its authority"
-            case CURLE_UNSUPPORTED_PROTOCOL: "check the endpoint's port, and http or https"
-            default: nil
+            case _ where isUntrusted:
+                "; use the host name of the server's certificate, and set object.store.ca.file to "
+                    + "the PEM file of its authority"
+            case CURLE_UNSUPPORTED_PROTOCOL, CURLE_SSL_CONNECT_ERROR:
+                "; check the endpoint's port, and http or https"
+            case CURLE_COULDNT_RESOLVE_HOST, CURLE_COULDNT_CONNECT:
+                "; check the endpoint, and that its server runs"
+            default: ""
             }
-        let detail = "\(request.url.authority): \(text)" + (remedy.map { "; " + $0 } ?? "")
-        return .failure(HTTPError(isTransient: remedy == nil, detail: detail))
+        return .failure(
+            HTTPError(
+                isTransient: !isUntrusted && code != CURLE_UNSUPPORTED_PROTOCOL,
+                detail: "\(request.url.authority): \(text)\(remedy)"
+            )
+        )
     }
 }
