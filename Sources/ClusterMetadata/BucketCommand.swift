@@ -5,7 +5,7 @@ import Bytes
 /// Every node may send each of them, any number of times: the first takes effect. All need
 /// ``FeatureLevel/level2``.
 package enum BucketCommand: Sendable, Equatable {
-    /// Has no effect once the cluster has a claim.
+    /// Once the cluster has a claim, this can only mark that one as written.
     case claim(BucketClaim)
     case beginRestore(BucketClaim, ClusterRestore)
     /// `brokerConfig` and `entityConfig` records; others are refused.

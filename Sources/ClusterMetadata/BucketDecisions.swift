@@ -14,7 +14,8 @@ extension MetadataController {
         }
         switch command {
         case .claim(let claim):
-            return decide(decided.bucketClaim == nil ? [.bucketClaim(claim)] : [], ())
+            let isNew = decided.bucketClaim.map { $0 != claim && $0.written == claim } ?? true
+            return decide(isNew ? [.bucketClaim(claim)] : [], ())
         case .beginRestore(let claim, let restore): return try begin(restore, claim: claim)
         case .restoreConfigs(let records): return try restoreConfigs(records)
         case .restoreTopics(let topics): return try restoreTopics(topics)

@@ -96,11 +96,13 @@ package final class Bucket: Sendable {
         #endif
         let key = Self.ownerKey(claim.incarnation &+ 1)
         guard try await owner(key) != nil else { return }
+        // A new cluster, such as one whose directories were not prepared, never had the prefix.
+        guard claim.isWritten else { throw foreignPrefix(key) }
         throw store.error(
             .notOwner,
             key,
             "a restored cluster has taken this prefix over, so this one writes nothing more there;"
-                + " stop this cluster, or give it another object.store.url"
+                + " stop this cluster"
         )
     }
 
@@ -111,6 +113,7 @@ package final class Bucket: Sendable {
         )
         var found = try await owner(key)
         if found == nil {
+            guard !claim.isWritten else { throw wrongPrefix(claim) }
             do {
                 try await store.put(key, body.bytes, checksum: body.checksum, .ifAbsent)
             } catch {
@@ -118,12 +121,28 @@ package final class Bucket: Sendable {
             }
             found = try await owner(key)
         }
-        guard found != body.bytes else { return }
-        throw store.error(
+        guard found == body.bytes else { throw foreignPrefix(key) }
+    }
+
+    private func foreignPrefix(_ key: String) -> ObjectStoreError {
+        store.error(
             .notOwner,
             key,
             "the prefix belongs to another cluster; choose another object.store.url, or continue"
                 + " that cluster with `chronik-server restore`"
+        )
+    }
+
+    /// Uploads to a mistyped URL, or into an empty mount point, would scatter the records over two
+    /// places, and local retention would then delete their other copies.
+    private func wrongPrefix(_ claim: BucketClaim) -> ObjectStoreError {
+        store.error(
+            .notOwner,
+            Self.ownerKey(claim.incarnation),
+            "this cluster has written this object, so its records are elsewhere; correct"
+                + " object.store.url, mount the directory that all nodes share, or copy the former"
+                + " prefix here. To go on without its objects, create this one with the line"
+                + " \(claim.token)"
         )
     }
 

@@ -61,6 +61,14 @@ import Testing
         #expect(cluster.image.bucketClaim == Self.first)
     }
 
+    @Test func `only the cluster's own claim is marked as written, and it stays so`() {
+        var cluster = cluster()
+        for claim in [Self.first, Self.second.written] { cluster.run(.bucket(.claim(claim))) }
+        #expect(cluster.image.bucketClaim == Self.first)
+        for claim in [Self.first.written, Self.first] { cluster.run(.bucket(.claim(claim))) }
+        #expect(cluster.image.bucketClaim == Self.first.written)
+    }
+
     @Test func `each step of a restore takes effect once, however late it is repeated`() throws {
         var cluster = cluster()
         cluster.run(.bucket(.claim(Self.first)))
@@ -116,7 +124,7 @@ import Testing
     }
 
     @Test func `commands survive their coding, and cut ones are refused`() throws {
-        for step in Self.steps + [.claim(Self.first)] {
+        for step in Self.steps + [.claim(Self.first), .claim(Self.first.written)] {
             let command = MetadataCommand(.bucket(step))
             let bytes = command.encoded()
             #expect(try MetadataCommand(decoding: bytes) == command)

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import LogStorage
 import ObjectStorage
 import Platform
@@ -38,6 +39,10 @@ import Testing
         try world.run { try await old.write(body, to: "kept") }
         try world.run { try await restored.confirmOwnership() }
         #expect(refusal(world, old) == .notOwner)
+        let (peer, new) = (world.bucket(claim: old.claim?.written), world.bucket())
+        #expect(refusal(world, peer) == .notOwner && refusal(world, new) == .notOwner)
+        #expect(peer.failure?.detail.hasSuffix("stop this cluster") == true)
+        #expect(new.failure?.detail.hasSuffix("`chronik-server restore`") == true)
     }
 
     @Test(arguments: 1...40 as ClosedRange<UInt64>)

@@ -4,9 +4,14 @@ import ObjectStorage
 import Platform
 
 /// Gives the node's bucket the claim that the metadata has, and proposes the first if there is none.
+///
+/// It also looks for the claim in the store, so that health reports a wrong URL or wrong credentials
+/// before the first upload, and has the metadata record that the claim is there.
 struct BucketClaimFollower: Sendable {
     private static let checkInterval = Int64.seconds(600)
-    private static let retryInterval = Int64.seconds(1)
+    private static let proposalInterval = Int64.seconds(1)
+    private static let confirmationInterval = Int64.seconds(5)
+    private static let log = Logger("object-store")
 
     let bucket: Bucket
     let metadata: MetadataService
@@ -18,23 +23,47 @@ struct BucketClaimFollower: Sendable {
     }
 
     private func run() async {
-        let loop = metadata.loop
+        let limiter = LogLimiter(every: .seconds(60), clock: metadata.loop.clock)
+        var (proposed, seen, confirmed): (BucketClaim?, BucketClaim?, BucketClaim?)
         while true {
             let image = published.current
             let (claim, level) = (image.bucketClaim, image.featureLevel)
-            if let claim {
+            var interval = Self.checkInterval
+            if let claim, claim != confirmed {
                 bucket.adopt(claim)
-                // Only a restore replaces a claim, and only once.
-                if image.restore != nil { return }
-            } else if level >= .level2 {
+                // The proposer goes first, or nodes with different directories would each claim theirs.
+                let isDue =
+                    claim.isWritten || image.restore != nil || [proposed, seen].contains(claim)
+                seen = claim
+                if isDue, await confirm(claim, limiter) { confirmed = claim }
+                interval = Self.confirmationInterval
+            } else if claim == nil, level >= .level2 {
                 let first = BucketClaim(incarnation: 1, token: await metadata.newTopicID())
-                _ = try? await metadata.write(MetadataCommand(.bucket(.claim(first))))
+                proposed = first
+                await propose(first)
+                interval = Self.proposalInterval
             }
-            let isDue = claim == nil && level >= .level2
-            await published.wait(
-                on: loop,
-                nanoseconds: isDue ? Self.retryInterval : Self.checkInterval
-            ) { $0.bucketClaim != claim || $0.featureLevel != level }
+            await published.wait(on: metadata.loop, nanoseconds: interval) {
+                $0.bucketClaim != claim || $0.featureLevel != level
+            }
         }
+    }
+
+    /// Returns whether both the store and the metadata say that the claim is written.
+    private func confirm(_ claim: BucketClaim, _ limiter: LogLimiter) async -> Bool {
+        do {
+            try await bucket.confirmOwnership()
+        } catch {
+            limiter.limited { _ in
+                Self.log.warning("the object store cannot be used", ["error": "\(error)"])
+            }
+            return false
+        }
+        if !claim.isWritten { await propose(claim.written) }
+        return claim.isWritten
+    }
+
+    private func propose(_ claim: BucketClaim) async {
+        _ = try? await metadata.write(MetadataCommand(.bucket(.claim(claim))))
     }
 }
