@@ -102,10 +102,12 @@ package enum RestorePreparation {
     ) async throws(ObjectStoreError) -> [String] {
         var unseen = Set(named.map(\.key))
         var token: String?
+        // A store that repeats a token would be listed for ever.
+        var tokens: Set<String> = []
         while !unseen.isEmpty {
             let page = try await source.list(prefix: ObjectName.prefix, after: token)
             for entry in page.entries { unseen.remove(entry.key) }
-            guard let next = page.nextToken, next != token else { break }
+            guard let next = page.nextToken, tokens.insert(next).inserted else { break }
             token = next
         }
         return unseen.sorted()
