@@ -43,6 +43,7 @@ final class CurlClient: HTTPClient, @unchecked Sendable {
         self.options = options
         self.multi = multi
         worker = platform.makeWorker(name: "s3-http")
+        worker.execute { ccurl_reuse_large_buffers() }
     }
 
     deinit { ccurl_multi_cleanup(multi) }
