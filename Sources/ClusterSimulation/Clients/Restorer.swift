@@ -20,9 +20,12 @@ final class Restorer: @unchecked Sendable {
         client = KafkaClient("restorer\(number)", in: world)
     }
 
+    /// Without a wait, a fetch from the bucket only begins the download.
+    private var wait: Int32 { client.world.bucket == nil ? 0 : 100 }
+
     func run() async {
         while !client.world.areGroupsEnding {
-            await client.rest(upTo: .seconds(1))
+            await client.rest(upTo: .seconds(client.world.bucket == nil ? 1 : 3))
             if client.generator.chance(1, in: 2) { await restore() } else { await seek() }
         }
     }
@@ -35,7 +38,7 @@ final class Restorer: @unchecked Sendable {
         for _ in 0..<Self.seeks {
             let offset = marks.low + Int64(client.generator.below(Int(marks.high - marks.low)))
             let reader = PartitionReader(client.name, client, of: place, from: offset)
-            guard case .records = await reader.poll(waitMilliseconds: 0, maxBytes: 1, at: node)
+            guard case .records = await reader.poll(waitMilliseconds: wait, maxBytes: 1, at: node)
             else { return }
         }
     }
@@ -56,7 +59,7 @@ final class Restorer: @unchecked Sendable {
                 case .oneNode: node
                 case .anyNode: client.anyNode
                 }
-            _ = await reader.poll(waitMilliseconds: 0, maxBytes: maxBytes, at: chosen)
+            _ = await reader.poll(waitMilliseconds: wait, maxBytes: maxBytes, at: chosen)
             idle = reader.position > before ? 0 : idle + 1
             if idle == Self.maxIdleFetches || reader.position >= reader.highWatermark { return }
             await client.pause(upTo: pace)

@@ -29,7 +29,10 @@ final class SimulatedProducer: @unchecked Sendable {
             ? .all
             : client.generator.chance(1, in: 5)
                 ? .none : client.generator.chance(1, in: 3) ? .leader : .all
-        let paces: [Int64] = world.plan.isLong ? [50, 200, 500, 1_500] : [20, 100, 400, 1_500]
+        // Tiering makes each record several times the work.
+        let fastest: Int64 = world.bucket == nil ? 20 : 80
+        let paces: [Int64] =
+            world.plan.isLong ? [50, 200, 500, 1_500] : [fastest, 100, 400, 1_500]
         // However many partitions it is assigned, it sends about as much as one that chooses.
         let drawn = paces[client.generator.below(assigned.isEmpty ? 4 : 2)]
         pace = .milliseconds(drawn * Int64(max(1, assigned.count)))

@@ -138,7 +138,8 @@ final class BackupWorkload: @unchecked Sendable {
             let isTiered = world.topics.contains {
                 $0.name == place.topic && $0.tiering?.course == .fromCreation
             }
-            let start = manifest.offsets.lowerBound.rawValue
+            let lastGap = manifest.extents.last { $0.content == nil }
+            let start = (lastGap?.offsets.upperBound ?? manifest.offsets.lowerBound).rawValue
             guard isTiered || manifest.isComplete, let latest = world.latestStart(of: place),
                 start > latest
             else { continue }

@@ -419,6 +419,8 @@ package final class ClusterRun {
     private func bringUp() -> Bool {
         let world = world
         let simulation = world.simulation
+        // A start in a restore waits for every other node.
+        for node in expected where node.state == .down && world.bucket != nil { node.start() }
         // Stops and starts that are under way end first.
         _ = simulation.run(for: .seconds(20)) { [self] in
             expected.allSatisfy { $0.state == .up || $0.state == .down }

@@ -12,9 +12,12 @@ package struct RemoteBlock: Sendable {
         offsets = block.offsets
         self.bytes = bytes
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .remoteReadNotChecked { return }
-        #endif
+        guard PlantedMistake.inForce == .remoteReadNotChecked || block.isIntact(bytes) else {
+            return nil
+        }
+        #else
         guard block.isIntact(bytes) else { return nil }
+        #endif
         var (rest, next) = (bytes, block.offsets.lowerBound)
         while !rest.isEmpty {
             guard let batch = try? RecordBatch.framed(rest), batch.baseOffset == next,
