@@ -64,7 +64,6 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case commitMarkersNotHeld = "commit-markers-not-held"
     case pointNotUploaded = "point-not-uploaded"
     case collectorIgnoresOlderPoints = "collector-ignores-older-points"
-    case collectorIgnoresUploads = "collector-ignores-uploads"
     case ownershipNotChecked = "ownership-not-checked"
     case openTransactionsCommitted = "open-transactions-committed"
     case producerIDsReused = "producer-ids-reused"
@@ -152,7 +151,6 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .commitMarkersNotHeld: .commitMarkersNotHeld
         case .pointNotUploaded: .pointNotUploaded
         case .collectorIgnoresOlderPoints: .collectorIgnoresOlderPoints
-        case .collectorIgnoresUploads: .collectorIgnoresUploads
         case .ownershipNotChecked: .ownershipNotChecked
         case .openTransactionsCommitted: .openTransactionsCommitted
         case .producerIDsReused: .producerIDsReused

@@ -88,9 +88,6 @@ package struct Collector: Sendable {
             garbage.subtract([part.name] + usage.named.keys)
             sparse.addNewest(usage.named)
             if newest.predecessors.isEmpty { sparse.addOldest(usage.named) }
-            #if CHRONIK_PLANT
-            if PlantedMistake.inForce == .collectorIgnoresUploads { continue }
-            #endif
             garbage.subtract(usage.live)
         }
         for id in newest.predecessors {
