@@ -102,7 +102,7 @@ package enum PlantedMistake: Sendable {
     case remoteReadNotChecked
     /// A remote read serves batches beyond the offsets of their extent.
     case extentEndIgnored
-    /// The cleaner passes the end of the remote log.
+    /// The bucket counts as cleaned while it still has superseded and aborted records.
     case cleanedBeforeUpload
     /// Coordinators write commit markers while a recovery point is cut.
     case commitMarkersNotHeld
@@ -110,8 +110,6 @@ package enum PlantedMistake: Sendable {
     case pointNotUploaded
     /// The collector keeps only the objects that the newest recovery point names.
     case collectorIgnoresOlderPoints
-    /// The collector deletes objects whose upload is not committed yet.
-    case collectorIgnoresUploads
     /// A cluster writes and deletes without looking for a later owner.
     case ownershipNotChecked
     /// A restore commits the transactions that were open at its point.
