@@ -8,8 +8,8 @@ enum BrokerLoggers {
 
     /// The root, and the label of every logger in the server.
     static let names = [
-        "broker", "cluster", "log", "metadata", "network", "raft-calls", "raft-transport", root,
-        "server", "tls",
+        "broker", "cluster", "log", "metadata", "network", "object-store", "raft-calls",
+        "raft-transport", "recovery-points", "restore", root, "s3", "server", "tls",
     ]
 
     private static let log = Logger("broker")
