@@ -69,7 +69,8 @@ final class AppendPlan: @unchecked Sendable {
     func prepare(_ broker: BrokerServices, passing proxy: ProduceProxy?) {
         let bytes = targets.indices.reduce(0) { $0 + (part($1).records?.count ?? 0) }
         if version >= Self.topicIDVersion { nameTopics(broker.image) }
-        if let id = request.transactionalId, broker.image.featureLevel >= .level2 {
+        let level = request.transactionalId.map { _ in broker.localStatus(of: .level2) }
+        if let id = request.transactionalId, level == .reached {
             transaction = ProducedTransaction(id: id, version: version)
         }
         for index in targets.indices {
@@ -126,10 +127,7 @@ final class AppendPlan: @unchecked Sendable {
                 targets[index].place = .loop(
                     Placement.loop(of: group.id, of: broker.shards.count)
                 )
-            } catch .transactional
-                where request.transactionalId != nil && broker.settings.maxFeatureLevel >= .level2
-            {
-                // This node's image may lag behind the one that let the transaction begin.
+            } catch .transactional where level == .unknown {
                 targets[index].result = AppendResult(
                     error: .notEnoughReplicas,
                     message: "this node has not seen level 2 of \(FeatureLevel.featureName) yet"
