@@ -77,6 +77,7 @@ let package = Package(
         module("Compression", ["Bytes", "CCodecs"]),
         module("KafkaProtocol", ["Bytes", "Platform", "Compression", "KafkaMessages"]),
         module("Patterns", ["CRE2"]),
+        module("Security", ["Bytes", "Platform"]),
         module("Raft"),
         module("RaftScript", ["Raft"]),
         module("RaftSimulation", ["Raft"]),
@@ -87,7 +88,10 @@ let package = Package(
         module("TLS", ["Bytes", "Platform", "Raft", "RaftTransport", "COpenSSL"]),
         module("S3", ["Bytes", "Platform", "CCurl", "CExpat", "COpenSSL"]),
         module("LogStorage", ["Bytes", "Platform", "KafkaProtocol"]),
-        module("ClusterMetadata", ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol"]),
+        module(
+            "ClusterMetadata",
+            ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Security"]
+        ),
         module(
             "ObjectStorage",
             [
@@ -105,7 +109,7 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "RaftTransport", "LogStorage", "ClusterMetadata", "Coordinators",
-                "Admin", "Patterns", "ObjectStorage",
+                "Admin", "Patterns", "ObjectStorage", "Security",
             ]
         ),
         module(
@@ -132,7 +136,7 @@ let package = Package(
                 "KafkaHistory", "Inspection", "LogStorage", "ObjectStorage",
             ]
         ),
-        module("Configuration", ["Platform", "S3", "CTOML"]),
+        module("Configuration", ["Platform", "S3", "Security", "CTOML"]),
 
         program(
             "chronik-server",
@@ -222,7 +226,7 @@ let package = Package(
         ),
         tests(
             "ClusterMetadataTests",
-            ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "ClusterMetadata"]
+            ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "ClusterMetadata", "Security"]
         ),
         tests(
             "ObjectStorageTests",
@@ -241,7 +245,8 @@ let package = Package(
         tests(
             "BrokerTests",
             [
-                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
+                "Bytes", "Platform", "Security", "Compression", "KafkaMessages", "KafkaProtocol",
+                "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "LogStorage", "ClusterMetadata", "Coordinators", "Broker",
                 "Simulator", "Admin", "Inspection", "ObjectStorage",
@@ -263,7 +268,7 @@ let package = Package(
             ]
         ),
         tests("S3Tests", ["Bytes", "Platform", "S3", "Simulator"]),
-        tests("ConfigurationTests", ["Platform", "Configuration", "S3"]),
+        tests("ConfigurationTests", ["Platform", "Configuration", "S3", "Security"]),
         tests("AdminTests", ["Bytes", "Platform", "Admin", "AdminHTTP"]),
         tests(
             "BenchTests",
