@@ -144,7 +144,7 @@ let package = Package(
                 "Bytes", "Platform", "Admin", "AdminHTTP", "Broker", "ClusterMetadata",
                 "Configuration", "Coordinators", "KafkaMessages", "KafkaProtocol", "Raft",
                 "RaftGRPC", "RaftRuntime", "RaftTransport", "TLS", "WriteAheadLog", "Inspection",
-                "ObjectStorage", "S3",
+                "ObjectStorage", "S3", "Security",
             ]
         ),
         program(
@@ -289,7 +289,10 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
         fuzzer(
             "fuzz-requests",
             path: "Requests",
-            ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Broker", "FuzzDriver"]
+            [
+                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Broker", "Security",
+                "FuzzDriver",
+            ]
         ),
         fuzzer(
             "fuzz-batches",

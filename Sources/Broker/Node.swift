@@ -6,6 +6,7 @@ package import ObjectStorage
 package import Platform
 import Raft
 import RaftRuntime
+package import Security
 package import WriteAheadLog
 
 /// A whole broker in one process: everything between its data directory and its listener.
@@ -33,7 +34,10 @@ package final class Node: Sendable {
         }
     }
 
-    package let address: SocketAddress
+    /// As they are bound.
+    package let listeners: [ListenerSettings]
+    /// The address of the first listener.
+    package var address: SocketAddress { listeners[0].address }
     package let clusterID: String
     package let metrics: MetricsRegistry
     package let admin: NodeAdmin
@@ -47,7 +51,7 @@ package final class Node: Sendable {
     private let directoryLock: any AnyObject & Sendable
 
     private init(
-        address: SocketAddress,
+        listeners: [ListenerSettings],
         clusterID: String,
         metrics: MetricsRegistry,
         admin: NodeAdmin,
@@ -58,7 +62,7 @@ package final class Node: Sendable {
         cluster: ClusterLink?,
         directoryLock: any AnyObject & Sendable
     ) {
-        self.address = address
+        self.listeners = listeners
         self.clusterID = clusterID
         self.metrics = metrics
         self.admin = admin
@@ -78,9 +82,9 @@ package final class Node: Sendable {
         on platform: any HostPlatform
     ) async throws -> Node {
         let boot = try NodeBoot(settings, platform)
-        return try await boot.start { address, parts in
+        return try await boot.start { listeners, parts in
             Node(
-                address: address,
+                listeners: listeners,
                 clusterID: parts.clusterID,
                 metrics: parts.metrics,
                 admin: parts.admin,

@@ -8,6 +8,7 @@ import Platform
 import Raft
 import RaftRuntime
 import RaftTransport
+import Security
 import WriteAheadLog
 
 /// The order in which a node comes up: directory, log, metadata, partitions, listener.
@@ -173,10 +174,10 @@ struct NodeBoot {
     }
 
     /// The part that does not: starts what the log and the metadata name.
-    func start<Result>(_ make: (SocketAddress, Parts) -> Result) async throws -> Result {
+    func start<Result>(_ make: ([ListenerSettings], Parts) -> Result) async throws -> Result {
         // Taken now, so that an address in use is told at once.
-        let listener = try platform.loops[0].bind(settings.broker.listen)
-        let advertised = settings.broker.advertise(listener.address)
+        let bound = try BoundListener.bind(settings.broker.listeners, on: platform.loops[0])
+        let listeners = bound.map(\.settings)
         let shards = await makeShards()
         let loop = platform.loops[0]
         let metadata = MetadataService(
@@ -251,7 +252,7 @@ struct NodeBoot {
             recovered: recovered,
             isCurrent: { [weak metadata] in await metadata?.isCurrent() ?? true }
         )
-        try await join(metadata, follower, shards, advertised: advertised)
+        try await join(metadata, follower, shards, listeners: listeners)
         if let bucket = environment.objectStorage?.bucket {
             BucketClaimFollower(bucket: bucket, metadata: metadata, published: published).start()
         }
@@ -290,7 +291,7 @@ struct NodeBoot {
             nodeID: settings.broker.nodeID,
             clusterID: directory.clusterID,
             settings: toldSettings,
-            advertised: advertised,
+            listeners: listeners,
             clock: platform.clock,
             shards: shards,
             metadata: metadata,
@@ -335,15 +336,15 @@ struct NodeBoot {
         link?.serve(admin)
         link?.serve(ForwardedProduces(broker, gate: gate, budget: environment.budget, on: loop))
         // A client that finds nobody asks another node; one that is let in waits for its answer.
-        try listener.listen()
-        await server.start(listener)
+        for listener in bound { try listener.socket.listen() }
+        await server.start(bound)
         let scrubber = Scrubber(
             shards: shards,
             intervalMilliseconds: settings.broker.scrubIntervalMilliseconds
         )
         await scrubber.start()
         return make(
-            listener.address,
+            listeners,
             Parts(
                 clusterID: directory.clusterID,
                 metrics: metrics,
@@ -363,7 +364,7 @@ struct NodeBoot {
         _ metadata: MetadataService,
         _ follower: TopologyFollower,
         _ shards: [PartitionShard],
-        advertised: SocketAddress
+        listeners: [ListenerSettings]
     ) async throws {
         let loop = platform.loops[0]
         let nodeID = settings.broker.nodeID
@@ -403,6 +404,7 @@ struct NodeBoot {
         let reclaimsEarly = (link != nil || restoreFile != nil) && recovered.damage.isEmpty
         if reclaimsEarly { await follower.startReclaiming() }
         let raft = link?.advertised ?? SocketAddress(host: "localhost", port: 0)
+        let advertised = listeners[0].advertisedAddress
         let registration = BrokerRegistration(
             id: nodeID,
             directoryID: directory.directoryID,

@@ -4,6 +4,7 @@ import Broker
 import Configuration
 import Glibc
 import Platform
+import Security
 
 /// The life of the process's node: started once, stopped once, on the first event loop.
 actor NodeLife: LoopActor {
@@ -52,7 +53,7 @@ actor NodeLife: LoopActor {
                 "ready for Kafka clients",
                 [
                     "listen": "\(node.address)",
-                    "advertised": "\(settings.broker.advertise(node.address))",
+                    "advertised": "\(node.listeners[0].advertisedAddress)",
                     "data-dir": settings.broker.dataDirectory, "cluster": node.clusterID,
                     "admin": admin.map { "\($0.server.address)" } ?? "none",
                     "max-connections": "\(settings.broker.maxConnections)",

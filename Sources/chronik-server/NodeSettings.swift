@@ -82,8 +82,7 @@ enum NodeSettings {
 
     private static func broker(_ configuration: ServerConfiguration) -> BrokerSettings {
         var broker = BrokerSettings()
-        broker.listen = configuration.listenAddress
-        broker.advertise = { configuration.advertisedAddress(boundTo: $0) }
+        broker.listeners = configuration.listeners
         broker.dataDirectory = configuration.dataDirectory
         broker.nodeID = Int32(configuration.nodeID)
         if let level = configuration.maxFeatureLevel.flatMap({ FeatureLevel(rawValue: Int16($0)) })

@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Security
 import Synchronization
 import Testing
 
@@ -143,7 +144,8 @@ private struct Silence: RequestHandler {
         )
         let address = try await Task(executorPreference: loops[0]) {
             let listener = try loops[0].listen(SocketAddress(host: "127.0.0.1", port: 0))
-            await server.start(listener)
+            let settings = ListenerSettings(address: listener.address)
+            await server.start([BoundListener(settings: settings, socket: listener)])
             return listener.address
         }.value
         let result = try await TestClient.with(address, on: loops[1], body)

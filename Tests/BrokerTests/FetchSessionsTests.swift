@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Security
 import Testing
 
 @testable import Broker
@@ -118,6 +119,7 @@ import Testing
         let log = Logger("test")
         let client = ClientConnection(
             peer: "client:1",
+            listener: ListenerSettings(address: SocketAddress(host: "127.0.0.1", port: 9092)),
             loop: sessions.loop,
             log: log,
             limiter: LogLimiter(every: .seconds(1), clock: clock)

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Security
 
 /// DescribeConfigs: every key of a topic, a broker or a group, with its source and synonyms.
 struct DescribeConfigsHandler: RequestHandler {
@@ -213,7 +214,9 @@ struct DescribeConfigsHandler: RequestHandler {
 
     private var ownSettings: [Described] {
         // The port may have been chosen when the listener was bound.
-        let advertised = "PLAINTEXT://\(broker.advertised)"
+        let advertised = broker.listeners.map { "\($0.name)://\($0.advertisedAddress)" }.joined(
+            separator: ","
+        )
         return [Self.described("advertised.listeners", advertised, .list, in: broker.settings)]
             + broker.settings.reported.map { Self.described($0) }
     }

@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Security
 
 /// FindCoordinator: creates `__consumer_offsets` or `__transaction_state` when it is first needed.
 struct FindCoordinatorHandler: RequestHandler {
@@ -68,8 +69,8 @@ struct FindCoordinatorHandler: RequestHandler {
             return .failure(.init(.coordinatorNotAvailable, "the coordinator is being elected"))
         }
         if id == broker.nodeID {
-            let (host, port) = (broker.advertised.host, Int32(broker.advertised.port))
-            return .success(Place(id: id, host: host, port: port))
+            let own = broker.listeners[0].advertisedAddress
+            return .success(Place(id: id, host: own.host, port: Int32(own.port)))
         }
         guard let other = broker.image.broker(id) else {
             return .failure(.init(.coordinatorNotAvailable, "the coordinator is not known"))

@@ -3,6 +3,7 @@ package import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 package import Platform
+package import Security
 import Synchronization
 
 /// What the handlers of a node work with.
@@ -10,8 +11,8 @@ final class BrokerServices: Sendable {
     let nodeID: Int32
     let clusterID: String
     let settings: BrokerSettings
-    /// Where clients are told to connect.
-    let advertised: SocketAddress
+    /// As they are bound.
+    let listeners: [ListenerSettings]
     let clock: any Clock
     let shards: [PartitionShard]
     let metadata: MetadataService
@@ -32,7 +33,7 @@ final class BrokerServices: Sendable {
         nodeID: Int32,
         clusterID: String,
         settings: BrokerSettings,
-        advertised: SocketAddress,
+        listeners: [ListenerSettings],
         clock: any Clock,
         shards: [PartitionShard],
         metadata: MetadataService,
@@ -49,7 +50,7 @@ final class BrokerServices: Sendable {
         self.nodeID = nodeID
         self.clusterID = clusterID
         self.settings = settings
-        self.advertised = advertised
+        self.listeners = listeners
         self.clock = clock
         self.shards = shards
         self.metadata = metadata
@@ -188,9 +189,15 @@ final class PublishedImage: Sendable {
 
 /// The settings of a standalone broker.
 package struct BrokerSettings: Sendable {
-    package var listen = SocketAddress(host: "127.0.0.1", port: 9092)
-    /// Where clients are told to connect, given where the listener came to be.
-    package var advertise: @Sendable (_ bound: SocketAddress) -> SocketAddress = { $0 }
+    /// At least one, with distinct names.
+    package var listeners = [
+        ListenerSettings(address: SocketAddress(host: "127.0.0.1", port: 9092))
+    ]
+    /// The address of the first listener.
+    package var listen: SocketAddress {
+        get { listeners[0].address }
+        set { listeners[0].address = newValue }
+    }
     package var dataDirectory = "./data"
     package var nodeID: Int32 = 1
     /// The highest feature level this node accepts; below the newest it holds the cluster back.

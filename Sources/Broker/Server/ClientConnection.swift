@@ -1,13 +1,17 @@
 import Platform
+import Security
 import Synchronization
 
 /// What handlers may know of the connection a request came over.
 final class ClientConnection: Sendable {
     let peer: String
+    /// The listener that accepted it, as it is bound.
+    let listener: ListenerSettings
     let loop: EventLoop
     private let log: Logger
     private let limiter: LogLimiter
     private let lastActive: Atomic<Int64>
+    private let currentIdentity: Mutex<ClientIdentity>
     private let waits = Mutex(Waits())
     let referrals = Mutex(Referrals())
     /// The fetch session it opened last; 0 before there is one.
@@ -19,12 +23,34 @@ final class ClientConnection: Sendable {
         var count = 0
     }
 
-    init(peer: String, loop: EventLoop, log: Logger, limiter: LogLimiter) {
+    init(
+        peer: String,
+        listener: ListenerSettings,
+        loop: EventLoop,
+        log: Logger,
+        limiter: LogLimiter
+    ) {
         self.peer = peer
+        self.listener = listener
         self.loop = loop
         self.log = log
         self.limiter = limiter
         lastActive = Atomic(loop.clock.monotonicNanoseconds)
+        currentIdentity = Mutex(
+            ClientIdentity(
+                principal: .anonymous,
+                host: ClientIdentity.host(ofPeer: peer),
+                listener: listener.name
+            )
+        )
+    }
+
+    /// Anonymous until the client has authenticated. Handlers use ``RequestContext/identity``.
+    var identity: ClientIdentity { currentIdentity.withLock { $0 } }
+
+    /// Requests that start from now on are those of `principal`. Call it on the connection's loop.
+    func authenticate(as principal: Principal) {
+        currentIdentity.withLock { $0.principal = principal }
     }
 
     /// The peer's address without its port, as group descriptions show it.

@@ -1,5 +1,6 @@
 import KafkaProtocol
 import Platform
+import Security
 
 /// Accepts client connections and spreads them over the event loops.
 actor KafkaServer: LoopActor {
@@ -13,7 +14,7 @@ actor KafkaServer: LoopActor {
     private let log: Logger
     private let limiter: LogLimiter
     private let connectionCount: Gauge
-    private var listener: Listener?
+    private var listeners: [BoundListener] = []
     /// By the number of their arrival, so that their order is not a dictionary's.
     private var connections: [Int: (connection: Connection, client: ClientConnection)] = [:]
     /// Connections that were accepted and have not ended, also before their loop has taken them over.
@@ -36,28 +37,30 @@ actor KafkaServer: LoopActor {
         connectionCount = metrics.gauge("chronik_connections", "Open client connections.")
     }
 
-    /// Starts to accept connections of a listener that takes them.
-    func start(_ listener: Listener) {
-        self.listener = listener
-        Task.immediate(executorPreference: loop) { await self.acceptConnections(listener) }
+    /// Starts to accept connections of listeners that take them.
+    func start(_ listeners: [BoundListener]) {
+        self.listeners = listeners
+        for listener in listeners {
+            Task.immediate(executorPreference: loop) { await self.acceptConnections(listener) }
+        }
         sweepIdle()
     }
 
     /// Stops listening and closes what is open.
     func stop() async {
-        listener?.close()
+        for listener in listeners { listener.socket.close() }
         for (_, entry) in connections.sorted(by: { $0.key < $1.key }) {
             await entry.connection.close()
         }
         connections = [:]
     }
 
-    private func acceptConnections(_ listener: Listener) async {
-        await listener.acceptAll(on: loop, log: log, limiter) { open($0) }
+    private func acceptConnections(_ listener: BoundListener) async {
+        await listener.socket.acceptAll(on: loop, log: log, limiter) { open($0, listener.settings) }
     }
 
-    private func open(_ accepted: AcceptedConnection) {
-        guard openCount < settings.maxConnections else { return refuse(accepted) }
+    private func open(_ accepted: AcceptedConnection, _ listener: ListenerSettings) {
+        guard openCount < settings.maxConnections else { return refuse(accepted, listener) }
         openCount += 1
         let target = loops[nextLoop % loops.count]
         nextLoop += 1
@@ -65,7 +68,8 @@ actor KafkaServer: LoopActor {
         let (router, limits, log, limiter) = (router, settings.connection, log, limiter)
         Task.immediate(executorPreference: target) { [weak self] in
             let door = ConnectionDoor(loop: target)
-            guard let opened = await door.open(accepted, router, limits, log, limiter) else {
+            guard let opened = await door.open(accepted, listener, router, limits, log, limiter)
+            else {
                 await self?.unregister(number)
                 return
             }
@@ -76,10 +80,16 @@ actor KafkaServer: LoopActor {
         }
     }
 
-    private func refuse(_ accepted: AcceptedConnection) {
+    private func refuse(_ accepted: AcceptedConnection, _ listener: ListenerSettings) {
         guard let socket = try? loop.adopt(accepted) else { return }
-        ClientConnection(peer: socket.peer, loop: loop, log: log, limiter: limiter)
-            .reportBadInput("the limit on connections is reached")
+        ClientConnection(
+            peer: socket.peer,
+            listener: listener,
+            loop: loop,
+            log: log,
+            limiter: limiter
+        )
+        .reportBadInput("the limit on connections is reached")
         socket.close()
     }
 
@@ -121,13 +131,20 @@ private actor ConnectionDoor: LoopActor {
 
     func open(
         _ accepted: AcceptedConnection,
+        _ listener: ListenerSettings,
         _ router: RequestRouter,
         _ limits: ConnectionLimits,
         _ log: Logger,
         _ limiter: LogLimiter
     ) -> (connection: Connection, client: ClientConnection)? {
         guard let socket = try? loop.adopt(accepted) else { return nil }
-        let client = ClientConnection(peer: socket.peer, loop: loop, log: log, limiter: limiter)
+        let client = ClientConnection(
+            peer: socket.peer,
+            listener: listener,
+            loop: loop,
+            log: log,
+            limiter: limiter
+        )
         let connection = Connection(
             socket: socket,
             loop: loop,

@@ -2,6 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Security
 
 /// The work of one API; the handlers are under `Handlers/`.
 protocol RequestHandler: Sendable {
@@ -34,6 +35,8 @@ struct ConnectionEnd: Error {
 /// Who sent a request, and how.
 struct RequestContext: Sendable {
     let client: ClientConnection
+    /// As it was when the request started.
+    let identity: ClientIdentity
     let clientID: String
     let apiVersion: Int16
     let correlationID: Int32

@@ -92,6 +92,7 @@ final class RequestRouter: Sendable {
         )
         let context = RequestContext(
             client: client,
+            identity: client.identity,
             clientID: header.clientId ?? "",
             apiVersion: version,
             correlationID: correlationID,

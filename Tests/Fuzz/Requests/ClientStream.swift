@@ -3,6 +3,7 @@ import FuzzDriver
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Security
 
 @testable import Broker
 
@@ -13,6 +14,7 @@ enum ClientStream {
     private static let loop = StillLoop(index: 0, clock: StillClock())
     private static let client = ClientConnection(
         peer: "127.0.0.1:1",
+        listener: ListenerSettings(address: SocketAddress(host: "127.0.0.1", port: 9092)),
         loop: loop,
         log: Logger("fuzz"),
         limiter: LogLimiter(every: 1, clock: loop.clock)

@@ -1,0 +1,27 @@
+import Platform
+import Security
+
+/// A listener whose address is taken. Its settings have the port that the system chose.
+struct BoundListener: Sendable {
+    let settings: ListenerSettings
+    let socket: Listener
+
+    /// Takes the addresses of all listeners, or of none. Call it on `loop`.
+    static func bind(
+        _ listeners: [ListenerSettings],
+        on loop: EventLoop
+    ) throws(NetworkError) -> [BoundListener] {
+        var bound: [BoundListener] = []
+        do {
+            for var settings in listeners {
+                let socket = try loop.bind(settings.address)
+                settings.address = socket.address
+                bound.append(BoundListener(settings: settings, socket: socket))
+            }
+        } catch {
+            for listener in bound { listener.socket.close() }
+            throw error
+        }
+        return bound
+    }
+}

@@ -1,0 +1,14 @@
+import Platform
+package import Security
+
+extension ServerConfiguration {
+    /// The listeners for clients.
+    package var listeners: [ListenerSettings] {
+        [
+            ListenerSettings(
+                address: listenAddress,
+                advertised: advertisedAddress(boundTo: listenAddress)
+            )
+        ]
+    }
+}

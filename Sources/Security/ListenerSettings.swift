@@ -1,0 +1,32 @@
+package import Platform
+
+/// One named address on which a node accepts Kafka clients, and what it asks of them there.
+package struct ListenerSettings: Sendable {
+    /// In upper case, as Kafka compares the names.
+    package var name: String
+    package var securityProtocol: SecurityProtocol
+    /// The address to bind; port 0 takes any free one.
+    package var address: SocketAddress
+    /// The address for clients, if it is another; port 0 stands for the port of ``address``.
+    package var advertised: SocketAddress?
+
+    /// Without a name, a listener is named after its protocol.
+    package init(
+        name: String? = nil,
+        _ securityProtocol: SecurityProtocol = .plaintext,
+        address: SocketAddress,
+        advertised: SocketAddress? = nil
+    ) {
+        self.name = name ?? securityProtocol.rawValue
+        self.securityProtocol = securityProtocol
+        self.address = address
+        self.advertised = advertised
+    }
+
+    /// Where the clients of this listener are told to connect.
+    package var advertisedAddress: SocketAddress {
+        guard let advertised else { return address }
+        return advertised.port == 0
+            ? SocketAddress(host: advertised.host, port: address.port) : advertised
+    }
+}
