@@ -20,6 +20,7 @@ package final class Node: Sendable {
         /// The other nodes; `nil` for a node that is its whole cluster.
         package var cluster: ClusterSettings?
         package var objectStorage: ObjectStorageSettings?
+        package var auditSink: any AuditSink = AuditLogger()
 
         package init(
             broker: BrokerSettings,
@@ -41,6 +42,7 @@ package final class Node: Sendable {
     package let clusterID: String
     package let metrics: MetricsRegistry
     package let admin: NodeAdmin
+    package let audit: AuditLog
     private let wal: GroupCommitWAL
     private let server: KafkaServer
     private let shards: [PartitionShard]
@@ -55,6 +57,7 @@ package final class Node: Sendable {
         clusterID: String,
         metrics: MetricsRegistry,
         admin: NodeAdmin,
+        audit: AuditLog,
         wal: GroupCommitWAL,
         server: KafkaServer,
         shards: [PartitionShard],
@@ -66,6 +69,7 @@ package final class Node: Sendable {
         self.clusterID = clusterID
         self.metrics = metrics
         self.admin = admin
+        self.audit = audit
         self.wal = wal
         self.server = server
         self.shards = shards
@@ -88,6 +92,7 @@ package final class Node: Sendable {
                 clusterID: parts.clusterID,
                 metrics: parts.metrics,
                 admin: parts.admin,
+                audit: parts.audit,
                 wal: parts.wal,
                 server: parts.server,
                 shards: parts.shards,

@@ -17,6 +17,7 @@ struct NodeBoot {
         let clusterID: String
         let metrics: MetricsRegistry
         let admin: NodeAdmin
+        let audit: AuditLog
         let wal: GroupCommitWAL
         let server: KafkaServer
         let shards: [PartitionShard]
@@ -274,6 +275,7 @@ struct NodeBoot {
             )
         }
         recoveryPoints?.start()
+        let audit = AuditLog(loop: loop, metrics: metrics, sink: settings.auditSink)
         let admin = NodeAdmin(
             nodeID: settings.broker.nodeID,
             clusterID: directory.clusterID,
@@ -296,6 +298,7 @@ struct NodeBoot {
             shards: shards,
             metadata: metadata,
             admin: admin,
+            audit: audit,
             groups: groups,
             transactions: transactions,
             markers: markers,
@@ -349,6 +352,7 @@ struct NodeBoot {
                 clusterID: directory.clusterID,
                 metrics: metrics,
                 admin: admin,
+                audit: audit,
                 wal: wal,
                 server: server,
                 shards: shards,

@@ -17,6 +17,7 @@ final class BrokerServices: Sendable {
     let shards: [PartitionShard]
     let metadata: MetadataService
     let admin: NodeAdmin
+    let audit: AuditLog
     let groups: GroupService
     let transactions: TransactionService
     /// Kept alive for the transaction coordinators, which refer to it weakly.
@@ -38,6 +39,7 @@ final class BrokerServices: Sendable {
         shards: [PartitionShard],
         metadata: MetadataService,
         admin: NodeAdmin,
+        audit: AuditLog,
         groups: GroupService,
         transactions: TransactionService,
         markers: MarkerWriter,
@@ -55,6 +57,7 @@ final class BrokerServices: Sendable {
         self.shards = shards
         self.metadata = metadata
         self.admin = admin
+        self.audit = audit
         self.groups = groups
         self.transactions = transactions
         self.markers = markers
