@@ -1,0 +1,35 @@
+package import Platform
+
+/// The server's side of TLS on one listener. The program supplies OpenSSL's; a simulation its own.
+package protocol TLSAcceptor: Sendable {
+    /// Performs the handshake, on the socket's loop and within the listener's handshake timeout.
+    ///
+    /// Closing `socket` ends the handshake. After an error the caller closes it.
+    func accept(_ socket: Socket, on loop: EventLoop) async throws(TLSRefusal) -> TLSConnection
+
+    /// When the certificate in use expires, in seconds since 1970.
+    var certificateExpiry: Int64 { get }
+}
+
+/// A connection whose handshake has succeeded.
+package struct TLSConnection: Sendable {
+    /// Reads and writes plaintext.
+    package let socket: Socket
+    /// The subject of the client's verified certificate, in the form of RFC 2253.
+    package let subject: String?
+
+    package init(socket: Socket, subject: String?) {
+        self.socket = socket
+        self.subject = subject
+    }
+}
+
+/// Why a handshake did not succeed; the texts are for the log.
+package enum TLSRefusal: Error, Equatable {
+    /// The connection ended without an error of TLS, as that of a port probe does.
+    case closed
+    /// The client's certificate is missing or not trusted.
+    case certificate(String)
+    /// Another protocol, no common version or cipher, an alert from the client, or a timeout.
+    case handshake(String)
+}
