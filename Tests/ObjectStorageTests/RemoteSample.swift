@@ -97,7 +97,8 @@ final class RemoteSample: @unchecked Sendable {
         _ offsets: Range<Offset>,
         maxBytes: Int = 3_000,
         minOneBatch: Bool = true,
-        stream: UInt64 = 1
+        stream: UInt64 = 1,
+        waits: Bool = false
     ) -> RemoteFetch.Outcome {
         defer { mostCachedBytes = max(mostCachedBytes, reader.cachedBytes) }
         return reader.read(
@@ -107,7 +108,8 @@ final class RemoteSample: @unchecked Sendable {
                 epochs: LeaderEpochs(),
                 maxBytes: maxBytes,
                 minOneBatch: minOneBatch,
-                stream: stream
+                stream: stream,
+                waits: waits
             )
         )
     }
@@ -119,10 +121,18 @@ final class RemoteSample: @unchecked Sendable {
         minOneBatch: Bool = true,
         stream: UInt64 = 1
     ) async throws(ObjectStoreError) -> (records: ByteRope, end: Offset) {
+        var waits = false
         while true {
-            switch read(offsets, maxBytes: maxBytes, minOneBatch: minOneBatch, stream: stream) {
+            switch read(
+                offsets,
+                maxBytes: maxBytes,
+                minOneBatch: minOneBatch,
+                stream: stream,
+                waits: waits
+            ) {
             case .records(let records, let end): return (records, end)
             case .failed(let error): throw error
+            case .pending where !waits: waits = true
             case .pending(let download):
                 await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
                     _ = download.notify { continuation.resume() }

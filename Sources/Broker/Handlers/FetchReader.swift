@@ -26,6 +26,8 @@ struct FetchReader {
     /// Of a consumer that may be sent to a follower, but for the partitions at these places.
     private let rack: String?
     private var servedHere: Set<Int> = []
+    /// From its first wait for records on, its downloads go before those of fetches that do not wait.
+    private var waits = false
 
     init(
         broker: BrokerServices,
@@ -180,6 +182,7 @@ struct FetchReader {
     private mutating func waitForRecords(atMost nanoseconds: Int64) async {
         let signal = FetchSignal()
         await register(signal)
+        waits = true
         // What was committed between the look and the registration has woken nobody.
         await readOnce()
         if !isEnough && !lacksMemory {
@@ -225,7 +228,8 @@ struct FetchReader {
             lastFetchedEpoch: partition.lastFetchedEpoch,
             mayFollow: mayFollow,
             rack: servedHere.contains(place) ? nil : rack,
-            isReadCommitted: plan.isReadCommitted
+            isReadCommitted: plan.isReadCommitted,
+            waits: waits
         )
     }
 

@@ -20,6 +20,8 @@ struct ReadItem: Sendable {
     var rack: String?
     /// Reads end at the last stable offset, and name the aborted transactions.
     var isReadCommitted = false
+    /// Whether the fetch is about to wait for what this read does not find.
+    var waits = false
 }
 
 /// What a read found.

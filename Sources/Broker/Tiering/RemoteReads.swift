@@ -33,7 +33,8 @@ extension PartitionShard {
             epochs: log.epochs,
             maxBytes: min(item.maxBytes, space.bytes, charge?.pool.share ?? .max),
             minOneBatch: space.mustReturnOne,
-            stream: item.groupID
+            stream: item.groupID,
+            waits: item.waits
         )
         do {
             switch try remoteReader(for: log, from: offset).read(fetch) {

@@ -17,6 +17,9 @@ enum Cached<Value: Sendable>: Sendable {
 /// A download is reserved until it was used, so that readers cannot evict each other's blocks
 /// before anybody has read them. Reservations expire, because a reader may never come back.
 /// Read-ahead never takes the last quarter of the cache or the last half of the requests.
+///
+/// Awaited downloads start before polled ones, and take the space of those that are finished. One
+/// polled download at a time is exempt from both, so that fetches that never wait make progress.
 struct BlockCache: @unchecked Sendable {
     // Unchecked: its one owner keeps it behind a lock.
 
@@ -29,8 +32,18 @@ struct BlockCache: @unchecked Sendable {
         var window = 0
     }
 
+    /// Who looks something up.
+    struct Reader {
+        let stream: UInt64
+        /// Whether it waits for the download after a miss.
+        let waits: Bool
+    }
+
     static let maxRequests = 32
+    /// Per queue.
     static let maxQueued = 128
+    /// How long a polled download yields to awaited ones.
+    static let polledDelay = Int64.milliseconds(100)
     static let demandLifetime = Int64.seconds(1)
     static let readAheadLifetime = Int64.seconds(10)
     /// How long a failure is remembered once a reader has seen it, and before.
@@ -42,14 +55,17 @@ struct BlockCache: @unchecked Sendable {
     private(set) var bytes = 0
     private(set) var requests = 0
     private(set) var extents: [RemoteExtent.Content: Extent] = [:]
-    private var queue = Queue<Download>()
+    private var awaitedQueue: [Download] = []
+    private var polledQueue: [Download] = []
     private var started: [Download] = []
 
     private let evictable = DownloadList()
     /// Finished downloads that are still reserved.
-    private let demanded = DownloadList()
+    private let awaited = DownloadList()
+    private let polled = DownloadList()
     private let readAhead = DownloadList()
-    private var demandBytes = 0
+    private var awaitedBytes = 0
+    private var polledBytes = 0
     private var readAheadBytes = 0
     /// The number of reservations per stream.
     private var streams: [UInt64: Int] = [:]
@@ -65,7 +81,7 @@ struct BlockCache: @unchecked Sendable {
     /// An extent of about one block is downloaded whole with its index.
     mutating func index(
         of content: RemoteExtent.Content,
-        stream: UInt64,
+        for reader: Reader,
         now: Int64
     ) -> Cached<ExtentIndex> {
         let first = extents[content]?.downloads.first
@@ -73,16 +89,18 @@ struct BlockCache: @unchecked Sendable {
             if let first, first.range == content.indexRange { release(first, now: now) }
             return .ready(index)
         }
-        if let first, let known: Cached<ExtentIndex> = unfinished(first, now: now) { return known }
+        if let first, let known: Cached<ExtentIndex> = unfinished(first, reader, now: now) {
+            return known
+        }
         let range = content.batchBytes <= 2 * blockBytes ? content.range : content.indexRange
-        return demand(DownloadRequest(content: content, index: nil, range: range), stream, now)
+        return demand(DownloadRequest(content: content, index: nil, range: range), reader, now)
     }
 
     mutating func block(
         _ block: ExtentIndex.Block,
         of content: RemoteExtent.Content,
         index: ExtentIndex,
-        stream: UInt64,
+        for reader: Reader,
         now: Int64
     ) -> Cached<(block: RemoteBlock, download: Download)> {
         if let download = download(at: block.range.lowerBound, of: content) {
@@ -98,13 +116,14 @@ struct BlockCache: @unchecked Sendable {
             }
             if let known: Cached<(block: RemoteBlock, download: Download)> = unfinished(
                 download,
+                reader,
                 now: now
             ) {
                 return known
             }
         }
         let request = DownloadRequest(content: content, index: index, range: block.range)
-        return demand(request, stream, now)
+        return demand(request, reader, now)
     }
 
     /// Whether the block with that offset can be served at once.
@@ -120,9 +139,15 @@ struct BlockCache: @unchecked Sendable {
     }
 
     /// `nil` if the download was removed, to be tried again.
-    private mutating func unfinished<Value>(_ download: Download, now: Int64) -> Cached<Value>? {
+    private mutating func unfinished<Value>(
+        _ download: Download,
+        _ reader: Reader,
+        now: Int64
+    ) -> Cached<Value>? {
         switch download.state {
-        case .queued, .inFlight: return .pending(download.completion)
+        case .queued, .inFlight:
+            if reader.waits, download.reservation == .polled { promote(download) }
+            return .pending(download.completion)
         case .failed(let error, let until) where now < until:
             download.state = .failed(error, until: min(until, now + Self.failureBackoff))
             release(download, now: now)
@@ -148,15 +173,36 @@ struct BlockCache: @unchecked Sendable {
 
     private mutating func demand<Value>(
         _ request: DownloadRequest,
-        _ stream: UInt64,
+        _ reader: Reader,
         _ now: Int64
     ) -> Cached<Value> {
-        if queue.count >= Self.maxQueued, let first = queue.first {
+        if let first = blocker(of: request, in: reader.waits ? awaitedQueue : polledQueue) {
             return .pending(first.completion)
         }
-        let download = add(request, .demand, stream: stream)
-        queue.append(download)
+        let download = add(request, reader.waits ? .awaited : .polled, stream: reader.stream, now)
+        if reader.waits { awaitedQueue.append(download) } else { polledQueue.append(download) }
         return .pending(download.completion)
+    }
+
+    /// The first of a queue that is too long for the request.
+    ///
+    /// The last places are for readers that have their index: it could be evicted while they wait
+    /// for a place, and then they would download nothing but indexes.
+    private func blocker(of request: DownloadRequest, in queue: [Download]) -> Download? {
+        let places = Self.maxQueued - (request.index == nil ? Self.maxRequests : 0)
+        return queue.count < places ? nil : queue.first
+    }
+
+    /// Makes an unfinished polled download an awaited one, unless their queue is full.
+    private mutating func promote(_ download: Download) {
+        if case .queued = download.state {
+            guard blocker(of: download.request, in: awaitedQueue) == nil else { return }
+            polledQueue.removeAll { $0 === download }
+            awaitedQueue.append(download)
+        }
+        countReserved(-download.charge, of: download)
+        download.reservation = .awaited
+        countReserved(download.charge, of: download)
     }
 
     /// The bytes that one stream may read ahead.
@@ -170,10 +216,10 @@ struct BlockCache: @unchecked Sendable {
     mutating func startReadAhead(_ request: DownloadRequest, stream: UInt64, now: Int64) -> Bool {
         expireReservations(now: now)
         let cost = request.range.count + Download.overhead
-        guard queue.isEmpty, requests < Self.maxRequests / 2,
-            readAheadBytes + cost <= readAheadLimit, bytes - evictable.bytes + cost <= limit
+        guard !hasQueued, requests < Self.maxRequests / 2,
+            readAheadBytes + cost <= readAheadLimit, cost <= unreservedBytes
         else { return false }
-        start(add(request, .readAhead, stream: stream))
+        start(add(request, .readAhead, stream: stream, now))
         return true
     }
 
@@ -183,27 +229,56 @@ struct BlockCache: @unchecked Sendable {
 
     /// Starts the queued downloads that fit, and returns all that were started since the last call.
     mutating func takeStarted(now: Int64) -> [Download] {
-        if !queue.isEmpty { expireReservations(now: now) }
-        // One at a time may pass the limit, or a batch larger than the cache could never be read.
-        while let next = queue.first, requests < Self.maxRequests,
-            demandBytes == 0 || bytes - evictable.bytes + next.cost <= limit
-        {
-            queue.popFirst()
-            start(next)
+        if hasQueued { expireReservations(now: now) }
+        while requests < Self.maxRequests {
+            if let next = polledQueue.first, mayStart(polled: next, now: now) {
+                start(polledQueue.removeFirst())
+            } else if let next = awaitedQueue.first, makeSpace(forAwaited: next, now: now) {
+                start(awaitedQueue.removeFirst())
+            } else {
+                break
+            }
         }
         defer { started = [] }
         return started
     }
 
+    // One download of each kind may pass the limit. Otherwise a batch larger than the cache could
+    // never be read, and either kind could block the other.
+
+    private func mayStart(polled next: Download, now: Int64) -> Bool {
+        if awaitedQueue.isEmpty, next.cost <= unreservedBytes || awaitedBytes + polledBytes == 0 {
+            return true
+        }
+        return polledBytes == 0 && unreservedBytes >= 0
+            && now - next.requestedAt >= Self.polledDelay
+    }
+
+    /// Releases finished polled downloads, except the oldest; false if `next` cannot start yet.
+    private mutating func makeSpace(forAwaited next: Download, now: Int64) -> Bool {
+        let releasable = polled.bytes - (polled.oldest?.charge ?? 0)
+        guard awaitedBytes == 0 || next.cost <= unreservedBytes + releasable else { return false }
+        while next.cost > unreservedBytes, let newest = polled.newest, newest !== polled.oldest {
+            release(newest, now: now)
+        }
+        return true
+    }
+
+    /// Negative while a download passes the limit.
+    private var unreservedBytes: Int { limit - (bytes - evictable.bytes) }
+
+    private var hasQueued: Bool { !awaitedQueue.isEmpty || !polledQueue.isEmpty }
+
     /// Whether queued downloads wait for a reservation to end, which may take until it expires.
-    var awaitsSpace: Bool { !queue.isEmpty && requests < Self.maxRequests }
+    var awaitsSpace: Bool { hasQueued && requests < Self.maxRequests }
 
     private mutating func add(
         _ request: DownloadRequest,
         _ reservation: Download.Reservation,
-        stream: UInt64
+        stream: UInt64,
+        _ now: Int64
     ) -> Download {
-        let download = Download(request, stream: stream)
+        let download = Download(request, stream: stream, now: now)
         download.reservation = reservation
         streams[stream, default: 0] += 1
         extents[request.content, default: Extent(index: request.index)].downloads.append(download)
@@ -243,11 +318,11 @@ struct BlockCache: @unchecked Sendable {
             }
         case .failure(let error):
             // Whoever needs one of its blocks asks for that block alone, and gets its own error.
-            guard download.reservation == .demand else { return remove(download) }
+            guard download.reservation != .readAhead else { return remove(download) }
             download.state = .failed(error, until: now + Self.failureLifetime)
             setCharge(Download.overhead, of: download)
         }
-        demanded.append(download, at: now)
+        (download.reservation == .awaited ? awaited : polled).append(download, at: now)
     }
 
     /// Makes a finished download the last to be evicted.
@@ -257,10 +332,13 @@ struct BlockCache: @unchecked Sendable {
     }
 
     private mutating func expireReservations(now: Int64) {
-        while let oldest = demanded.oldest, now - oldest.lastUsed >= Self.demandLifetime {
-            release(oldest, now: now)
-        }
-        while let oldest = readAhead.oldest, now - oldest.lastUsed >= Self.readAheadLifetime {
+        expire(awaited, after: Self.demandLifetime, now: now)
+        expire(polled, after: Self.demandLifetime, now: now)
+        expire(readAhead, after: Self.readAheadLifetime, now: now)
+    }
+
+    private mutating func expire(_ list: DownloadList, after lifetime: Int64, now: Int64) {
+        while let oldest = list.oldest, now - oldest.lastUsed >= lifetime {
             release(oldest, now: now)
         }
     }
@@ -291,7 +369,8 @@ struct BlockCache: @unchecked Sendable {
 
     private mutating func countReserved(_ count: Int, of download: Download) {
         switch download.reservation {
-        case .demand: demandBytes += count
+        case .awaited: awaitedBytes += count
+        case .polled: polledBytes += count
         case .readAhead: readAheadBytes += count
         case nil: break
         }

@@ -107,8 +107,10 @@ final class Download: @unchecked Sendable {
 
     /// Why it must not be evicted.
     enum Reservation {
-        /// A reader needs it now, and has not seen it yet.
-        case demand
+        /// A reader has waited for it, and has not seen it yet.
+        case awaited
+        /// A fetch has asked for it without waiting, and may come back for it.
+        case polled
         /// A sequential reader has not passed it yet.
         case readAhead
     }
@@ -119,6 +121,7 @@ final class Download: @unchecked Sendable {
     let request: DownloadRequest
     /// Identifies the partition that it was made for.
     let stream: UInt64
+    let requestedAt: Int64
     let completion = DownloadCompletion()
     var state = State.queued
     var reservation: Reservation?
@@ -135,9 +138,10 @@ final class Download: @unchecked Sendable {
     fileprivate unowned var older: Download?
     fileprivate unowned var newer: Download?
 
-    init(_ request: DownloadRequest, stream: UInt64) {
+    init(_ request: DownloadRequest, stream: UInt64, now: Int64) {
         self.request = request
         self.stream = stream
+        requestedAt = now
         range = request.range
     }
 
@@ -155,7 +159,7 @@ final class Download: @unchecked Sendable {
 /// Downloads in the order of their last use; it does not own them.
 final class DownloadList {
     fileprivate(set) unowned var oldest: Download?
-    fileprivate unowned var newest: Download?
+    fileprivate(set) unowned var newest: Download?
     fileprivate(set) var bytes = 0
 
     /// Moves a download here from wherever it is.

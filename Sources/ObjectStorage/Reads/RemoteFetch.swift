@@ -21,6 +21,8 @@ package struct RemoteFetch: Sendable {
     let minOneBatch: Bool
     /// Identifies the partition; the partitions being read share the read-ahead evenly.
     let stream: UInt64
+    /// Whether the caller waits for a pending download; such downloads go first.
+    let waits: Bool
 
     package init(
         _ extents: ArraySlice<RemoteExtent>,
@@ -28,7 +30,8 @@ package struct RemoteFetch: Sendable {
         epochs: LeaderEpochs,
         maxBytes: Int,
         minOneBatch: Bool,
-        stream: UInt64
+        stream: UInt64,
+        waits: Bool
     ) {
         self.extents = extents
         self.offsets = offsets
@@ -36,6 +39,7 @@ package struct RemoteFetch: Sendable {
         self.maxBytes = maxBytes
         self.minOneBatch = minOneBatch
         self.stream = stream
+        self.waits = waits
     }
 }
 

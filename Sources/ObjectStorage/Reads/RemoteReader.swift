@@ -15,8 +15,8 @@ package final class RemoteReader: Sendable {
         var health = ReadHealth()
     }
 
-    /// The stream of all reads but fetches.
-    private static let backgroundStream = UInt64.max
+    /// Stands for all reads but fetches.
+    private static let background = BlockCache.Reader(stream: .max, waits: true)
     private static let spacePollInterval = Int64.milliseconds(100)
     private static let longestWait = Int64.seconds(1)
 
@@ -80,6 +80,7 @@ package final class RemoteReader: Sendable {
     ///
     /// The read ends before a block that is not cached or is damaged.
     package func read(_ fetch: RemoteFetch) -> RemoteFetch.Outcome {
+        let reader = BlockCache.Reader(stream: fetch.stream, waits: fetch.waits)
         var found = FetchedBatches(for: fetch)
         var (extents, window) = (fetch.extents, 0)
         // The extents from the last served block's on, and the offset after that block.
@@ -95,7 +96,7 @@ package final class RemoteReader: Sendable {
             // What follows is left to the read-ahead, whose requests are larger.
             let next = found.next
             if found.hasAdvanced, !state.withLock({ $0.cache.holds(next, of: content) }) { break }
-            switch serve(next, of: content, stream: fetch.stream) {
+            switch serve(next, of: content, to: reader) {
             case .ready(let one):
                 served = (extents, min(one.block.offsets.upperBound, end))
                 if let wanted = one.window {
@@ -130,15 +131,15 @@ package final class RemoteReader: Sendable {
     private func serve(
         _ offset: Offset,
         of content: RemoteExtent.Content,
-        stream: UInt64
+        to reader: BlockCache.Reader
     ) -> Cached<Served> {
         update { cache, now in
-            cache.index(of: content, stream: stream, now: now).then { index in
+            cache.index(of: content, for: reader, now: now).then { index in
                 guard let entry = index.blocks(from: offset).first, entry.offsets.contains(offset)
                 else {
                     return .failed(store.damage(in: content, "it has no batch at offset \(offset)"))
                 }
-                return cache.block(entry, of: content, index: index, stream: stream, now: now)
+                return cache.block(entry, of: content, index: index, for: reader, now: now)
                     .then { block, download in
                         let isNew = entry.range.upperBound > download.servedEnd
                         if isNew { download.servedEnd = entry.range.upperBound }
@@ -196,15 +197,19 @@ package final class RemoteReader: Sendable {
             let end = min(wanted.upperBound, wanted.lowerBound + RecordBatch.longestGap)
             return [gap(wanted.lowerBound..<end, otherwise: .none)]
         }
-        let stream = Self.backgroundStream
         let served = try await wait(for: content, until: .max) {
-            serve(wanted.lowerBound, of: content, stream: stream)
+            serve(wanted.lowerBound, of: content, to: Self.background)
         }
         let end = min(served.block.offsets.upperBound, wanted.upperBound)
         if served.endsDownload || end == wanted.upperBound { release(served.download) }
         if let window = served.window {
             let grown = window + ReadAhead.growth * served.block.bytes.count
-            readAhead([extent], end..<wanted.upperBound, window: grown, stream: stream)
+            readAhead(
+                [extent],
+                end..<wanted.upperBound,
+                window: grown,
+                stream: Self.background.stream
+            )
         }
         return served.block.batches(in: wanted).map { batch in
             let offsets = batch.baseOffset..<batch.nextOffset
@@ -218,7 +223,7 @@ package final class RemoteReader: Sendable {
         until deadline: Int64
     ) async throws(ObjectStoreError) -> ExtentIndex {
         try await wait(for: content, until: deadline) {
-            update { $0.index(of: content, stream: Self.backgroundStream, now: $1) }
+            update { $0.index(of: content, for: Self.background, now: $1) }
         }
     }
 
@@ -231,7 +236,7 @@ package final class RemoteReader: Sendable {
     ) async throws(ObjectStoreError) -> RemoteBlock {
         try await wait(for: content, until: deadline) {
             update {
-                $0.block(block, of: content, index: index, stream: Self.backgroundStream, now: $1)
+                $0.block(block, of: content, index: index, for: Self.background, now: $1)
             }
         }.block
     }
