@@ -103,7 +103,7 @@ struct LogRetention {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .localDroppedBeforeUpload { return log.segments.count }
         #endif
-        let safe = max(log.remote.end, log.logStartOffset)
+        let safe = log.uploadedEndOffset
         return log.segments.firstPlace { $0.nextOffset > safe }
     }
 
@@ -140,6 +140,9 @@ struct LogRetention {
 }
 
 extension PartitionLog {
+    /// Below this offset every record is in the bucket or deleted.
+    package var uploadedEndOffset: Offset { max(remote.end, logStartOffset) }
+
     /// Below this offset records are only in the bucket.
     package var localStartOffset: Offset {
         max(logStartOffset, segments.first?.baseOffset ?? flushedOffset)

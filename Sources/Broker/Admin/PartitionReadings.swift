@@ -52,7 +52,7 @@ extension PartitionReading {
             partition.log.remote.isTiered || partition.isUploading
             ? PartitionStatus.Tiering(
                 localStartOffset: partition.log.localStartOffset.rawValue,
-                remoteEndOffset: max(partition.log.remote.end.rawValue, logStartOffset)
+                remoteEndOffset: partition.log.uploadedEndOffset.rawValue
             ) : nil
         let transactions = partition.log.producers.transactions
         oldestTransaction = transactions.open.first?.since

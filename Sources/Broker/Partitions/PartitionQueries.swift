@@ -96,7 +96,7 @@ extension PartitionShard {
                     guard remote.isTiered || partition.isUploading else {
                         return OffsetLookup(error: .none)
                     }
-                    return ifReadable(max(remote.end, start))
+                    return ifReadable(log.uploadedEndOffset)
                 case .largestTimestamp: found = try await findNewest(in: log, until: deadline)
                 case .time(let timestamp):
                     found = try await find(timestamp, in: log, from: start, until: deadline)

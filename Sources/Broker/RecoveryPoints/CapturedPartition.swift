@@ -85,6 +85,6 @@ extension PartitionShard {
         if PlantedMistake.inForce == .pointNotUploaded { return false }
         #endif
         return capture.isStillLed && capture.state.isUploading
-            && max(log.remote.end, log.logStartOffset) < capture.state.end
+            && log.uploadedEndOffset < capture.state.end
     }
 }

@@ -184,18 +184,13 @@ final class ExtentRewriter: @unchecked Sendable {
     }
 
     private func propose(_ extent: RemoteExtent, of part: Part, done: @escaping (Bool) -> Void) {
-        let (partition, log) = (part.partition, part.partition.log)
-        guard partition.uploadingTerm == part.term, part.replacement.isCurrent(in: log),
-            partition.replica.takesProposals(in: Term(UInt64(part.term)))
+        let partition = part.partition
+        guard partition.uploadingTerm == part.term, part.replacement.isCurrent(in: partition.log)
         else { return done(false) }
-        let command = UploadCommand(
-            term: LeaderEpoch(part.term),
-            logStart: log.logStartOffset,
-            extents: [extent]
-        )
-        partition.replica.propose(RaftPayload(PartitionCommand.uploaded(command).encoded())) {
+        let isProposed = partition.proposeUpload(of: extent, in: part.term) {
             done((try? $0.get()) != nil)
         }
+        if !isProposed { done(false) }
     }
 
     private func record(_ error: any Error) {

@@ -1,3 +1,4 @@
+import Bytes
 import ClusterMetadata
 import KafkaProtocol
 import LogStorage
@@ -9,6 +10,24 @@ import RaftRuntime
 extension Partition {
     /// Whether this replica uploads when it leads: the topic asks for it and the node has a store.
     var isUploading: Bool { log.configuration.localRetention != nil }
+
+    /// Proposes that an extent, read in `term`, is in the bucket.
+    ///
+    /// - Returns: False, without calling `completion`, if this replica no longer uploads in that term.
+    func proposeUpload(
+        of extent: RemoteExtent,
+        in term: Int32,
+        completion: @escaping (Result<ByteSlice, RaftError>) -> Void
+    ) -> Bool {
+        guard isUploading, replica.takesProposals(in: Term(UInt64(term))) else { return false }
+        let command = UploadCommand(
+            term: LeaderEpoch(term),
+            logStart: log.remote.isTiered ? log.logStartOffset : log.localStartOffset,
+            extents: [extent]
+        )
+        replica.propose(RaftPayload(PartitionCommand.uploaded(command).encoded()), completion)
+        return true
+    }
 
     /// On the leader of a tiered log, proposes what retention or the end of tiering deletes.
     ///

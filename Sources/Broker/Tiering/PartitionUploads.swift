@@ -58,13 +58,10 @@ final class PartitionUploads: @unchecked Sendable {
 
     var isReading: Bool { inFlight.last.map { $0.stage.extent == nil } ?? false }
 
-    /// Below this offset every record is in the bucket or deleted.
-    var committedEnd: Offset { max(log.remote.end, log.logStartOffset) }
-
     /// Where the next upload continues.
     var nextOffset: Offset {
         let sent = inFlight.compactMap(\.stage.extent).last?.offsets.upperBound ?? .zero
-        return max(sent, committedEnd, log.localStartOffset)
+        return max(sent, log.uploadedEndOffset, log.localStartOffset)
     }
 
     // MARK: Stages
@@ -99,20 +96,9 @@ final class PartitionUploads: @unchecked Sendable {
         while let next = inFlight.firstIndex(where: {
             if case .proposed = $0.stage { false } else { true }
         }), case (let object, .stored(let extent)) = inFlight[next] {
-            let command = UploadCommand(
-                term: LeaderEpoch(term),
-                logStart: log.remote.isTiered ? log.logStartOffset : log.localStartOffset,
-                extents: [extent]
-            )
-            guard partition.isUploading, partition.replica.takesProposals(in: Term(UInt64(term)))
-            else {
-                abandon(object)
-                return false
-            }
             inFlight[next].stage = .proposed(extent)
             var isRefused = false
-            let payload = RaftPayload(PartitionCommand.uploaded(command).encoded())
-            partition.replica.propose(payload) { [self] result in
+            let isProposed = partition.proposeUpload(of: extent, in: term) { [self] result in
                 switch result {
                 case .success:
                     inFlight.removeAll { $0.object == object }
@@ -122,7 +108,7 @@ final class PartitionUploads: @unchecked Sendable {
                 case .failure: isRefused = true
                 }
             }
-            if isRefused {
+            if !isProposed || isRefused {
                 abandon(object)
                 return false
             }
@@ -143,7 +129,7 @@ final class PartitionUploads: @unchecked Sendable {
     }
 
     func finishWaiters() {
-        let end = committedEnd
+        let end = log.uploadedEndOffset
         let done = waiters.filter { $0.through <= end }
         waiters.removeAll { $0.through <= end }
         for waiter in done { waiter.wait.succeed() }

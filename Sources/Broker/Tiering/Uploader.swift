@@ -160,7 +160,7 @@ final class Uploader: @unchecked Sendable {
     private func evaluate(_ uploads: PartitionUploads) {
         guard uploads.scheduling != .ended else { return }
         let (log, isUploading) = (uploads.log, uploads.partition.isUploading)
-        let pending = isUploading ? log.estimatedBytes(from: uploads.committedEnd) : 0
+        let pending = isUploading ? log.estimatedBytes(from: log.uploadedEndOffset) : 0
         report(uploads, pending: pending, remote: log.remote.byteCount)
         uploads.finishWaiters()
         if pending == 0 { uploads.failure = nil }
@@ -319,7 +319,7 @@ final class Uploader: @unchecked Sendable {
     }
 
     private func applied(_ extent: RemoteExtent, to uploads: PartitionUploads) {
-        guard uploads.committedEnd >= extent.offsets.upperBound else {
+        guard uploads.log.uploadedEndOffset >= extent.offsets.upperBound else {
             return pause(uploads, after: .ignored(uploads.partition.id))
         }
         CoverageMark.uploadCommitted.hit()

@@ -47,6 +47,8 @@ package struct RemoteLog: Sendable, Equatable {
     package private(set) var start: Offset?
     /// Without a gap from ``start`` on; the first may begin below it.
     package private(set) var extents: [RemoteExtent] = []
+    /// The sum over ``extents``.
+    package private(set) var byteCount = 0
 
     package init() {}
 
@@ -54,8 +56,6 @@ package struct RemoteLog: Sendable, Equatable {
 
     /// Below this offset every record is in the bucket or deleted.
     package var end: Offset { extents.last?.offsets.upperBound ?? start ?? .zero }
-
-    package var byteCount: Int { extents.reduce(0) { $0 + $1.byteCount } }
 
     /// The extents from the one that holds `offset` on.
     package func extents(from offset: Offset) -> ArraySlice<RemoteExtent> {
@@ -80,7 +80,7 @@ package struct RemoteLog: Sendable, Equatable {
         let replaced = extents[first..<last]
         let before = replaced.first?.clamped(to: .zero..<base)
         let after = replaced.last?.clamped(to: next..<Offset(.max))
-        extents.replaceSubrange(
+        replace(
             first..<last,
             with: (before.map { [$0] } ?? []) + command.extents + (after.map { [$0] } ?? [])
         )
@@ -93,13 +93,16 @@ package struct RemoteLog: Sendable, Equatable {
 
     /// Forgets all extents.
     mutating func endTiering(raftIndex index: UInt64) {
-        if isTiered, index > raftIndex { (start, extents, raftIndex) = (nil, [], index) }
+        guard isTiered, index > raftIndex else { return }
+        replace(extents.indices, with: [])
+        (start, raftIndex) = (nil, index)
     }
 
     /// Takes over the extents of a recovery point; without any, the log is not tiered yet.
     mutating func restore(_ saved: [RemoteExtent], raftIndex index: UInt64) {
         guard let first = saved.first else { return }
-        (start, extents, raftIndex) = (first.offsets.lowerBound, saved, index)
+        replace(extents.indices, with: saved)
+        (start, raftIndex) = (first.offsets.lowerBound, index)
     }
 
     /// The entries after `index` are lost, and others will take their places.
@@ -107,8 +110,14 @@ package struct RemoteLog: Sendable, Equatable {
 
     private mutating func moveStart(to offset: Offset, raftIndex index: UInt64) {
         let moved = max(start ?? .zero, offset)
-        extents.removeFirst(extents.firstPlace { $0.offsets.upperBound > moved })
+        replace(0..<extents.firstPlace { $0.offsets.upperBound > moved }, with: [])
         (start, raftIndex) = (moved, index)
+    }
+
+    private mutating func replace(_ range: Range<Int>, with new: [RemoteExtent]) {
+        for extent in extents[range] { byteCount -= extent.byteCount }
+        for extent in new { byteCount += extent.byteCount }
+        extents.replaceSubrange(range, with: new)
     }
 
     /// `nil` for a log that was never tiered.
@@ -129,7 +138,7 @@ package struct RemoteLog: Sendable, Equatable {
         raftIndex = try reader.read()
         let stated = Offset(try reader.read())
         start = stated >= .zero ? stated : nil
-        extents = try [RemoteExtent](from: &reader)
+        replace(extents.indices, with: try [RemoteExtent](from: &reader))
         guard extents.first?.offsets.contains(stated) ?? true, stated.rawValue < 1 << 62 else {
             throw .invalidLength(stated.rawValue)
         }
