@@ -78,6 +78,7 @@ let package = Package(
         module("KafkaProtocol", ["Bytes", "Platform", "Compression", "KafkaMessages"]),
         module("Patterns", ["CRE2"]),
         module("Security", ["Bytes", "Platform"]),
+        module("Authentication", ["Platform", "KafkaMessages", "Security", "COpenSSL"]),
         module("Raft"),
         module("RaftScript", ["Raft"]),
         module("RaftSimulation", ["Raft"]),
@@ -109,7 +110,7 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "RaftTransport", "LogStorage", "ClusterMetadata", "Coordinators",
-                "Admin", "Patterns", "ObjectStorage", "Security",
+                "Admin", "Patterns", "ObjectStorage", "Security", "Authentication",
             ]
         ),
         module(
@@ -249,7 +250,7 @@ let package = Package(
                 "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "LogStorage", "ClusterMetadata", "Coordinators", "Broker",
-                "Simulator", "Admin", "Inspection", "ObjectStorage",
+                "Simulator", "Admin", "Inspection", "ObjectStorage", "Authentication",
             ]
         ),
         tests(

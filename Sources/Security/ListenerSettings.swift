@@ -9,6 +9,8 @@ package struct ListenerSettings: Sendable {
     package var address: SocketAddress
     /// The address for clients, if it is another; port 0 stands for the port of ``address``.
     package var advertised: SocketAddress?
+    /// Applies if the protocol uses SASL.
+    package var sasl = SaslSettings()
 
     /// Without a name, a listener is named after its protocol.
     package init(

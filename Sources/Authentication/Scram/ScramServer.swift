@@ -1,0 +1,97 @@
+package import Security
+
+/// The server's side of SCRAM (RFC 5802); it computes only HMACs, so it runs on a loop.
+package struct ScramServer: SaslExchange {
+    private struct Challenge {
+        let clientFirst: ScramClientFirst
+        let serverFirst: ScramServerFirst
+        let lookup: CredentialLookup
+    }
+
+    private enum State {
+        case awaitingFirst
+        case awaitingFinal(Challenge)
+        case ended
+    }
+
+    private let mechanism: ScramMechanism
+    private let users: any CredentialSource
+    private let nonce: [UInt8]
+    private var state = State.awaitingFirst
+
+    /// `nonce` must be fresh: see ``Scram/nonce(from:)``.
+    package init(_ mechanism: ScramMechanism, users: any CredentialSource, nonce: [UInt8]) {
+        self.mechanism = mechanism
+        self.users = users
+        self.nonce = nonce
+    }
+
+    package mutating func respond(to message: [UInt8]) -> SaslStep {
+        let current = state
+        state = .ended
+        switch current {
+        case .awaitingFirst:
+            do {
+                return challenge(try ScramClientFirst(message))
+            } catch {
+                return .failed(.malformed(error))
+            }
+        case .awaitingFinal(let challenge):
+            do {
+                return verify(try ScramClientFinal(message), of: challenge)
+            } catch {
+                return .failed(.malformed(error, user: challenge.clientFirst.user))
+            }
+        case .ended: return .failed(SaslFailure(reason: "a message after the end of the exchange"))
+        }
+    }
+
+    private mutating func challenge(_ first: ScramClientFirst) -> SaslStep {
+        guard first.authorizationID ?? first.user == first.user else {
+            return .failed(.otherAuthorizationID(user: first.user))
+        }
+        guard !first.usesDelegationToken else {
+            let reason = "delegation tokens are not supported"
+            return .failed(SaslFailure(reason: reason, message: "Authentication failed: \(reason)"))
+        }
+        let lookup = CredentialLookup(user: first.user, mechanism, in: users)
+        let serverFirst = ScramServerFirst(
+            nonce: first.nonce + nonce,
+            salt: lookup.credential.salt,
+            iterations: lookup.credential.iterations
+        )
+        state = .awaitingFinal(
+            Challenge(clientFirst: first, serverFirst: serverFirst, lookup: lookup)
+        )
+        return .challenge(serverFirst.bytes)
+    }
+
+    private func verify(_ final: ScramClientFinal, of challenge: Challenge) -> SaslStep {
+        let (first, credential) = (challenge.clientFirst, challenge.lookup.credential)
+        func failure(_ reason: String) -> SaslStep {
+            .failed(SaslFailure(user: first.user, reason: reason))
+        }
+        // librdkafka before 2.6.1 puts its own nonce before the combined one once more.
+        let combined = challenge.serverFirst.nonce
+        guard final.nonce == combined || final.nonce == first.nonce + combined else {
+            return failure("wrong nonce")
+        }
+        guard final.channelBinding == first.header else { return failure("wrong channel binding") }
+        guard final.proof.count == mechanism.keyBytes else {
+            return failure("a proof of the wrong length")
+        }
+        let signed = Scram.authMessage(
+            clientFirstBare: first.bare,
+            serverFirst: challenge.serverFirst.bytes,
+            clientFinalWithoutProof: final.withoutProof
+        )
+        let clientKey = Scram.xor(final.proof, mechanism.hmac(signed, key: credential.storedKey))
+        guard challenge.lookup.matches(storedKey: mechanism.hash(clientKey)) else {
+            return failure(
+                challenge.lookup.isDecoy ? "no credential for this mechanism" : "wrong password"
+            )
+        }
+        let last = ScramServerFinal(signature: mechanism.hmac(signed, key: credential.serverKey))
+        return .authenticated(user: first.user, message: last.bytes, expiresAt: nil)
+    }
+}

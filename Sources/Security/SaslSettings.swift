@@ -1,0 +1,14 @@
+/// How the clients of a SASL listener authenticate.
+package struct SaslSettings: Equatable, Sendable {
+    package var mechanisms: [SaslMechanism] = [.scramSHA256, .scramSHA512]
+    /// The longest a session lasts before its client must authenticate again; 0 for no limit.
+    package var maxSessionMilliseconds = 0
+    /// The longest frame before authentication, which only a bearer token may fill.
+    package var maxReceiveBytes = 32 << 10
+    /// How long the response to a failed authentication is held back.
+    package var failureDelayMilliseconds = 100
+    /// How long a client has to authenticate.
+    package var timeoutMilliseconds = 10_000
+
+    package init() {}
+}
