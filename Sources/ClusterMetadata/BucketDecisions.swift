@@ -32,7 +32,7 @@ extension MetadataController {
         guard decided.restore?.stage == .metadata else { return nil }
         switch request {
         case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
-            .alterBrokerConfigs, .alterEntityConfigs, .reassign:
+            .alterBrokerConfigs, .alterEntityConfigs, .reassign, .security:
             return .init(.requestTimedOut, "the cluster's topics are being restored; try again")
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker, .allocateProducerIDs,
             .reportLeaderships, .reportMembers, .bucket:
@@ -87,6 +87,8 @@ extension MetadataController {
             case .entityConfig(let entity, let key, let value):
                 if case .broker(let id) = entity, decided.broker(id) == nil { continue }
                 if decided.configs(of: entity)[key] != value { missing.append(record) }
+            case .security(let saved):
+                if decided.security.stored(for: saved) != saved { missing.append(record) }
             default: throw .init(.invalidRequest, "a restored record is no configuration")
             }
         }

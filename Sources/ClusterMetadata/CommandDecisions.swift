@@ -64,6 +64,7 @@ extension MetadataController {
             }
         case .bucket(let command):
             one { (controller) throws(MetadataProblem) in try controller.handle(command) }
+        case .security(let change): handle(change, isRetry: command.isRetry)
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships:
             handleBroker(command)
@@ -190,7 +191,7 @@ extension MetadataController {
         }
     }
 
-    private mutating func one(
+    mutating func one(
         _ decide: (inout Self) throws(MetadataProblem) -> Decision<Void>
     ) -> Decision<MetadataAnswer> {
         answer { (controller) throws(MetadataProblem) in
@@ -198,7 +199,7 @@ extension MetadataController {
         }
     }
 
-    private mutating func each<Item>(
+    mutating func each<Item>(
         _ items: [Item],
         _ decide: (inout Self, Item) throws(MetadataProblem) -> Decision<Void>
     ) -> Decision<MetadataAnswer> {

@@ -27,6 +27,8 @@ package struct MetadataCommand: Sendable, Equatable {
         case reassign([PartitionReassignment])
         /// Needs ``FeatureLevel/level2``.
         case bucket(BucketCommand)
+        /// Needs ``FeatureLevel/level2``.
+        case security(SecurityCommand)
     }
 
     package var request: Request

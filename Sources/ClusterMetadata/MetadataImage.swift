@@ -41,6 +41,7 @@ package struct MetadataImage: Sendable {
     package internal(set) var brokers: [Broker] = []
     package private(set) var loads: [Int32: BrokerLoad] = [:]
     var entityConfigs = EntityConfigs()
+    var security = SecurityState()
     /// The lowest producer id not given out.
     package private(set) var nextProducerID: Int64 = 0
     /// The lowest group id never used; 0 is the metadata group itself.
@@ -157,6 +158,7 @@ package struct MetadataImage: Sendable {
         case .featureLevel(let level): featureLevel = max(featureLevel, level)
         case .bucketClaim(let claim): bucketClaim = claim
         case .restore(let restore): self.restore = restore
+        case .security(let record): security.replay(record)
         case .snapshot: return
         }
     }

@@ -40,6 +40,8 @@ package enum MetadataRecord: Equatable, Sendable {
     case bucketClaim(BucketClaim)
     /// Needs ``FeatureLevel/level2``.
     case restore(ClusterRestore)
+    /// Needs ``FeatureLevel/level2``.
+    case security(SecurityRecord)
 
     // Of snapshots alone.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)

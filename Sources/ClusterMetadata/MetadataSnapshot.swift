@@ -142,6 +142,7 @@ package struct MetadataSnapshotWriter: Sendable {
         records += image.brokers.map { .brokerSnapshot($0) }
         records += configs.defaultRecords { !earlyKeys.contains($0) }
         records += configs.entityRecords
+        records += image.securityRecords.map { .security($0) }
         if let claim = image.bucketClaim { records.append(.bucketClaim(claim)) }
         if let restore = image.restore { records.append(.restore(restore)) }
         if !image.removedTopics.isEmpty { records.append(.removedTopics(image.removedTopics)) }

@@ -71,14 +71,14 @@ extension MetadataCommand {
     ///
     /// Nothing is done for a topic, a partition or a configuration before its record is committed,
     /// so one that is lost was never there. What others act on at once and cannot take back waits
-    /// for the majority: producer ids, registrations, terms and members, removals.
+    /// for the majority: producer ids, registrations, terms and members, removals, access rules.
     var mayBeAcknowledgedEarly: Bool {
         switch request {
         case .createTopics, .createPartitions, .alterTopicConfigs, .alterBrokerConfigs,
             .alterEntityConfigs:
             true
         case .deleteTopics, .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
-            .allocateProducerIDs, .reportLeaderships, .reportMembers, .reassign, .bucket:
+            .allocateProducerIDs, .reportLeaderships, .reportMembers, .reassign, .bucket, .security:
             false
         }
     }

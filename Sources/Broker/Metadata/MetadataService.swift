@@ -169,9 +169,8 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
         checkFeatureLevel(since: level)
         reportLost(early.committed(committed.batch))
         let image = pipeline.committed
-        replicatedLog.snapshotIfDue(stateRecords: image.partitionCount + image.brokers.count) {
-            await self.writeSnapshot()
-        }
+        let stateRecords = image.partitionCount + image.brokers.count + image.securityRecordCount
+        replicatedLog.snapshotIfDue(stateRecords: stateRecords) { await self.writeSnapshot() }
     }
 
     /// The image of the whole log; another log may have been followed before.

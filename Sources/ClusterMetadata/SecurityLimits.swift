@@ -1,0 +1,75 @@
+import KafkaMessages
+import KafkaProtocol
+import Security
+
+/// The bounds of users, ACLs and quotas; the totals keep a snapshot within its one batch.
+package enum SecurityLimits {
+    /// Of a user name, a principal, a host or a resource name.
+    package static let maxNameBytes = 1_024
+    package static let maxSaltBytes = 1_024
+    /// Credentials, ACLs and quota values of a cluster together.
+    package static let maxRecords = 100_000
+    package static let maxBytes = 16 << 20
+}
+
+extension SecurityRecord {
+    /// Refuses what a client may not ask for, whatever is stored.
+    package func validate() throws(MetadataProblem) {
+        switch self {
+        case .credential(let user, let credential):
+            try Self.check("a user name", user, else: .unacceptableCredential)
+            try Self.check(credential)
+        case .removeCredential(let user, _):
+            try Self.check("a user name", user, else: .unacceptableCredential)
+        case .bootstrapMark:
+            throw .init(.invalidRequest, "only bootstrap.user.file makes a bootstrap user")
+        case .acl(let binding): try Self.check(binding)
+        case .quota(_, let key, let value?): try key.validate(value)
+        case .removeAcl, .quota: return
+        }
+    }
+
+    private static func check(_ credential: ScramCredential) throws(MetadataProblem) {
+        let allowed = ScramCredential.allowedIterations
+        guard allowed.contains(credential.iterations) else {
+            throw .init(
+                .unacceptableCredential,
+                "a credential needs \(allowed.lowerBound) to \(allowed.upperBound) iterations, not"
+                    + " \(credential.iterations)"
+            )
+        }
+        guard (1...SecurityLimits.maxSaltBytes).contains(credential.salt.count) else {
+            throw .init(
+                .unacceptableCredential,
+                "a salt must have 1 to \(SecurityLimits.maxSaltBytes) bytes"
+            )
+        }
+        let length = credential.mechanism.keyBytes
+        guard credential.storedKey.count == length, credential.serverKey.count == length else {
+            throw .init(.unacceptableCredential, "the mechanism's keys have \(length) bytes")
+        }
+    }
+
+    private static func check(_ binding: AclBinding) throws(MetadataProblem) {
+        try check("a resource name", binding.resourceName, else: .invalidRequest)
+        try check("a principal", binding.principal.description, else: .invalidRequest)
+        try check("a host", binding.host, else: .invalidRequest)
+        if binding.resourceType == .cluster, binding.resourceName != ResourceType.clusterName {
+            throw .init(
+                .invalidRequest,
+                "the cluster resource is named \(ResourceType.clusterName), not"
+                    + " \(binding.resourceName.quotedInput)"
+            )
+        }
+    }
+
+    private static func check(
+        _ subject: String,
+        _ name: String,
+        else code: ErrorCode
+    ) throws(MetadataProblem) {
+        guard (1...SecurityLimits.maxNameBytes).contains(name.wireByteCount) else {
+            throw .init(code, "\(subject) must have 1 to \(SecurityLimits.maxNameBytes) bytes")
+        }
+    }
+}

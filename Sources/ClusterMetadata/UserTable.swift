@@ -1,0 +1,72 @@
+package import Security
+
+/// The stored users: their SCRAM credentials, and which of them came from `bootstrap.user.file`.
+///
+/// Names are in the form of `String(wireBytes:)`, and match by their bytes.
+package struct UserTable: Sendable {
+    private struct User {
+        let name: String
+        /// Sorted by mechanism, and never empty.
+        var credentials: [ScramCredential]
+    }
+
+    /// Outlives its user, so that no start creates that name again.
+    private struct BootstrapMark {
+        let name: String
+        var isSuperUser: Bool
+    }
+
+    private var users = PersistentMap<String, User>()
+    /// One per name that a bootstrap file has ever had, so a few.
+    private var marks: [BootstrapMark] = []
+
+    package var isEmpty: Bool { users.isEmpty }
+
+    package var count: Int { users.count }
+
+    /// Sorted.
+    package var names: [String] { users.keys.sorted() }
+
+    package func credential(of name: String, _ mechanism: ScramMechanism) -> ScramCredential? {
+        credentials(of: name).first { $0.mechanism == mechanism }
+    }
+
+    /// Sorted by mechanism; empty for an unknown user.
+    package func credentials(of name: String) -> [ScramCredential] {
+        guard let user = users[name], user.name.utf8.elementsEqual(name.utf8) else { return [] }
+        return user.credentials
+    }
+
+    /// Whether the user came from a bootstrap file and has had a credential ever since.
+    ///
+    /// Such a user is a super user. One that is deleted and created again through the API is not.
+    package func isBootstrapUser(_ name: String) -> Bool { mark(of: name) ?? false }
+
+    /// Whether a bootstrap file has ever created this user, who may be deleted by now.
+    package func wasBootstrapped(_ name: String) -> Bool { mark(of: name) != nil }
+
+    /// The records that make this table: credentials first, as a mark depends on them.
+    package var records: [SecurityRecord] {
+        names.flatMap { name in credentials(of: name).map { .credential(user: name, $0) } }
+            + marks.map { .bootstrapMark(user: $0.name, isSuperUser: $0.isSuperUser) }
+    }
+
+    mutating func set(_ mechanism: ScramMechanism, of name: String, to new: ScramCredential?) {
+        var kept = credentials(of: name).filter { $0.mechanism != mechanism }
+        if let new { kept.append(new) }
+        kept.sort { $0.mechanism.rawValue < $1.mechanism.rawValue }
+        users[name] = kept.isEmpty ? nil : User(name: name, credentials: kept)
+        if kept.isEmpty, let place = place(ofMark: name) { marks[place].isSuperUser = false }
+    }
+
+    mutating func mark(_ name: String, isSuperUser: Bool) {
+        let mark = BootstrapMark(name: name, isSuperUser: isSuperUser && users[name] != nil)
+        if let place = place(ofMark: name) { marks[place] = mark } else { marks.append(mark) }
+    }
+
+    func mark(of name: String) -> Bool? { place(ofMark: name).map { marks[$0].isSuperUser } }
+
+    private func place(ofMark name: String) -> Int? {
+        marks.firstIndex { $0.name.utf8.elementsEqual(name.utf8) }
+    }
+}
