@@ -1,3 +1,4 @@
+package import Bytes
 package import Platform
 package import Raft
 package import RaftRuntime
@@ -19,6 +20,8 @@ package final class GRPCTransport: RaftTransport {
         package var maxMessageBytes = 66 << 20
         /// With them peers have to show a certificate.
         package var credentials: CredentialFiles?
+        /// Goes with every call, for the peer's ``CallAuthenticator``.
+        package var token: ByteSlice?
         /// How long a peer that refused a stream is left alone, in nanoseconds.
         package var refusalPause = Int64.milliseconds(500)
 
@@ -154,12 +157,18 @@ package final class GRPCTransport: RaftTransport {
             let credentials =
                 peers.credentials ?? ChannelCredentials(configuration.credentials)
             peers.credentials = credentials
-            let limit = configuration.maxMessageBytes
+            let (limit, token) = (configuration.maxMessageBytes, configuration.token)
             let stream = PeerStream(
                 key.stream,
                 header: identity.header(to: key.peer),
                 makeChannel: {
-                    GRPCChannel(to: address, maxMessageBytes: limit, credentials, completions)
+                    GRPCChannel(
+                        to: address,
+                        maxMessageBytes: limit,
+                        token: token,
+                        credentials,
+                        completions
+                    )
                 },
                 configuration,
                 events

@@ -26,6 +26,8 @@ package struct FramedTransportConfiguration: Sendable {
     package var maxUnfinishedHandshakes = 256
     /// What stands between the sockets and the frames; without one, frames are sent in the clear.
     package var stage: (any StreamStage)?
+    /// What peers prove in the handshake, behind the stage if there is one.
+    package var secret: (any PeerSecret)?
 
     package init(identity: NodeIdentity, listenAddress: SocketAddress) {
         self.identity = identity

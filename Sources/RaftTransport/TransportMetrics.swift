@@ -23,6 +23,7 @@ struct TransportMetrics: Sendable {
     let unknownProtocol: Counter
     let timedOutHandshakes: Counter
     let refusedHandshakes: Counter
+    let secretFailures: Counter
     private let refusedByUs: [Counter]
     private let refusedByPeers: [Counter]
 
@@ -52,6 +53,10 @@ struct TransportMetrics: Sendable {
         refusedHandshakes = counter(
             "handshakes_crowded_out",
             "Connections closed because too many had not said who they are."
+        )
+        secretFailures = registry.counter(
+            "chronik_raft_secret_failures_total",
+            "Handshakes, in either direction, that failed for a missing or different secret."
         )
         refusedByUs = Self.refusals(registry, by: "this_node")
         refusedByPeers = Self.refusals(registry, by: "peer")

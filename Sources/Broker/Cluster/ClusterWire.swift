@@ -49,7 +49,9 @@ package final class FramedWire: ClusterWire {
     ///   - settings: Whose it is.
     ///   - keepAlive: Nanoseconds in which something is sent at least once, and in which a peer that
     ///     cannot be reached is tried again at the latest; `nil` for the usual.
-    package init(_ settings: WireSettings, keepAlive: Int64? = nil) {
+    ///   - secret: What peers prove in the handshake.
+    package init(_ settings: WireSettings, keepAlive: Int64? = nil, secret: (any PeerSecret)? = nil)
+    {
         var configuration = FramedTransportConfiguration(
             identity: NodeIdentity(
                 cluster: settings.clusterID,
@@ -60,6 +62,7 @@ package final class FramedWire: ClusterWire {
             listenAddress: settings.listen
         )
         configuration.stage = settings.stage
+        configuration.secret = secret
         if let keepAlive {
             configuration.keepAliveNanoseconds = keepAlive
             configuration.stallNanoseconds = 5 * keepAlive

@@ -7,14 +7,18 @@ final class GRPCChannel: @unchecked Sendable {
     // Unchecked: gRPC's channels are safe to use from any thread.
     private let channel: OpaquePointer
     private let completions: CompletionThread
+    /// Goes with every call, for the peer's ``CallAuthenticator``.
+    private let token: ByteSlice?
 
     init(
         to address: SocketAddress,
         maxMessageBytes: Int,
+        token: ByteSlice? = nil,
         _ credentials: ChannelCredentials,
         _ completions: CompletionThread
     ) {
         self.completions = completions
+        self.token = token
         let arguments = GRPCArguments([
             ("grpc.max_receive_message_length", maxMessageBytes),
             ("grpc.max_send_message_length", -1),
@@ -52,13 +56,12 @@ final class GRPCChannel: @unchecked Sendable {
         within nanoseconds: Int64,
         _ body: @escaping @Sendable (Result<ByteSlice, RaftCallError>) -> Void
     ) {
-        let call = ClientCall(channel, completions, method, within: nanoseconds)
-        call.ask(request, body)
+        open(method, within: nanoseconds).ask(request, body)
     }
 
     /// A call with many requests and one answer; see ``ClientCall``.
     func open(_ method: RaftService.Method, within nanoseconds: Int64 = -1) -> ClientCall {
-        ClientCall(channel, completions, method, within: nanoseconds)
+        ClientCall(channel, completions, method, token: token, within: nanoseconds)
     }
 }
 
@@ -74,12 +77,14 @@ final class ClientCall: @unchecked Sendable {
         _ channel: OpaquePointer,
         _ completions: CompletionThread,
         _ method: RaftService.Method,
+        token: ByteSlice?,
         within nanoseconds: Int64
     ) {
         guard let call = cgrpc_call_make() else { preconditionFailure("no memory for a call") }
         self.call = call
         let deadline = cgrpc_deadline(nanoseconds)
         cgrpc_open(call, channel, completions.queue, method.rawValue, deadline)
+        token?.withUnsafeBytes { cgrpc_set_token(call, $0.baseAddress, $0.count) }
     }
 
     deinit { cgrpc_call_free(call) }

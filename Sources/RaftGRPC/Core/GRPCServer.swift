@@ -196,7 +196,6 @@ package final class GRPCServer: @unchecked Sendable {
             } else if count > configuration.maxCalls {
                 call.finish(.failure(.tooManyCalls(limit: UInt64(configuration.maxCalls))))
             } else {
-                service.expectMessage(of: call)
                 service.serve(call)
             }
         }

@@ -71,6 +71,15 @@ final class ServerCall: @unchecked Sendable {
         return ByteSlice(copying: UnsafeRawBufferPointer(start: copy, count: count))
     }
 
+    /// The token in the caller's metadata; `nil` when there is none, or the call is over.
+    var token: ByteSlice? {
+        guard hold() else { return nil }
+        defer { release() }
+        guard let value = cgrpc_call_token(call) else { return nil }
+        let (start, count) = (cgrpc_slice_start(value), cgrpc_slice_count(value))
+        return ByteSlice(copying: UnsafeRawBufferPointer(start: start, count: count))
+    }
+
     /// Time left for the answer; `Int64.max` when the caller set none.
     var nanosecondsLeft: Int64 { cgrpc_nanoseconds_until(deadline) }
 

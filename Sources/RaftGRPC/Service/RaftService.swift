@@ -49,6 +49,7 @@ package final class RaftService: Sendable {
     let handler: any RaftServiceHandler
     let answers: CallAnswers
     let delegate: any RaftTransportDelegate
+    private let authenticator: (any CallAuthenticator)?
     private let vouch: Vouch?
     /// Told of a node that has opened a stream.
     let onArrival: @Sendable (ReplicaID) -> Void
@@ -68,6 +69,7 @@ package final class RaftService: Sendable {
     ///   - handler: What it does for callers.
     ///   - answers: What the replicas send through, so that calls hear what they answer.
     ///   - delegate: Whom the transport would tell what arrived.
+    ///   - authenticator: Asked about every call before any of its messages is read.
     ///   - vouch: Asked whether a caller may call itself the node that it does.
     ///   - onArrival: Told of a node that has opened a stream.
     ///   - metrics: Where refused calls are counted.
@@ -80,6 +82,7 @@ package final class RaftService: Sendable {
         handler: any RaftServiceHandler,
         answers: CallAnswers,
         delegate: any RaftTransportDelegate,
+        authenticator: (any CallAuthenticator)? = nil,
         vouch: Vouch? = nil,
         onArrival: @escaping @Sendable (ReplicaID) -> Void = { _ in },
         metrics: MetricsRegistry = MetricsRegistry(),
@@ -92,6 +95,7 @@ package final class RaftService: Sendable {
         self.handler = handler
         self.answers = answers
         self.delegate = delegate
+        self.authenticator = authenticator
         self.vouch = vouch
         self.onArrival = onArrival
         malformed = metrics.counter(
@@ -117,6 +121,14 @@ package final class RaftService: Sendable {
     // MARK: On gRPC's thread
 
     func serve(_ call: ServerCall) {
+        do {
+            try authenticator?.check(token: call.token, certificate: call.certificate)
+        } catch {
+            refused.increment()
+            let code = StatusCode.unauthenticated.rawValue
+            return call.finish(.failure(.status(code: code, text: "\(error)")))
+        }
+        expectMessage(of: call)
         switch Method(rawValue: call.path) {
         case .appendEntries: answer(call, appendEntries)
         case .requestVote: answer(call, requestVote)
@@ -142,7 +154,7 @@ package final class RaftService: Sendable {
     /// Nanoseconds until the first message is whole: before it nobody knows who calls.
     private static let patienceWithSilence = Int64.seconds(60)
 
-    func expectMessage(of call: ServerCall) {
+    private func expectMessage(of call: ServerCall) {
         let loop = loops[0]
         loop.execute { [weak call] in
             _ = loop.schedule(after: Self.patienceWithSilence) { call?.finishIfSilent() }

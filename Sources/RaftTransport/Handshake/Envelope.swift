@@ -17,6 +17,8 @@ enum Envelope {
     static let hello: UInt64 = 0xc743_4852_4f4e_494b
     /// `C7` and "chronik", an answer's.
     static let answer: UInt64 = 0xc763_6872_6f6e_696b
+    /// `C7` and "secrets", of the steps of a ``SecretExchange``.
+    static let secret: UInt64 = 0xc773_6563_7265_7473
 
     static func seal(_ magic: UInt64, _ content: ByteSlice) -> ByteSlice {
         precondition(content.count <= maxContentBytes, "a greeting of \(content.count) bytes")

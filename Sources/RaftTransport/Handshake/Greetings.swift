@@ -21,6 +21,7 @@ enum ProtocolVersion {
 /// | 28 | … | cluster id, UTF-8 |
 /// | … | 1 | length of the id of the caller's data directory, 0 if it does not say |
 /// | … | … | that id, UTF-8 |
+/// | … | 32 | a nonce, only if the caller has a secret; see ``SecretExchange`` |
 ///
 /// Later versions may add fields behind, and keep these.
 struct Hello: Equatable {
@@ -29,6 +30,8 @@ struct Hello: Equatable {
     var stream: UInt8
     var caller: NodeIdentity
     var called: ReplicaID
+    /// Empty if the caller has no secret.
+    var nonce = ByteSlice()
 
     var bytes: ByteSlice {
         var writer = ByteWriter(capacity: 64)
@@ -40,6 +43,7 @@ struct Hello: Equatable {
         writer.write(caller.incarnation)
         writer.write(short: caller.cluster)
         writer.write(short: caller.directory)
+        writer.write(nonce)
         return Envelope.seal(Envelope.hello, writer.finishContiguous())
     }
 
@@ -52,6 +56,8 @@ struct Hello: Equatable {
             let called = ReplicaID(try reader.read(UInt64.self))
             let incarnation = try reader.read(UInt64.self)
             let cluster = try reader.readShort()
+            let directory = try reader.readShort()
+            let hasNonce = reader.remaining >= SecretExchange.nonceBytes
             return Hello(
                 versions: versions,
                 stream: stream,
@@ -59,9 +65,10 @@ struct Hello: Equatable {
                     cluster: cluster,
                     node: node,
                     incarnation: incarnation,
-                    directory: try reader.readShort()
+                    directory: directory
                 ),
-                called: called
+                called: called,
+                nonce: hasNonce ? try reader.readSlice(SecretExchange.nonceBytes) : ByteSlice()
             )
         } catch {
             throw .malformed

@@ -11,8 +11,11 @@ final class FrameReader {
         let body: ByteSlice
     }
 
+    /// Enough for any greeting.
+    static let greetingBufferBytes = 2048
+
     private let limit: Int
-    private let buffer: ByteStorage
+    private var buffer: ByteStorage
     private var start = 0
     private var end = 0
     /// Bytes that have arrived so far.
@@ -25,6 +28,20 @@ final class FrameReader {
         )
         self.limit = limit
         buffer = ByteStorage(capacity: bufferBytes)
+    }
+
+    /// Replaces the buffer by a larger one, and keeps what it holds.
+    func grow(to bufferBytes: Int) {
+        precondition(bufferBytes >= buffer.capacity, "\(buffer.capacity) grown to \(bufferBytes)")
+        let larger = ByteStorage(capacity: bufferBytes)
+        larger.start.copyMemory(from: buffer.start + start, byteCount: end - start)
+        (buffer, start, end) = (larger, 0, end - start)
+    }
+
+    /// The magic of the next greeting, which stays to be read.
+    func nextMagic(from socket: Socket) async throws -> UInt64 {
+        guard try await hold(Envelope.headerBytes, from: socket) else { throw GreetingError.ended }
+        return held.loadBigEndian(at: 0, as: UInt64.self)
     }
 
     /// The content of a greeting with that magic.

@@ -9,7 +9,7 @@ internal import Synchronization
 /// | state | goes on when |
 /// |---|---|
 /// | unknown | the first byte is there: frames, or another protocol that takes the connection over |
-/// | greeting | the hello is read: accepted or refused, and answered |
+/// | greeting | the hello is read and the secret, if any, proved: accepted or refused, and answered |
 /// | receiving | the peer closes, sends what makes no sense, or nothing at all for too long |
 actor IncomingConnection: LoopActor {
     nonisolated let loop: EventLoop
@@ -37,7 +37,7 @@ actor IncomingConnection: LoopActor {
         address = socket.peer
         reader = FrameReader(
             limit: context.configuration.maxFrameBytes,
-            bufferBytes: Self.bufferBytes
+            bufferBytes: FrameReader.greetingBufferBytes
         )
         silentSince = loop.clock.monotonicNanoseconds
     }
@@ -87,6 +87,9 @@ actor IncomingConnection: LoopActor {
                 try await reader.greeting(Envelope.hello, from: socket)
             )
             try context.configuration.stage?.check(socket, isOf: hello.caller.node)
+            let secret = context.configuration.secret
+            try await SecretExchange(secret: secret, hello: hello, socket: socket, reader: reader)
+                .runAsCalled()
             let (refusal, rival) = await admit(hello)
             guard !isEnding else { return nil }
             let answer = HelloAnswer(
@@ -177,6 +180,7 @@ actor IncomingConnection: LoopActor {
     private func receive(_ hello: Hello) async throws {
         guard let stream = PeerFrame.Stream(rawValue: hello.stream) else { return }
         let peer = hello.caller.node
+        reader.grow(to: Self.bufferBytes)
         context.metrics.incoming.add(1)
         defer { context.metrics.incoming.add(-1) }
         let traffic = context.metrics[stream]

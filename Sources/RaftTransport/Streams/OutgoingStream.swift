@@ -130,7 +130,8 @@ actor OutgoingStream: LoopActor {
 
     private func failed(_ error: any Error) {
         context.metrics.connectFailures.increment()
-        isPatient = error is HandshakeRefusal
+        isPatient = error is HandshakeRefusal || error is SecretError
+        if error is SecretError { context.metrics.secretFailures.increment() }
         if let refusal = error as? HandshakeRefusal {
             context.metrics.refused(refusal.reason, byUs: false)
         }
@@ -205,16 +206,28 @@ actor OutgoingStream: LoopActor {
             let socket = try await context.configuration.stage?.dialed(plain, to: peer) ?? plain
             let link = Link(
                 socket,
-                FrameReader(limit: context.configuration.maxFrameBytes, bufferBytes: 2048),
+                FrameReader(
+                    limit: context.configuration.maxFrameBytes,
+                    bufferBytes: FrameReader.greetingBufferBytes
+                ),
                 now: loop.clock.monotonicNanoseconds
             )
+            let secret = context.configuration.secret
             let hello = Hello(
                 versions: ProtocolVersion.spoken,
                 stream: stream.rawValue,
                 caller: context.identity,
-                called: peer
+                called: peer,
+                nonce: secret?.makeNonce(count: SecretExchange.nonceBytes) ?? ByteSlice()
             )
             try await socket.write(ByteRope(hello.bytes))
+            try await SecretExchange(
+                secret: secret,
+                hello: hello,
+                socket: socket,
+                reader: link.reader
+            )
+            .runAsCaller()
             let content = try await link.reader.greeting(Envelope.answer, from: socket)
             let answer = try HelloAnswer.read(content)
             if let reason = answer.refusal {

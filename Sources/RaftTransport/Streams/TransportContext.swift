@@ -34,6 +34,7 @@ final class TransportContext: Sendable {
         case FrameError.cutShort, GreetingError.ended, is NetworkError: return
         case GreetingError.notChronik: metrics.unknownProtocol.increment()
         case GreetingError.timedOut: metrics.timedOutHandshakes.increment()
+        case is SecretError: metrics.secretFailures.increment()
         default: metrics.malformed.increment()
         }
         strangers.limited { suppressed in

@@ -155,7 +155,11 @@ typedef struct cgrpc_call {
     grpc_metadata_array trailing;
     grpc_status_code status;
     grpc_slice status_text;
+    /* Sent as initial metadata unless its value is empty. */
+    grpc_metadata token;
 } cgrpc_call;
+
+#define CGRPC_TOKEN_KEY "chronik-token-bin"
 
 static inline cgrpc_call *cgrpc_call_make(void) {
     cgrpc_call *call = (cgrpc_call *)calloc(1, sizeof(cgrpc_call));
@@ -164,6 +168,8 @@ static inline cgrpc_call *cgrpc_call_make(void) {
     grpc_metadata_array_init(&call->initial);
     grpc_metadata_array_init(&call->trailing);
     call->status_text = grpc_empty_slice();
+    call->token.key = grpc_empty_slice();
+    call->token.value = grpc_empty_slice();
     return call;
 }
 /* Only when every batch has been reported. */
@@ -175,6 +181,8 @@ static inline void cgrpc_call_free(cgrpc_call *call) {
     grpc_metadata_array_destroy(&call->trailing);
     grpc_slice_unref(call->status_text);
     if (call->call) grpc_call_unref(call->call);
+    grpc_slice_unref(call->token.key);
+    grpc_slice_unref(call->token.value);
     free(call);
 }
 /* The certificate the caller has shown, PEM, copied for the caller of this to free; or NULL. */
@@ -191,6 +199,13 @@ static inline char *cgrpc_call_certificate(cgrpc_call *call, size_t *count) {
     }
     grpc_auth_context_release(context);
     return copy;
+}
+/* The token in the caller's metadata, NULL when there is none. */
+static inline const grpc_slice *cgrpc_call_token(const cgrpc_call *call) {
+    for (size_t i = 0; i < call->metadata.count; i++)
+        if (grpc_slice_str_cmp(call->metadata.metadata[i].key, CGRPC_TOKEN_KEY) == 0)
+            return &call->metadata.metadata[i].value;
+    return NULL;
 }
 static inline grpc_call_error cgrpc_request_call(grpc_server *server, grpc_completion_queue *queue,
                                                  cgrpc_call *call, void *tag) {
@@ -265,6 +280,17 @@ static inline void cgrpc_open(cgrpc_call *call, grpc_channel *channel,
     call->call = grpc_channel_create_call(channel, NULL, 0, queue, path, NULL, deadline, NULL);
     grpc_slice_unref(path);
 }
+/* At most once, before the call's first batch. */
+static inline void cgrpc_set_token(cgrpc_call *call, const void *token, size_t count) {
+    call->token.key = grpc_slice_from_copied_string(CGRPC_TOKEN_KEY);
+    call->token.value = grpc_slice_from_copied_buffer((const char *)token, count);
+}
+static inline void cgrpc_initial_op(cgrpc_call *call, grpc_op *op) {
+    op->op = GRPC_OP_SEND_INITIAL_METADATA;
+    if (GRPC_SLICE_LENGTH(call->token.value) == 0) return;
+    op->data.send_initial_metadata.metadata = &call->token;
+    op->data.send_initial_metadata.count = 1;
+}
 static inline size_t cgrpc_result_ops(cgrpc_call *call, grpc_op *ops) {
     ops[0].op = GRPC_OP_RECV_INITIAL_METADATA;
     ops[0].data.recv_initial_metadata.recv_initial_metadata = &call->initial;
@@ -281,7 +307,7 @@ static inline grpc_call_error cgrpc_call_unary(cgrpc_call *call, grpc_byte_buffe
                                                void *tag) {
     grpc_op ops[6];
     memset(ops, 0, sizeof ops);
-    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
+    cgrpc_initial_op(call, ops);
     ops[1].op = GRPC_OP_SEND_MESSAGE;
     ops[1].data.send_message.send_message = message;
     ops[2].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
@@ -294,7 +320,7 @@ static inline grpc_call_error cgrpc_call_unary(cgrpc_call *call, grpc_byte_buffe
 static inline grpc_call_error cgrpc_call_stream(cgrpc_call *call, void *begun, void *ended) {
     grpc_op ops[3];
     memset(ops, 0, sizeof ops);
-    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
+    cgrpc_initial_op(call, ops);
     grpc_call_error error = grpc_call_start_batch(call->call, ops, 1, begun, NULL);
     if (error != GRPC_CALL_OK) return error;
     memset(ops, 0, sizeof ops);
