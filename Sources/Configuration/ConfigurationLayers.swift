@@ -14,8 +14,6 @@ struct ConfigurationLayers {
     private let home: HomeDirectory
     private let listeners: KafkaListeners
     private var notes: [String] = []
-    /// By setting: the name of the Kafka listener that its address is from.
-    private var listenerNames: [String: String] = [:]
     /// Settings whose value is from a source in Kafka's dialect.
     private var keysFromKafka: Set<String> = []
 
@@ -50,7 +48,7 @@ struct ConfigurationLayers {
             let value =
                 switch setting.form {
                 case .path: try path(given)
-                case .listeners: try listenerAddress(given)
+                case .listeners: try listenerList(given)
                 case .single, .list: given.value.unquoted
                 }
             guard setting.set(&configuration, value) else {
@@ -93,26 +91,35 @@ struct ConfigurationLayers {
         return expanded
     }
 
-    private mutating func listenerAddress(_ given: Assignment) throws(ConfigurationError) -> String
-    {
-        let (key, written) = (given.setting.key, given.value.unquoted)
-        listenerNames[key] = nil
-        guard written.contains("://") else { return written }
-        let choice = try listeners.choose(from: written)
-        listenerNames[key] = choice.listener.name
-        let address = choice.listener.address
-        guard key == "listen.addr" else {
-            // Kafka advertises the machine's name for an empty host.
-            return address.hasPrefix(":") ? ServerConfiguration.machineName() + address : address
+    /// The listeners for clients among those given.
+    private mutating func listenerList(_ given: Assignment) throws(ConfigurationError) -> String {
+        let (isBound, written) = (given.setting.key == "listen.addr", given.value.unquoted)
+        guard written.contains("://") else {
+            // A bare address moves the listener of a weaker layer, and must not drop its protocol.
+            let earlier = configuration.listenerOptions.addresses
+            guard isBound, let name = earlier[0].name else { return written }
+            guard earlier.count == 1 else {
+                let names = earlier.map(\.effectiveName).joined(separator: ", ")
+                throw ConfigurationError(
+                    "expected NAME://HOST:PORT, as it replaces several listeners: \(names)"
+                )
+            }
+            return "\(name)://\(written)"
         }
-        if !choice.unused.isEmpty {
-            let unused = choice.unused.map { "\($0.name)://\($0.address)" }
+        let (clients, controllers) = listeners.split(written)
+        guard !clients.isEmpty else {
+            throw ConfigurationError("expected a listener for clients, such as PLAINTEXT://:9092")
+        }
+        if isBound, !controllers.isEmpty {
             notes.append(
-                "\(given.subject): only \(choice.listener.name) is served; not opened: "
-                    + unused.joined(separator: ", ")
+                "\(given.subject): nodes talk on raft.addr; not opened: "
+                    + controllers.joined(separator: ", ")
             )
         }
-        return address
+        let list = clients.joined(separator: ",")
+        // Kafka advertises the machine's name for an empty host.
+        let named = "://\(ServerConfiguration.machineName()):"
+        return isBound ? list : list.split(separator: "://:").joined(separator: named)
     }
 
     /// Whether anything says that this node is one of several.
@@ -145,25 +152,9 @@ struct ConfigurationLayers {
 
     /// What no setting alone can tell.
     mutating func checkTogether() {
-        if configuration.advertisedAddress?.port == 0 {
-            let port = configuration.listenAddress.port
-            configuration.advertisedAddress?.port = port
-        }
+        configuration.listenerOptions.completeAdvertisedPorts()
         let it = configuration
-        if let served = listenerNames["listen.addr"], let named = listenerNames["advertised.addr"],
-            served != named
-        {
-            problems.append(
-                "advertised.listeners names \(named), but the listener that is served is \(served); "
-                    + "advertise that one"
-            )
-        }
-        if let host = it.advertisedAddress?.host, ServerConfiguration.isWildcard(host) {
-            problems.append(
-                "advertised.addr is \(host), which no client can connect to; "
-                    + "expected a name or address that clients reach this machine by"
-            )
-        }
+        problems += ListenerChecks(configuration: it, kafka: listeners).problems
         if !it.adminAddress.isLoopback && it.adminTokenFile == nil {
             problems.append(
                 "admin.addr is \(ValueType.adminAddress.text(it.adminAddress)), which other machines "
@@ -217,15 +208,7 @@ struct ConfigurationLayers {
                     + "records; never keep data you need this way"
             )
         }
-        if configuration.advertisedAddress == nil,
-            ServerConfiguration.isWildcard(configuration.listenAddress.host)
-        {
-            let address = configuration.advertisedAddress(boundTo: configuration.listenAddress)
-            found.append(
-                "clients are told to connect to \(address), the machine's own name; set "
-                    + "advertised.addr if they cannot resolve it"
-            )
-        }
+        found += ListenerChecks(configuration: configuration, kafka: listeners).warnings
         return found
     }
 }

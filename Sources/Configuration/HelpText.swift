@@ -72,7 +72,12 @@ enum HelpText {
     ) -> String {
         var text = ""
         for warning in warnings { text += "# warning: \(Logger.escapingControls(warning))\n" }
-        for group in ServerSettings.groups where scopes.contains(group.scope) {
+        let overrides = SettingGroup(
+            heading: "Single listeners",
+            settings: configuration.overridingSettings
+        )
+        for group in ServerSettings.groups + [overrides]
+        where scopes.contains(group.scope) && !group.settings.isEmpty {
             text += "\(text.isEmpty ? "" : "\n")# \(group.heading)\n"
             for setting in group.settings {
                 let origin = configuration.origins[setting.key].map { "\($0)" } ?? "default"
@@ -83,7 +88,7 @@ enum HelpText {
                 text +=
                     setting.isSecret
                     ? "# \(setting.key) is set, and not shown  # \(origin)\n"
-                    : "\(setting.key) = \(literal(value))  # \(origin)\n"
+                    : "\(tomlKey(setting.key)) = \(literal(value))  # \(origin)\n"
             }
         }
         return text
@@ -111,6 +116,11 @@ enum HelpText {
             for case (let key, let value?) in lines { text += "\(key) = \(literal(value))\n" }
         }
         return text
+    }
+
+    /// In quotes where it continues another key: a TOML key cannot be both a value and a table.
+    private static func tomlKey(_ key: String) -> String {
+        ServerSettings.names.contains { key.hasPrefix($0 + ".") } ? literal(key) : key
     }
 
     private static func literal(_ value: String) -> String {

@@ -1,14 +1,100 @@
-import Platform
+package import Platform
 package import Security
+
+/// Where clients connect, and how many from one address.
+package struct ListenerOptions: Sendable {
+    /// At least one; none of the controller.
+    var addresses = [ListenerAddress(address: SocketAddress(host: "127.0.0.1", port: 9092))]
+    var advertised: [ListenerAddress]?
+    var protocols: [ListenerProtocol]?
+    package internal(set) var maxConnectionsPerAddress = Int(Int32.max)
+    package internal(set) var addressLimits: [AddressLimit]?
+
+    func securityProtocol(of name: String) -> SecurityProtocol? {
+        protocols?.first { $0.name == name }?.securityProtocol ?? SecurityProtocol(rawValue: name)
+    }
+
+    /// An advertised address without a name is that of the only listener, or of PLAINTEXT.
+    func listenerName(of advertised: ListenerAddress) -> String {
+        advertised.name ?? (addresses.count == 1 ? addresses[0] : advertised).effectiveName
+    }
+
+    func givenAdvertised(for name: String) -> SocketAddress? {
+        advertised?.first { listenerName(of: $0) == name }?.address
+    }
+
+    /// The machine's own name for a listener on all interfaces, unless another was given.
+    func advertised(for listener: ListenerAddress) -> SocketAddress {
+        var address = givenAdvertised(for: listener.effectiveName) ?? listener.address
+        if address.port == 0 { address.port = listener.address.port }
+        if ServerConfiguration.isWildcard(address.host) {
+            address.host = ServerConfiguration.machineName()
+        }
+        return address
+    }
+
+    /// Puts the port that is listened on where an advertised address has 0.
+    mutating func completeAdvertisedPorts() {
+        advertised = advertised?.map { item in
+            var item = item
+            let listener = addresses.first { $0.effectiveName == listenerName(of: item) }
+            if item.address.port == 0, let listener { item.address.port = listener.address.port }
+            return item
+        }
+    }
+
+    /// What a node's entry in `[[nodes]]` says about its listeners.
+    ///
+    /// The entry has one address: that of PLAINTEXT, or else of the listener on the same port. The
+    /// other listeners on all interfaces share its host.
+    func advertised(reachedAt reached: SocketAddress, boundPort: UInt16?) -> [ListenerAddress] {
+        let described =
+            addresses.first { $0.effectiveName == SecurityProtocol.plaintext.rawValue }
+            ?? addresses.first { $0.address.port == boundPort }
+        return addresses.map { item in
+            if item == described { return ListenerAddress(name: item.name, address: reached) }
+            var item = item
+            if ServerConfiguration.isWildcard(item.address.host) {
+                item.address.host = reached.host
+            }
+            return item
+        }
+    }
+}
 
 extension ServerConfiguration {
     /// The listeners for clients.
     package var listeners: [ListenerSettings] {
-        [
-            ListenerSettings(
-                address: listenAddress,
-                advertised: advertisedAddress(boundTo: listenAddress)
-            )
-        ]
+        listenerOptions.addresses.map { item in
+            forListener(item.effectiveName).settings(of: item)
+        }
+    }
+
+    /// Called on the configuration that has the listener's overrides.
+    private func settings(of item: ListenerAddress) -> ListenerSettings {
+        ListenerSettings(
+            name: item.effectiveName,
+            listenerOptions.securityProtocol(of: item.effectiveName) ?? .plaintext,
+            address: item.address,
+            advertised: listenerOptions.advertised(for: item)
+        )
+    }
+
+    /// Whether clients are told apart anywhere, so that no other port may let strangers past.
+    package var authenticationIsOn: Bool {
+        listeners.contains { $0.securityProtocol.usesSASL }
+    }
+
+    /// Whether some listener serves a client that does not say who it is.
+    package var admitsAnonymousClients: Bool {
+        listeners.contains { !$0.securityProtocol.usesSASL }
+    }
+
+    /// The address of the first listener.
+    package var listenAddress: SocketAddress { listenerOptions.addresses[0].address }
+
+    /// The advertised address of the first listener, if one was given.
+    var advertisedAddress: SocketAddress? {
+        listenerOptions.givenAdvertised(for: listenerOptions.addresses[0].effectiveName)
     }
 }

@@ -120,8 +120,8 @@ enum ReferencePage {
         |---|---|
         | a key of this page | It is used. Of repeated keys the last counts. |
         | any other key | It is ignored, and one warning names all such keys. Their values are never printed. |
-        | several `listeners` | One is served. Those of the controller are not opened, nor is the one between brokers if there is another. More than one for clients is an error. |
-        | a listener or `security.inter.broker.protocol` with SSL or SASL, `authorizer.class.name`, a policy class | An error: the broker would be open without it. |
+        | several `listeners` | [All are served](listeners.md), except those of the controller. |
+        | a controller's listener or `security.inter.broker.protocol` with SSL or SASL, `authorizer.class.name`, a policy class | An error: the broker would be open without it. |
         | other `ssl.*`, `sasl.*` and ACL keys | They are ignored, with a warning of their own. |
         | `controller.quorum.voters` | It is ignored. A cluster needs `peers` and `raft.addr`. |
         | several `log.dirs` | An error. |

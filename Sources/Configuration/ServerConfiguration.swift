@@ -6,8 +6,7 @@ package import Platform
 /// What each means, how it is written and what it may be stands in ``ServerSettings``.
 package struct ServerConfiguration: Sendable {
     // Where it is and where it keeps things.
-    package var listenAddress = SocketAddress(host: "127.0.0.1", port: 9092)
-    package var advertisedAddress: SocketAddress?
+    package var listenerOptions = ListenerOptions()
     package var dataDirectory = "./data"
     package var nodeID = 1
     package var maxFeatureLevel: Int?
@@ -103,6 +102,9 @@ package struct ServerConfiguration: Sendable {
     /// What only a node of a cluster is told.
     package var cluster = ClusterSettings()
 
+    /// The values for single listeners.
+    var listenerOverrides: [ListenerOverride] = []
+
     /// Where each value that is not a default comes from, by key.
     package internal(set) var origins: [String: ValueOrigin] = [:]
 
@@ -119,20 +121,6 @@ extension ServerConfiguration {
 
     /// The age at which a segment is closed; milliseconds win over hours.
     package var segmentMilliseconds: Int { logRollMilliseconds ?? rollHoursInMilliseconds }
-
-    /// What clients are told to connect to, once the server listens on `bound`.
-    ///
-    /// The machine's own name when it listens on all interfaces and nothing else was said.
-    package func advertisedAddress(boundTo bound: SocketAddress) -> SocketAddress {
-        if var address = advertisedAddress {
-            if address.port == 0 { address.port = bound.port }
-            return address
-        }
-        guard Self.isWildcard(listenAddress.host) else {
-            return SocketAddress(host: listenAddress.host, port: bound.port)
-        }
-        return SocketAddress(host: Self.machineName(), port: bound.port)
-    }
 
     /// The settings that were given and not defaults, by key, as plain numbers and words.
     ///
@@ -151,9 +139,9 @@ extension ServerConfiguration {
 
     /// The names under which the admin server may be asked without a token.
     package var adminHostNames: [String] {
-        var addresses: [SocketAddress?] = [
-            listenAddress, advertisedAddress, cluster.raftAddress, cluster.advertisedRaftAddress,
-        ]
+        let forClients = listenerOptions.addresses + (listenerOptions.advertised ?? [])
+        var addresses =
+            forClients.map(\.address) + [cluster.raftAddress, cluster.advertisedRaftAddress]
         if case .at(let address) = adminAddress { addresses.append(address) }
         return addresses.compactMap { $0?.host } + [Self.machineName()] + (adminAllowedHosts ?? [])
     }

@@ -18,8 +18,10 @@ package enum ServerSettings {
         groups.filter { $0.scope == .cluster }.flatMap(\.settings).map(\.key)
     )
 
-    /// By key or alias.
-    package static func named(_ name: String) -> Setting? { byName[name] }
+    /// By key or alias, which may have a listener's prefix.
+    package static func named(_ name: String) -> Setting? {
+        byName[name] ?? ListenerOverride.setting(named: name)
+    }
 
     static let names = all.flatMap { [$0.key] + $0.aliases }
 
@@ -37,17 +39,23 @@ package enum ServerSettings {
         settings: [
             Setting(
                 "listen.addr",
-                \.listenAddress,
-                ValueType.address.with(.listeners),
+                \.listenerOptions.addresses,
+                .listeners,
                 aliases: ["listeners"],
-                "Address to accept Kafka clients on; port 0 takes any free one."
+                "Addresses to accept Kafka clients on; port 0 takes any free one."
             ),
             Setting(
                 "advertised.addr",
-                optional: \.advertisedAddress,
-                ValueType.address.with(.listeners),
+                optional: \.listenerOptions.advertised,
+                .listeners,
                 aliases: ["advertised.listeners"],
-                "Address clients are told to connect to; else listen.addr, or the machine's name when that is all interfaces. Port 0 stands for the port that is listened on."
+                "Addresses clients are told to connect to; else the listener's own, or the machine's name when that is all interfaces. Port 0 stands for the port that is listened on."
+            ),
+            Setting(
+                "listener.security.protocol.map",
+                optional: \.listenerOptions.protocols,
+                .listenerProtocols,
+                "Protocol of each listener that is not named after one."
             ),
             Setting(
                 "data.dir",
@@ -134,6 +142,18 @@ package enum ServerSettings {
                 \.maxConnections,
                 .count(1...Int(Int32.max)),
                 "Connections at a time; more are closed at once."
+            ),
+            Setting(
+                "max.connections.per.ip",
+                \.listenerOptions.maxConnectionsPerAddress,
+                .count(0...Int(Int32.max)),
+                "Connections at a time from one IP address, over all listeners; more are closed at once."
+            ),
+            Setting(
+                "max.connections.per.ip.overrides",
+                optional: \.listenerOptions.addressLimits,
+                .addressLimits,
+                "Other limits for single IP addresses."
             ),
             Setting(
                 "connections.max.idle.ms",

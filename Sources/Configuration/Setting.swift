@@ -24,6 +24,8 @@ package struct Setting: Sendable {
     package let plainText: @Sendable (ServerConfiguration) -> String?
     /// Sets the value; false when the text is not allowed.
     let set: @Sendable (inout ServerConfiguration, String) -> Bool
+    /// Whether `listener.name.<name>.` before its key sets it for one listener.
+    private(set) var isPerListener = false
 
     init<Value: Sendable>(
         _ key: String,
@@ -89,6 +91,33 @@ package struct Setting: Sendable {
             set(&configuration, value)
             return true
         }
+    }
+
+    /// `base` for one listener.
+    init(_ base: Setting, for listener: String) {
+        key = ListenerOverride.key(listener, base)
+        (aliases, otherOptions) = ([], [])
+        (placeholder, allowed, help) = (base.placeholder, base.allowed, base.help)
+        (form, isFlag, isSecret) = (base.form, base.isFlag, base.isSecret)
+        text = { base.text($0.forListener(listener)) }
+        plainText = { base.plainText($0.forListener(listener)) }
+        set = { configuration, text in
+            var trial = configuration
+            guard base.set(&trial, text) else { return false }
+            let override = ListenerOverride(listener: listener, base: base) {
+                _ = base.set(&$0, text)
+            }
+            configuration.listenerOverrides.removeAll { $0.key == override.key }
+            configuration.listenerOverrides.append(override)
+            return true
+        }
+    }
+
+    /// The same setting, which each listener may override.
+    func perListener() -> Setting {
+        var setting = self
+        setting.isPerListener = true
+        return setting
     }
 
     package var option: String { Self.option(of: key) }

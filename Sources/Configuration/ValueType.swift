@@ -7,7 +7,7 @@ enum ValueForm: Sendable {
     case list
     /// The home directory is expanded.
     case path
-    /// One address is chosen from a list of Kafka's listeners.
+    /// One address or a list of Kafka's listeners, of which the controller's are left out.
     case listeners
 }
 

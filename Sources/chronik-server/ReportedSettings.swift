@@ -27,18 +27,23 @@ enum ReportedSettings {
             // Tools read the rack of every broker; that of a standalone node is null.
             group.settings.filter { scopes.contains(group.scope) || $0.key == "broker.rack" }
         }
-        return settings.flatMap { setting in
+        return (settings + configuration.overridingSettings).flatMap { setting in
             ([setting.key] + (kafkaNames[setting.key] ?? [])).map { name in
                 let value = setting.isSecret ? nil : setting.plainText(configuration)
                 return ReportedSetting(
                     name: name,
-                    value: name.hasSuffix("listeners") ? value.map { "PLAINTEXT://" + $0 } : value,
+                    value: name.hasSuffix("listeners") ? value.map(named) : value,
                     type: type(of: setting, named: name),
                     isGiven: configuration.origins[setting.key] != nil,
                     documentation: setting.help
                 )
             }
         }
+    }
+
+    /// Kafka's tools expect a name before every address.
+    private static func named(_ listeners: String) -> String {
+        listeners.contains("://") ? listeners : "PLAINTEXT://" + listeners
     }
 
     private static func type(of setting: Setting, named name: String) -> ConfigType {

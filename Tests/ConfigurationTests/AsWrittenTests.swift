@@ -1,4 +1,5 @@
 import Platform
+import Security
 import Testing
 
 @testable import Configuration
@@ -79,8 +80,9 @@ import Testing
         let fixed = try Parsed("standalone --listen-addr :7 --advertised-addr broker1:0").server
         #expect(fixed.advertisedAddress == SocketAddress(host: "broker1", port: 7))
         let free = try Parsed("standalone --listen-addr :0 --advertised-addr broker1:0").server
-        let bound = SocketAddress(host: "0.0.0.0", port: 4711)
-        #expect("\(free.advertisedAddress(boundTo: bound))" == "broker1:4711")
+        var bound = free.listeners[0]
+        bound.address.port = 4711
+        #expect("\(bound.advertisedAddress)" == "broker1:4711")
     }
 
     @Test func `every alias is a variable and an option`() throws {

@@ -1,4 +1,5 @@
 import Platform
+import Security
 import Testing
 
 @testable import Configuration
@@ -155,7 +156,7 @@ private let threeNodes = """
         #expect(given.name == "trial" && given.nodeID == 2 && given.rack == "b")
         #expect("\(given.kafkaListenAddress)" == "0.0.0.0:9092")
         #expect(
-            "\(given.server.advertisedAddress(boundTo: given.kafkaListenAddress))" == "node2:9093"
+            "\(given.server.listeners[0].advertisedAddress)" == "node2:9093"
         )
         #expect("\(given.raftListenAddress)" == "0.0.0.0:5001")
         #expect("\(given.raftAdvertisedAddress)" == "node2:5002")

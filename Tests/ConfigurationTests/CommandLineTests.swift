@@ -1,4 +1,5 @@
 import Platform
+import Security
 import Testing
 
 @testable import Configuration
@@ -384,12 +385,12 @@ private func problems(
         let bound = "127.0.0.1:4711"
         let address = try configuration("--listen-addr", "127.0.0.1:0")
         let port = UInt16(bound.split(separator: ":")[1]) ?? 0
-        var listening = address.listenAddress
-        listening.port = port
-        #expect("\(address.advertisedAddress(boundTo: listening))" == bound)
+        var listening = address.listeners[0]
+        listening.address.port = port
+        #expect("\(listening.advertisedAddress)" == bound)
 
         let all = try configuration("--listen-addr", ":9092")
-        let told = all.advertisedAddress(boundTo: all.listenAddress)
+        let told = all.listeners[0].advertisedAddress
         #expect(told.port == 9092)
         #expect(!ServerConfiguration.isWildcard(told.host) && !told.host.isEmpty)
     }

@@ -1,4 +1,5 @@
 import Platform
+import Security
 import Testing
 
 @testable import Configuration
@@ -79,10 +80,6 @@ import Testing
     }
 
     @Test(arguments: [
-        "listeners=SSL://:9093", "listeners=PLAINTEXT://:9092,sasl_plaintext://:9093",
-        "advertised.listeners=SASL_SSL://a:9093",
-        "listeners=PLAINTEXT://:9092\nlistener.security.protocol.map=PLAINTEXT:SSL",
-        "listeners=PLAINTEXT://:1,CONTROLLER://:2\nlistener.security.protocol.map=CONTROLLER:SSL",
         "authorizer.class.name=Authorizer", "security.inter.broker.protocol=SSL",
         "create.topic.policy.class.name=Policy",
     ])
@@ -107,16 +104,6 @@ import Testing
     }
 
     @Test(arguments: [
-        ("listeners=CONTROLLER://:9093", "exactly one listener"),
-        (
-            "listeners=A://:1,B://:2\nlistener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT",
-            "exactly one"
-        ),
-        ("listeners=OUTSIDE://:1", "protocol of listener OUTSIDE is unknown"),
-        (
-            "listeners=A://:1,PLAINTEXT://:2\nadvertised.listeners=PLAINTEXT://a:2\n"
-                + "listener.security.protocol.map=A:PLAINTEXT", "advertise that one"
-        ),
         ("log.dirs=/a,/b", "one directory"), ("node.id=1\nbroker.id=2", "already set"),
         ("log.cleanup.policy=", "or both"), ("log.cleanup.policy=compact,shred", "or both"),
         ("log.cleaner.min.cleanable.ratio=nan", "from 0 to 1"),
@@ -161,7 +148,7 @@ import Testing
         #expect(
             server.nodeID == 5 && server.numPartitions == 4 && server.retentionMilliseconds == -1
         )
-        #expect("\(server.listenAddress)" == "0.0.0.0:9092")
+        #expect(server.listeners.map { "\($0.address)" } == ["0.0.0.0:9092", "0.0.0.0:19092"])
         #expect(server.advertisedAddress == SocketAddress(host: "localhost", port: 9092))
         #expect(!parsed.warnings.joined().contains("CHRONIK_"))
         let secure = ["KAFKA_AUTHORIZER_CLASS_NAME": "Authorizer"]

@@ -6,19 +6,22 @@ import Testing
 @testable import Configuration
 
 @Suite struct `The table of settings` {
-    @Test func `every stored property is a setting`() {
-        let stored = Mirror(reflecting: ServerConfiguration()).children.count
-        let ofClusters = Mirror(reflecting: ClusterSettings()).children.count
-        // A bounded time is three settings.
-        let ofGroups = Mirror(reflecting: ConsumerGroupOptions()).children.reduce(0) {
-            $0 + ($1.value is ConsumerGroupOptions.Bounded ? 3 : 1)
+    /// Its stored properties, with those of the groups of options among them.
+    private static func values(in options: Any) -> Int {
+        Mirror(reflecting: options).children.reduce(0) { count, child in
+            // A bounded time is three settings.
+            if child.value is ConsumerGroupOptions.Bounded { return count + 3 }
+            let isGroup =
+                child.value is ClusterSettings || "\(type(of: child.value))".hasSuffix("Options")
+            return count + (isGroup ? values(in: child.value) : 1)
         }
-        let ofStores =
-            Mirror(reflecting: ObjectStoreOptions()).children.count - 1
-            + Mirror(reflecting: S3Options()).children.count
+    }
+
+    @Test func `every stored property is a setting`() {
+        let ofClusters = Mirror(reflecting: ClusterSettings()).children.count
         #expect(
-            stored - 4 == ServerSettings.all.count - ofClusters - ofGroups - ofStores,
-            "without origins, cluster, consumerGroups and objectStore"
+            Self.values(in: ServerConfiguration()) - 2 == ServerSettings.all.count,
+            "without origins and listenerOverrides"
         )
         #expect(ofClusters == ServerSettings.clusterKeys.count)
     }
@@ -26,7 +29,9 @@ import Testing
     @Test func `names are unique and none lies inside another`() {
         let names = ServerSettings.names
         #expect(Set(names).count == names.count)
-        for name in names {
+        // Kafka chose these; a TOML file quotes the keys that continue them.
+        let continued = ["max.connections", "max.connections.per.ip"]
+        for name in names where !continued.contains(name) {
             // A TOML key cannot be both a value and a table.
             #expect(!names.contains { $0.hasPrefix(name + ".") }, "\(name)")
         }
@@ -48,12 +53,11 @@ import Testing
 
     @Test func `no setting takes nonsense`() {
         let anyText = [
-            "data.dir", "admin.token.file", "raft.tls.cert.file", "raft.tls.key.file",
-            "raft.tls.ca.file", "object.store.ca.file", "object.store.web.identity.token.file",
             "object.store.access.key.id", "object.store.secret.access.key",
             "object.store.session.token",
         ]
-        for setting in ServerSettings.all where !anyText.contains(setting.key) {
+        for setting in ServerSettings.all
+        where !anyText.contains(setting.key) && setting.form != .path {
             var configuration = ServerConfiguration()
             #expect(!setting.set(&configuration, "?"), "\(setting.key)")
             #expect(!setting.set(&configuration, ""), "\(setting.key)")

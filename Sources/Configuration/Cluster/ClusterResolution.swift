@@ -81,10 +81,17 @@ struct ClusterResolution {
     /// What the file says of this node, where nothing else does.
     private mutating func adopt(_ entry: NodeEntries.Entry) {
         if configuration.origins["listen.addr"] == nil {
-            take(entry.kafkaAddress, "listen.addr") { $0.listenAddress = $1 }
+            take(entry.kafkaAddress, "listen.addr") {
+                $0.listenerOptions.addresses = [ListenerAddress(address: $1)]
+            }
         }
-        if configuration.advertisedAddress == nil {
-            take(entry.clientsReachAt, "advertised.addr") { $0.advertisedAddress = $1 }
+        if configuration.listenerOptions.advertised == nil {
+            take(entry.clientsReachAt, "advertised.addr") {
+                $0.listenerOptions.advertised = $0.listenerOptions.advertised(
+                    reachedAt: $1,
+                    boundPort: entry.kafkaAddress?.value.port
+                )
+            }
         }
         if configuration.cluster.raftAddress == nil {
             take(entry.raftAddress, "raft.addr") { $0.cluster.raftAddress = $1 }
@@ -208,12 +215,10 @@ struct ClusterResolution {
                 )
             }
         }
-        if configuration.listenAddress == configuration.cluster.raftAddress,
-            configuration.listenAddress.port != 0
-        {
-            problems.append(
-                "listen.addr and raft.addr are both \(configuration.listenAddress); expected two ports"
-            )
+        let listeners = configuration.listenerOptions
+        for address in listeners.addresses.map(\.address)
+        where address == configuration.cluster.raftAddress && address.port != 0 {
+            problems.append("listen.addr and raft.addr are both \(address); expected two ports")
         }
         let near = nodes.filter { AdminAddress.at($0.raftAddress).isLoopback }
         if let local = near.first, near.count < nodes.count {
@@ -222,8 +227,11 @@ struct ClusterResolution {
                     + "to, and not all nodes are on this machine"
             )
         }
-        let told = configuration.advertisedAddress ?? configuration.listenAddress
-        if near.isEmpty && AdminAddress.at(told).isLoopback {
+        let advertised = listeners.addresses.map {
+            listeners.givenAdvertised(for: $0.effectiveName) ?? $0.address
+        }
+        if near.isEmpty, advertised.allSatisfy({ AdminAddress.at($0).isLoopback }) {
+            let told = advertised[0]
             let key = configuration.advertisedAddress == nil ? "listen.addr" : "advertised.addr"
             problems.append(
                 "\(key) is \(told), which clients on other machines are told to connect to; expected "

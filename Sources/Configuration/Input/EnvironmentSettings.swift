@@ -54,8 +54,13 @@ struct EnvironmentSettings {
             || ["_TCP_", "_UDP_"].contains { name.contains("_PORT_") && name.contains($0) }
     }
 
+    /// By the name of its variable without the prefix.
+    private static func setting(of name: Substring) -> Setting? {
+        byName["CHRONIK_" + name] ?? ListenerOverride.setting(ofVariable: name)
+    }
+
     private mutating func readChronik(_ name: String, _ value: String) {
-        if let setting = Self.byName[name] {
+        if let setting = Self.setting(of: name.dropFirst("CHRONIK_".count)) {
             chronik.add(
                 Assignment(setting: setting, name: name, value: value, origin: .environment(name))
             )
@@ -95,7 +100,7 @@ struct EnvironmentSettings {
         let rest = name.dropFirst((name.hasPrefix("KAFKA_CFG_") ? "KAFKA_CFG_" : "KAFKA_").count)
         guard !Self.launcherVariables.contains(where: { rest.hasPrefix($0) }) else { return }
         let origin = ValueOrigin.environment(name)
-        if let setting = Self.byName["CHRONIK_" + rest] {
+        if let setting = Self.setting(of: rest) {
             kafka.add(Assignment(setting: setting, name: name, value: value, origin: origin))
             renames.append("\(name) to CHRONIK_\(rest)")
         } else {

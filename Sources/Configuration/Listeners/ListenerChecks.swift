@@ -1,0 +1,104 @@
+import Platform
+import Security
+
+/// What is wrong with the listeners of a configuration, and what will surprise.
+struct ListenerChecks {
+    private static let securityWords = ["ssl", "tls", "sasl", "secur", "auth", "user"]
+
+    let configuration: ServerConfiguration
+    let kafka: KafkaListeners
+
+    private var options: ListenerOptions { configuration.listenerOptions }
+    private var names: [String] { options.addresses.map(\.effectiveName) }
+
+    var problems: [String] {
+        var found = kafka.problems(with: options.protocols ?? []) + advertisedProblems
+        if asksForSecurity {
+            found += unmapped.map {
+                "the protocol of listener \($0) is unknown; add it to "
+                    + "listener.security.protocol.map, as \($0):SASL_SSL or \($0):PLAINTEXT"
+            }
+        }
+        for (index, item) in options.addresses.enumerated() where item.address.port != 0 {
+            guard
+                let other = options.addresses[..<index].first(where: { $0.address == item.address })
+            else { continue }
+            found.append(
+                "listeners \(other.effectiveName) and \(item.effectiveName) are both at "
+                    + "\(item.address); expected two ports"
+            )
+        }
+        // A misspelled name would leave the listener without what was meant for it.
+        for override in configuration.listenerOverrides
+        where !(names + kafka.controllers).contains(override.listener) {
+            found.append(
+                "\(override.key) is for the listener \(override.listener), and the listeners are "
+                    + names.joined(separator: ", ")
+            )
+        }
+        if options.maxConnectionsPerAddress == 0, options.addressLimits == nil {
+            found.append(
+                "max.connections.per.ip is 0, so no client could connect; name those that may in "
+                    + "max.connections.per.ip.overrides"
+            )
+        }
+        return found
+    }
+
+    var warnings: [String] {
+        var found: [String] = []
+        if !unmapped.isEmpty {
+            found.append(
+                "listener.security.protocol.map is not set, so these listeners use PLAINTEXT: "
+                    + unmapped.joined(separator: ", ")
+            )
+        }
+        for override in configuration.listenerOverrides
+        where kafka.controllers.contains(override.listener) {
+            found.append("\(override.key) is ignored; nodes talk on raft.addr")
+        }
+        for item in options.addresses
+        where ServerConfiguration.isWildcard(item.address.host)
+            && options.givenAdvertised(for: item.effectiveName) == nil
+        {
+            let address = options.advertised(for: item)
+            found.append(
+                names.count == 1
+                    ? "clients are told to connect to \(address), the machine's own name; set "
+                        + "advertised.addr if they cannot resolve it"
+                    : "clients of \(item.effectiveName) are told to connect to \(address), the "
+                        + "machine's own name; set advertised.listeners if they cannot resolve it"
+            )
+        }
+        return found
+    }
+
+    private var advertisedProblems: [String] {
+        var found: [String] = []
+        for item in options.advertised ?? [] {
+            if !names.contains(options.listenerName(of: item)) {
+                let given = item.name.map { "names \($0)" } ?? "names no listener"
+                found.append(
+                    "advertised.listeners \(given), and the listeners are "
+                        + "\(names.joined(separator: ", ")); expected NAME://HOST:PORT with those names"
+                )
+            }
+            if ServerConfiguration.isWildcard(item.address.host) {
+                found.append(
+                    "advertised.addr is \(item.address.host), which no client can connect to; "
+                        + "expected a name or address that clients reach this machine by"
+                )
+            }
+        }
+        return found
+    }
+
+    private var unmapped: [String] { names.filter { options.securityProtocol(of: $0) == nil } }
+
+    /// Where nothing does, a listener that has no protocol is a plain one, as in Docker's usual setup.
+    private var asksForSecurity: Bool {
+        (names + configuration.origins.keys).contains { text in
+            Self.securityWords.contains { text.lowercased().contains($0) }
+        }
+    }
+}
