@@ -319,6 +319,7 @@ struct NodeBoot {
             handlers: SupportedAPIs.handlers(broker),
             budget: environment.budget,
             gate: gate,
+            quotas: ClientQuotas(published: published, clock: platform.clock, metrics: metrics),
             metrics: metrics
         )
         let server = KafkaServer(

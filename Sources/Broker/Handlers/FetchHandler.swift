@@ -16,7 +16,10 @@ struct FetchHandler: CallbackHandler {
     let broker: BrokerServices
 
     func begin(_ request: FetchRequest, _ context: RequestContext, _ answer: Answer<FetchRequest>) {
-        Task.immediate(executorPreference: context.client.loop) {
+        var request = request
+        // Kafka's throttled response: no partitions and no session.
+        if answer.pending.usage?.limit(&request) == false { return answer.give(FetchResponse()) }
+        Task.immediate(executorPreference: context.client.loop) { [request] in
             let charge = RecordsCharge(to: context.budget)
             let response = await self.respond(to: request, context, charging: charge)
             answer.pending.recordBytes = response.recordBytes

@@ -146,8 +146,12 @@ final class PublishedImage: Sendable {
         var waiters: [Waiter] = []
     }
     private let state = Mutex(State())
+    private let quotasExist = Atomic(false)
 
     var current: MetadataImage { state.withLock { $0.image } }
+
+    /// Read for every request, so it takes no lock.
+    var hasQuotas: Bool { quotasExist.load(ordering: .relaxed) }
 
     /// Reads the image where it is; `body` is short, for others wait.
     func read<T: Sendable>(_ body: (borrowing MetadataImage) -> T) -> T {
@@ -162,6 +166,7 @@ final class PublishedImage: Sendable {
     func publish(_ new: MetadataImage) {
         let due = state.withLock { state -> [Waiter] in
             state.image = new
+            quotasExist.store(!new.quotas.isEmpty, ordering: .relaxed)
             guard !state.waiters.isEmpty else { return [] }
             let due = state.waiters.filter { $0.holds(new) }
             if !due.isEmpty { state.waiters.removeAll { $0.holds(new) } }

@@ -17,6 +17,8 @@ actor Connection: LoopActor, ResponseOwner {
     private let limits: ConnectionLimits
     private let client: ClientConnection
     private let frames: FrameReader
+    /// Made by the first request that finds a quota in the cluster.
+    private var throttle: ConnectionThrottle?
 
     /// Responses not yet handed to the writer, in request order.
     private var slots: [PendingResponse] = []
@@ -84,10 +86,17 @@ actor Connection: LoopActor, ResponseOwner {
             while let frame = try await frames.next(from: socket) {
                 let api: Int16 = frame.loadBigEndian(at: 0)
                 if !mayStart(api) { await waitForTurn(of: frame, api) }
+                var usage: RequestUsage?
+                if let quotas = router.quotas, quotas.isActive {
+                    usage = try await throttle(for: quotas).admit(frame, api) { !isEnding }
+                }
                 var isAdmitted = true
                 if router.mustPassGate(api) { isAdmitted = await router.admit(frame, from: client) }
                 while mustWaitToDecode(frame, api) { await router.budget.waitForRoom() }
-                guard !isEnding, start(frame, api, isAdmitted: isAdmitted) else { break }
+                guard !isEnding, start(frame, api, isAdmitted: isAdmitted, usage: usage) else {
+                    break
+                }
+                if let throttle, throttle.isThrottled { try await throttle.wait { !isEnding } }
                 if !hasRoom || router.budget.isExhausted { await waitForRoom() }
                 requestCount &+= 1
                 // However fast requests come, the others on the loop and its timers have their turn.
@@ -118,7 +127,12 @@ actor Connection: LoopActor, ResponseOwner {
     // MARK: Requests
 
     /// Starts one request; false when the connection must be closed.
-    private func start(_ frame: ByteSlice, _ api: Int16, isAdmitted: Bool) -> Bool {
+    private func start(
+        _ frame: ByteSlice,
+        _ api: Int16,
+        isAdmitted: Bool,
+        usage: RequestUsage?
+    ) -> Bool {
         let now = loop.clock.monotonicNanoseconds
         client.touch(at: now)
         let response = PendingResponse(
@@ -127,13 +141,18 @@ actor Connection: LoopActor, ResponseOwner {
             owner: self
         )
         response.isAdmitted = isAdmitted
+        response.usage = usage
         slots.append(response)
         activeAPI = api
         inFlightBytes += frame.count
         router.budget.add(frame.count)
         router.traffic.received.increment(by: frame.count + 4)
         do {
-            try router.begin(frame, from: client, response)
+            if let usage {
+                try usage.timing { try router.begin(frame, from: client, response) }
+            } else {
+                try router.begin(frame, from: client, response)
+            }
             if response.elements >= Self.leastCountedElements { countElements(of: response) }
             if holdsLargeRequests { watchForStall(after: response) }
             return true
@@ -208,6 +227,13 @@ actor Connection: LoopActor, ResponseOwner {
     }
 
     // MARK: Back-pressure
+
+    private func throttle(for quotas: ClientQuotas) -> ConnectionThrottle {
+        if let throttle { return throttle }
+        let made = ConnectionThrottle(quotas, router: router, client: client)
+        throttle = made
+        return made
+    }
 
     private var hasRoom: Bool {
         slots.count - firstSlot < limits.maxInFlightRequests

@@ -14,6 +14,8 @@ final class PendingResponse: @unchecked Sendable {
     var elements = 0
     /// False for a produce that waited at the ``ProduceGate`` without finding space.
     var isAdmitted = true
+    /// `nil` unless a quota applies to the request.
+    var usage: RequestUsage?
     /// Known once the header is read.
     var origin: RequestOrigin?
     /// Of the response, the bytes that are fetched records: they are counted already.
@@ -79,15 +81,20 @@ struct Answer<Request: KafkaRequest>: Sendable {
 
     /// `nil` when nothing is to be answered.
     func give(_ response: Request.Response?) {
-        guard let response else { return pending.end(.silence) }
-        pending.end(
-            ResponseFrame.encode(
-                response,
-                version: version,
-                headerVersion: Request.apiKey.responseHeaderVersion(for: version),
-                correlationID: correlationID,
-                limit: maxResponseBytes + pending.recordBytes
-            )
+        if let usage = pending.usage {
+            pending.end(usage.finish(response, recordBytes: pending.recordBytes, encode: encode))
+        } else {
+            pending.end(response.map(encode) ?? .silence)
+        }
+    }
+
+    private func encode(_ response: Request.Response) -> RequestOutcome {
+        ResponseFrame.encode(
+            response,
+            version: version,
+            headerVersion: Request.apiKey.responseHeaderVersion(for: version),
+            correlationID: correlationID,
+            limit: maxResponseBytes + pending.recordBytes
         )
     }
 

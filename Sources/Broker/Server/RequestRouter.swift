@@ -9,6 +9,7 @@ final class RequestRouter: Sendable {
     let budget: MemoryBudget
     let traffic: TrafficMetrics
     let stalledReaders: Counter
+    let quotas: ClientQuotas?
     private let gate: ProduceGate?
     private let latencies: [LatencyHistogram?]
 
@@ -16,6 +17,7 @@ final class RequestRouter: Sendable {
         handlers registered: [AnyRequestHandler],
         budget: MemoryBudget,
         gate: ProduceGate? = nil,
+        quotas: ClientQuotas? = nil,
         metrics: MetricsRegistry
     ) {
         let highest = registered.map { Int($0.api.rawValue) }.max() ?? 0
@@ -47,6 +49,7 @@ final class RequestRouter: Sendable {
             kind: .gauge
         ) { Double(budget.responses.bytes) }
         self.gate = gate
+        self.quotas = quotas
     }
 
     /// Whether a request may start while earlier ones of the same API are in progress.
@@ -157,7 +160,7 @@ final class RequestRouter: Sendable {
     }
 
     /// `nil` for a version that is not served; ``begin(_:from:_:)`` reports what is wrong.
-    private func decodeProduce(_ frame: ByteSlice) throws -> ProduceRequest? {
+    func decodeProduce(_ frame: ByteSlice) throws -> ProduceRequest? {
         var reader = ByteReader(frame)
         let _: Int16 = try reader.read()
         let version: Int16 = try reader.read()

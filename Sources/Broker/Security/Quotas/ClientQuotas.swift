@@ -1,0 +1,97 @@
+import ClusterMetadata
+import Platform
+import Synchronization
+
+/// The quotas of the metadata and their usage on this node, shared by all loops and connections.
+final class ClientQuotas: Sendable {
+    let throttledConnections: Gauge
+    private let throttleTimes: [QuotaKey: LatencyHistogram]
+    private let published: PublishedImage
+    private let clock: any Clock
+    /// Apart, so that a client cannot push out its user's account by inventing client ids.
+    private let accounts = Mutex((ofUsers: QuotaAccounts(), ofClientIDs: QuotaAccounts()))
+
+    init(published: PublishedImage, clock: any Clock, metrics: MetricsRegistry) {
+        self.published = published
+        self.clock = clock
+        throttledConnections = metrics.gauge(
+            "chronik_quota_throttled_connections",
+            "Connections that wait because their client is over a quota."
+        )
+        throttleTimes = QuotaKey.allCases.reduce(into: [:]) { histograms, key in
+            histograms[key] = metrics.histogram(
+                "chronik_quota_throttle_seconds",
+                "Throttle times of the requests that ended while their client was over a quota.",
+                labels: ["quota": key.rawValue]
+            )
+        }
+    }
+
+    /// False while the cluster has no quota; requests then need nothing else from here.
+    var isActive: Bool { published.hasQuotas }
+
+    /// The quota that applies to a client now, if any.
+    func meter(_ key: QuotaKey, user: String, clientID: String) -> QuotaMeter? {
+        let table = published.read { $0.quotas }
+        guard let limit = table.limit(key, user: user, clientID: clientID) else { return nil }
+        // A percent of a second has 1e7 nanoseconds.
+        let rate = key == .requestPercentage ? limit.value * 1e7 : limit.value
+        let make = { QuotaAccount(rate: rate, now: self.clock.monotonicNanoseconds) }
+        let account = accounts.withLock { accounts in
+            limit.group.clientID == .absent
+                ? accounts.ofUsers.account(for: key, of: limit.group, orElse: make)
+                : accounts.ofClientIDs.account(for: key, of: limit.group, orElse: make)
+        }
+        return QuotaMeter(key: key, user: user, clientID: clientID, rate: rate, account: account)
+    }
+
+    func recordThrottle(_ nanoseconds: Int64, by key: QuotaKey) {
+        throttleTimes[key]?.record(nanoseconds)
+    }
+}
+
+/// One quota of one client, as it was when it was looked up.
+struct QuotaMeter {
+    let key: QuotaKey
+    let user: String
+    let clientID: String
+    /// Bytes, or nanoseconds of request time, per second.
+    let rate: Double
+    let account: QuotaAccount
+
+    /// Returns the debt that has to be paid before the next request, this charge included.
+    func charge(_ amount: Double, to bucket: QuotaAccount.Bucket, now: Int64) -> QuotaDebt {
+        let end = account.with(bucket, rate: rate, now: now) { bucket in
+            bucket.charge(amount)
+            return bucket.end
+        }
+        return QuotaDebt(meter: self, bucket: bucket, position: end)
+    }
+
+    func debt(in bucket: QuotaAccount.Bucket, now: Int64) -> QuotaDebt {
+        charge(0, to: bucket, now: now)
+    }
+
+    /// The same account at the quota's current rate; `nil` if the quota no longer applies.
+    func updated(from quotas: ClientQuotas) -> QuotaMeter? {
+        let current = quotas.meter(key, user: user, clientID: clientID)
+        return current?.account === account ? current : nil
+    }
+}
+
+/// The charges to an account up to some moment.
+struct QuotaDebt {
+    let meter: QuotaMeter
+    let bucket: QuotaAccount.Bucket
+    var position: TokenBucket.Position
+
+    /// The nanoseconds until it is paid.
+    func delay(now: Int64) -> Int64 {
+        meter.account.with(bucket, rate: meter.rate, now: now) { $0.delay(until: position) }
+    }
+
+    /// The same debt at the quota's current rate; `nil` if the quota no longer applies.
+    func updated(from quotas: ClientQuotas) -> QuotaDebt? {
+        meter.updated(from: quotas).map { QuotaDebt(meter: $0, bucket: bucket, position: position) }
+    }
+}

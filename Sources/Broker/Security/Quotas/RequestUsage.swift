@@ -1,0 +1,100 @@
+import Bytes
+import KafkaMessages
+import Platform
+
+/// Charges one request to its client's quotas as it proceeds; confined to the connection's loop.
+///
+/// Request time is a base cost, plus the time on the loop to decode the request, to run its handler
+/// until it first waits, and to encode the response. The simulator's clock stands still meanwhile, so
+/// there only the base cost counts.
+final class RequestUsage {
+    /// Stands for what is not timed: system calls, and work on other threads.
+    static let baseNanoseconds = Int64.microseconds(20)
+
+    struct Entry {
+        let meter: QuotaMeter
+        /// Whether the connection has not been charged to this account before.
+        let isFirst: Bool
+    }
+
+    private let throttle: ConnectionThrottle
+    private let time: Entry?
+    private let fetched: Entry?
+    /// A request costs at most a second of its quota, so that a pause of the process while it is
+    /// timed cannot silence a client for long.
+    private var chargeableTime: Double
+    /// The start of the work being timed, or of its part that is not charged yet.
+    private var timedSince: Int64?
+
+    init(_ throttle: ConnectionThrottle, time: Entry?, fetched: Entry?) {
+        self.throttle = throttle
+        self.time = time
+        self.fetched = fetched
+        chargeableTime = time?.meter.rate ?? 0
+    }
+
+    /// The part of `nanoseconds` that is to be charged.
+    func takeTime(_ nanoseconds: Int64) -> Double {
+        let amount = min(Double(nanoseconds), chargeableTime)
+        chargeableTime -= amount
+        return amount
+    }
+
+    /// Runs `work` and charges its time.
+    func timing<T>(_ work: () throws -> T) rethrows -> T {
+        guard time != nil, timedSince == nil else { return try work() }
+        timedSince = throttle.now
+        defer {
+            chargeTime()
+            timedSince = nil
+        }
+        return try work()
+    }
+
+    /// Lowers a fetch to a second of its quota, which keeps throttle times short; its first batch is
+    /// returned whatever its size.
+    ///
+    /// - Returns: False if it is to get no records: it is the first of its connection, and its
+    ///   client is in debt.
+    func limit(_ request: inout FetchRequest) -> Bool {
+        guard let fetched else { return true }
+        request.maxBytes = Int32(min(Double(request.maxBytes), fetched.meter.rate))
+        let now = throttle.now
+        return !fetched.isFirst || request.isIncremental
+            || fetched.meter.debt(in: .all, now: now).delay(now: now) == 0
+    }
+
+    /// Charges a response and encodes it with its throttle time; `nil` stands for no response.
+    func finish<Response: KafkaMessage>(
+        _ response: Response?,
+        recordBytes: Int,
+        encode: (Response) -> RequestOutcome
+    ) -> RequestOutcome {
+        chargeTime()
+        chargeFetched(recordBytes)
+        let throttleTime = throttle.reportThrottleTime()
+        guard var response else { return .silence }
+        if throttleTime > 0, var throttled = response as? any ThrottledResponse {
+            throttled.throttleTimeMs = throttleTime
+            response = throttled as? Response ?? response
+        }
+        let outcome = timing { encode(response) }
+        if case .response(let frame) = outcome { chargeFetched(frame.count - recordBytes) }
+        return outcome
+    }
+
+    private func chargeFetched(_ bytes: Int) {
+        guard let fetched else { return }
+        throttle.owe(fetched.meter.charge(Double(max(0, bytes)), to: .all, now: throttle.now))
+    }
+
+    private func chargeTime() {
+        guard let time, let since = timedSince else { return }
+        let now = throttle.now
+        timedSince = now
+        let amount = takeTime(now - since)
+        guard amount > 0 else { return }
+        if time.isFirst { _ = time.meter.charge(amount, to: .firstRequests, now: now) }
+        throttle.owe(time.meter.charge(amount, to: .all, now: now))
+    }
+}

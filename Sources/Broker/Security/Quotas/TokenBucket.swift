@@ -1,0 +1,39 @@
+/// Usage against a rate, with a second's worth of credit; a charge is never refused, it becomes debt.
+///
+/// Debt is paid in the order of the charges. It is kept in units, not in time, so that a new rate
+/// also applies to those who already wait.
+struct TokenBucket {
+    /// The total of all charges up to one of them.
+    typealias Position = Double
+
+    /// Keeps the waits of absurdly small rates representable.
+    private static let maxDelayNanoseconds = 1e18
+
+    private(set) var end: Position = 0
+    private var paid: Position
+    /// Units per second.
+    private var rate: Double
+    private var updated: Int64
+
+    init(rate: Double, now: Int64) {
+        self.rate = rate
+        paid = rate
+        updated = now
+    }
+
+    /// Pays for the time since the last call; it is not known when within it the rate changed.
+    mutating func advance(to now: Int64, rate newRate: Double) {
+        let seconds = Double(max(0, now - updated)) / 1e9
+        paid = min(end + newRate, paid + max(rate, newRate) * seconds)
+        rate = newRate
+        updated = max(updated, now)
+    }
+
+    mutating func charge(_ amount: Double) { end += amount }
+
+    /// The nanoseconds until everything up to `position` is paid.
+    func delay(until position: Position) -> Int64 {
+        guard position > paid else { return 0 }
+        return Int64(min(((position - paid) / rate * 1e9).rounded(.up), Self.maxDelayNanoseconds))
+    }
+}
