@@ -16,6 +16,28 @@ package struct UserTable: Sendable {
         var isSuperUser: Bool
     }
 
+    /// What a login shows of a credential before the password is checked.
+    private struct Shape: Hashable {
+        let mechanism: ScramMechanism
+        let iterations: Int32
+        let saltBytes: Int
+        /// Kafka's Java tools make salts of digits and lowercase letters.
+        let isSaltText: Bool
+
+        init(_ credential: ScramCredential) {
+            mechanism = credential.mechanism
+            iterations = credential.iterations
+            saltBytes = credential.salt.count
+            isSaltText = credential.salt.allSatisfy {
+                (0x30...0x39).contains($0) || (0x61...0x7a).contains($0)
+            }
+        }
+
+        var order: (Int32, Int, Int) { (iterations, saltBytes, isSaltText ? 1 : 0) }
+    }
+
+    /// How many credentials have each; a cluster's tools make a few.
+    private var shapes: [Shape: Int] = [:]
     private var users = PersistentMap<String, User>()
     /// One per name that a bootstrap file has ever had, so a few.
     private var marks: [BootstrapMark] = []
@@ -37,6 +59,25 @@ package struct UserTable: Sendable {
         return user.credentials
     }
 
+    /// A credential without a secret that looks like most stored ones, the same on every node.
+    package func sampleCredential(_ mechanism: ScramMechanism) -> ScramCredential? {
+        let commonest = shapes.lazy.filter { $0.key.mechanism == mechanism }.max {
+            $0.value != $1.value ? $0.value < $1.value : $0.key.order < $1.key.order
+        }
+        guard let shape = commonest?.key else { return nil }
+        let key = [UInt8](repeating: 0, count: mechanism.keyBytes)
+        return ScramCredential(
+            mechanism: mechanism,
+            iterations: shape.iterations,
+            salt: Array(
+                repeating: shape.isSaltText ? UInt8(ascii: "0") : 0,
+                count: shape.saltBytes
+            ),
+            storedKey: key,
+            serverKey: key
+        )
+    }
+
     /// Whether the user came from a bootstrap file and has had a credential ever since.
     ///
     /// Such a user is a super user. One that is deleted and created again through the API is not.
@@ -52,6 +93,8 @@ package struct UserTable: Sendable {
     }
 
     mutating func set(_ mechanism: ScramMechanism, of name: String, to new: ScramCredential?) {
+        count(credential(of: name, mechanism), by: -1)
+        count(new, by: 1)
         var kept = credentials(of: name).filter { $0.mechanism != mechanism }
         if let new { kept.append(new) }
         kept.sort { $0.mechanism.rawValue < $1.mechanism.rawValue }
@@ -65,6 +108,12 @@ package struct UserTable: Sendable {
     }
 
     func mark(of name: String) -> Bool? { place(ofMark: name).map { marks[$0].isSuperUser } }
+
+    private mutating func count(_ credential: ScramCredential?, by change: Int) {
+        guard let shape = credential.map(Shape.init) else { return }
+        let count = shapes[shape, default: 0] + change
+        shapes[shape] = count > 0 ? count : nil
+    }
 
     private func place(ofMark name: String) -> Int? {
         marks.firstIndex { $0.name.utf8.elementsEqual(name.utf8) }
