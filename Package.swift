@@ -120,8 +120,8 @@ let package = Package(
                 "RaftRuntime", "LogStorage", "ClusterMetadata", "Broker",
             ]
         ),
-        module("Admin", ["Platform"]),
-        module("AdminHTTP", ["Platform", "Admin", "CMicroHTTPD"]),
+        module("Admin", ["Platform", "Security", "Authentication"]),
+        module("AdminHTTP", ["Bytes", "Platform", "Security", "Admin", "CMicroHTTPD"]),
         module("Simulator", ["Bytes", "Platform"]),
         module(
             "RaftTesting",
@@ -201,7 +201,7 @@ let package = Package(
         ),
         tests(
             "RaftTransportTests",
-            ["Bytes", "Platform", "Raft", "RaftRuntime", "RaftTransport", "Simulator"]
+            ["Bytes", "Platform", "Raft", "RaftRuntime", "RaftTransport", "Simulator", "TLS"]
         ),
         tests(
             "RaftHostTests",
@@ -270,7 +270,10 @@ let package = Package(
         ),
         tests("S3Tests", ["Bytes", "Platform", "S3", "Simulator"]),
         tests("ConfigurationTests", ["Platform", "Configuration", "S3", "Security"]),
-        tests("AdminTests", ["Bytes", "Platform", "Admin", "AdminHTTP"]),
+        tests(
+            "AdminTests",
+            ["Bytes", "Platform", "Security", "Authentication", "Admin", "AdminHTTP"]
+        ),
         tests(
             "BenchTests",
             ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "chronik-bench"]

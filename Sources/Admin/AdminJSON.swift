@@ -41,7 +41,8 @@ extension ClusterHealth {
     /// Problems written out; the counts tell of all.
     private static let shown = 100
 
-    var json: JSONValue {
+    /// Counts every problem, and explains only those that are `listed`.
+    func json(listing listed: [Problem]) -> JSONValue {
         var counts: [(name: String, value: Int)] = [
             "leaderless", "under_replicated", "node_down", "disk_full", "other", "offline",
             "damaged", "object_store",
@@ -54,7 +55,7 @@ extension ClusterHealth {
         return .object([
             "healthy": .bool(isHealthy),
             "counts": .object(counts.map { ($0.name, .integer($0.value)) }),
-            "reasons": .array(problems.prefix(Self.shown).map(\.json)),
+            "reasons": .array(listed.prefix(Self.shown).map(\.json)),
         ])
     }
 }

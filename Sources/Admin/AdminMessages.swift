@@ -10,19 +10,23 @@ package struct AdminRequest: Sendable {
     package var origin: String?
     /// The name and port that the client used to reach the server.
     package var host: String?
+    /// The client's IP address.
+    package var clientHost: String
 
     package init(
         method: String,
         path: String,
         authorization: String? = nil,
         origin: String? = nil,
-        host: String? = nil
+        host: String? = nil,
+        clientHost: String = ""
     ) {
         self.method = method
         self.path = path
         self.authorization = authorization
         self.origin = origin
         self.host = host
+        self.clientHost = clientHost
     }
 }
 

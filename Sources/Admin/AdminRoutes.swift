@@ -1,16 +1,17 @@
 import Platform
+import Security
 import Synchronization
 
 /// Finds the route of a request and says how it is answered; knows nothing of connections.
 ///
-/// | route | method | token needed |
+/// | route | method | needs, on the cluster |
 /// |---|---|---|
-/// | `/livez`, `/readyz` | GET | never |
-/// | `/metrics`, `/admin/cluster/members`, `…/partitions`, `…/health` | GET | when there is one |
-/// | `/admin/cluster/transfer-leader/{topic}/{partition}/{to_node}` | POST | when there is one |
-/// | `/admin/cluster/replace-node/{node}`, `…/remove-node/{node}` | POST | when there is one |
-/// | `/admin/cluster/recovery-points` | GET | when there is one |
-/// | `/admin/cluster/recovery-point` | POST | when there is one |
+/// | `/livez`, `/readyz` | GET | no credentials |
+/// | `/metrics`, `/admin/cluster/members`, `…/partitions`, `…/health` | GET | Describe |
+/// | `/admin/cluster/transfer-leader/{topic}/{partition}/{to_node}` | POST | Alter |
+/// | `/admin/cluster/replace-node/{node}`, `…/remove-node/{node}` | POST | Alter |
+/// | `/admin/cluster/recovery-points` | GET | Describe |
+/// | `/admin/cluster/recovery-point` | POST | Alter |
 package final class AdminRoutes: Sendable {
     private enum Route {
         case live, ready, metrics, members, partitions, health
@@ -19,12 +20,37 @@ package final class AdminRoutes: Sendable {
         case replace(Int32)
         case remove(Int32)
 
-        var isOrder: Bool {
+        /// The operation on the cluster that a caller must be allowed; `nil` for a probe.
+        var needs: AclOperation? {
             switch self {
-            case .transfer, .replace, .remove, .takeRecoveryPoint: true
+            case .live, .ready: nil
+            case .metrics, .members, .partitions, .health, .recoveryPoints: .describe
+            case .transfer, .replace, .remove, .takeRecoveryPoint: .alter
+            }
+        }
+
+        var isChange: Bool { needs == .alter }
+
+        var waitsForStore: Bool {
+            switch self {
+            case .recoveryPoints, .takeRecoveryPoint: true
             default: false
             }
         }
+
+        /// What a change is made to, for the audit log.
+        var resource: String {
+            switch self {
+            case .transfer(let topic, _, _): "topic:\(topic)"
+            case .replace(let node), .remove(let node): "node:\(node)"
+            default: "cluster:\(ResourceType.clusterName)"
+            }
+        }
+    }
+
+    private struct Published {
+        let view: any AdminView
+        let access: (any AdminAccess)?
     }
 
     private static let fixed: [(path: String, route: Route)] = [
@@ -40,43 +66,114 @@ package final class AdminRoutes: Sendable {
         ("/admin/cluster/remove-node/", { .remove($0) }),
     ]
 
-    private let token: AdminToken?
-    private let hosts: AllowedHosts
-    private let view = Mutex<(any AdminView)?>(nil)
+    private static let notServing = AdminResponse.error(503, "the node is starting or stopping")
 
-    /// `hosts` guard a server without a token; with one, any name may be used to reach it.
-    package init(token: AdminToken?, hosts: AllowedHosts = AllowedHosts()) {
-        self.token = token
+    private let authentication: AdminAuthentication
+    private let hosts: AllowedHosts
+    private let logins = PendingLogins()
+    private let published = Mutex<Published?>(nil)
+
+    /// `hosts` guard a server that serves requests without credentials; any name reaches another.
+    package init(
+        token: AdminToken?,
+        users: AdminUsers = .none,
+        hosts: AllowedHosts = AllowedHosts()
+    ) {
+        authentication = AdminAuthentication(token: token, users: users)
         self.hosts = hosts
     }
 
     /// From now on the node answers; until then, and after ``withdraw()``, it is not ready.
-    package func publish(_ node: any AdminView) { view.withLock { $0 = node } }
+    package func publish(_ node: any AdminView, access: (any AdminAccess)? = nil) {
+        precondition(access != nil || authentication.users == .none, "users, and none to check")
+        published.withLock { $0 = Published(view: node, access: access) }
+    }
 
-    package func withdraw() { view.withLock { $0 = nil } }
+    package func withdraw() { published.withLock { $0 = nil } }
 
     package func answer(_ request: AdminRequest) -> AdminAnswer {
-        if token == nil, !hosts.allows(request.host) {
+        if authentication.admitsAnonymous, !hosts.allows(request.host) {
             let message =
                 "the Host '\(request.host?.prefix(256) ?? "")' is not a name of this node; use its "
                 + "IP address, add the name to admin.allowed.hosts, or set admin.token.file"
             return .now(.error(403, message))
         }
-        let isOpen = request.path == "/livez" || request.path == "/readyz"
-        if let token, !isOpen, !token.admits(request.authorization) {
-            return .now(
-                .error(401, "this needs the header 'Authorization: Bearer TOKEN'")
-                    .adding("WWW-Authenticate", "Bearer")
+        let node = published.withLock { $0 }
+        let route = Self.route(request.path)
+        let anonymous = Self.identity(.anonymous, request)
+        let isProbe = (try? route.get().needs == nil) ?? false
+        switch isProbe ? .anonymous : authentication.credentials(in: request.authorization) {
+        case .token:
+            let holder = Self.identity(AdminAuthentication.tokenPrincipal, request)
+            return Self.answer(request, route, AdminCaller(identity: holder, acls: nil), node)
+        case .anonymous:
+            let caller = AdminCaller(identity: anonymous, acls: node?.access)
+            return Self.answer(request, route, caller, node)
+        case .missing: return .now(authentication.challenge)
+        case .invalid(let mechanism, let reason):
+            node?.access?.audit.loginFailed(
+                anonymous,
+                user: nil,
+                mechanism: mechanism,
+                reason: reason
             )
-        }
-        switch Self.route(request.path) {
-        case .failure(let problem): return .now(problem.response)
-        case .success(let route): return answer(request, route)
+            return .now(authentication.challenge)
+        case .password(let user, let password):
+            let ask: @Sendable () async -> @Sendable () -> AdminResponse = { [self] in
+                switch await logIn(user, password, request, route, node) {
+                case .now(let response): { response }
+                case .asking(let ask), .askingStore(let ask): await ask()
+                }
+            }
+            return (try? route.get().waitsForStore) == true ? .askingStore(ask) : .asking(ask)
         }
     }
 
-    private func answer(_ request: AdminRequest, _ route: Route) -> AdminAnswer {
-        let method = route.isOrder ? "POST" : "GET"
+    private static func identity(_ principal: Principal, _ request: AdminRequest) -> ClientIdentity
+    {
+        ClientIdentity(
+            principal: principal,
+            host: request.clientHost,
+            listener: AdminAuthentication.listener
+        )
+    }
+
+    private func logIn(
+        _ user: [UInt8],
+        _ password: [UInt8],
+        _ request: AdminRequest,
+        _ route: Result<Route, Problem>,
+        _ node: Published?
+    ) async -> AdminAnswer {
+        guard let access = node?.access else { return .now(Self.notServing) }
+        var login = AdminLogin.busy
+        if logins.begin(request.clientHost) {
+            let client = Self.identity(.anonymous, request)
+            login = await access.logIn(user: user, password: password, from: client)
+            logins.end(request.clientHost)
+        }
+        switch login {
+        case .busy: return .now(.error(503, "too many passwords are being checked; retry"))
+        case .rejected: return .now(authentication.challenge)
+        case .accepted(let principal):
+            let caller = AdminCaller(identity: Self.identity(principal, request), acls: access)
+            return Self.answer(request, route, caller, node)
+        }
+    }
+
+    private static func answer(
+        _ request: AdminRequest,
+        _ found: Result<Route, Problem>,
+        _ caller: AdminCaller,
+        _ node: Published?
+    ) -> AdminAnswer {
+        let route: Route
+        do {
+            route = try found.get()
+        } catch {
+            return .now(error.response)
+        }
+        let method = route.isChange ? "POST" : "GET"
         guard request.method == method || (method == "GET" && request.method == "HEAD") else {
             let allowed = method == "GET" ? "GET, HEAD" : method
             return .now(
@@ -88,17 +185,34 @@ package final class AdminRoutes: Sendable {
         if method == "POST", request.origin != nil {
             return .now(.error(403, "requests of web pages are refused"))
         }
-        let known = view.withLock { $0 }
         if case .live = route {
-            return .now(known?.reasonToRestart.map { .error(503, $0) } ?? .plain("live\n"))
+            return .now(node?.view.reasonToRestart.map { .error(503, $0) } ?? .plain("live\n"))
         }
-        guard let node = known else {
-            return .now(.error(503, "the node is starting or stopping"))
+        guard let node else { return .now(notServing) }
+        let (audit, name) = (node.access?.audit, "\(request.method) \(request.path)")
+        if let operation = route.needs, !caller.may(operation) {
+            let cluster = ResourceType.clusterName
+            audit?.refused(caller.identity, request: name, operation, on: .cluster, cluster)
+            let needed = route.isChange ? "Alter" : "Describe"
+            let message =
+                "\(caller.identity.principal) needs an ACL that allows \(needed) on the cluster"
+            return .now(.error(403, message))
         }
-        return Self.ask(node, route)
+        return ask(node.view, route, caller) { response in
+            // Whatever the status: a change that timed out may still take effect.
+            let detail = "status \(response.status)"
+            audit?.changed(caller.identity, request: name, resource: route.resource, detail: detail)
+            return { response }
+        }
     }
 
-    private static func ask(_ node: any AdminView, _ route: Route) -> AdminAnswer {
+    /// `audited` gets the response to a change, even if the client no longer waits for it.
+    private static func ask(
+        _ node: any AdminView,
+        _ route: Route,
+        _ caller: AdminCaller,
+        audited: @escaping @Sendable (AdminResponse) -> @Sendable () -> AdminResponse
+    ) -> AdminAnswer {
         switch route {
         case .live: .now(.plain("live\n"))
         case .ready:
@@ -118,7 +232,7 @@ package final class AdminRoutes: Sendable {
                     AdminResponse(
                         status: 200,
                         contentType: MetricsRegistry.contentType,
-                        body: node.metrics.prometheusText()
+                        body: caller.visible(metrics: node.metrics.prometheusText())
                     )
                 }
             }
@@ -130,12 +244,15 @@ package final class AdminRoutes: Sendable {
         case .partitions:
             .asking {
                 let partitions = await node.partitions()
-                return { .json(.object(["partitions": .array(partitions.map(\.json))])) }
+                return {
+                    let visible = partitions.filter { caller.mayDescribe(topic: $0.topic) }
+                    return .json(.object(["partitions": .array(visible.map(\.json))]))
+                }
             }
         case .health:
             .asking {
                 let health = await node.health()
-                return { .json(health.json) }
+                return { .json(health.json(listing: caller.visible(health.problems))) }
             }
         case .recoveryPoints:
             .askingStore {
@@ -145,7 +262,7 @@ package final class AdminRoutes: Sendable {
         case .takeRecoveryPoint:
             .askingStore {
                 let outcome = await node.takeRecoveryPoint()
-                return { outcome.response }
+                return audited(outcome.response)
             }
         case .transfer(let topic, let partition, let to):
             .asking {
@@ -154,17 +271,17 @@ package final class AdminRoutes: Sendable {
                     partition: partition,
                     to: to
                 )
-                return { outcome.response(topic: topic, partition: partition, to: to) }
+                return audited(outcome.response(topic: topic, partition: partition, to: to))
             }
         case .replace(let id):
             .asking {
                 let outcome = await node.replaceNode(id)
-                return { outcome.response(of: id, "may_be_replaced") }
+                return audited(outcome.response(of: id, "may_be_replaced"))
             }
         case .remove(let id):
             .asking {
                 let outcome = await node.removeNode(id)
-                return { outcome.response(of: id, "removed") }
+                return audited(outcome.response(of: id, "removed"))
             }
         }
     }

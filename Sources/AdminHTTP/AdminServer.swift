@@ -2,6 +2,7 @@ package import Admin
 import CMicroHTTPD
 import Glibc
 package import Platform
+package import Security
 import Synchronization
 
 /// Serves ``AdminRoutes`` over HTTP, on a thread of its own.
@@ -32,6 +33,7 @@ package final class AdminServer: Sendable {
     }
     private struct State {
         var daemon: Daemon?
+        var tls: TLSListener?
         var isStopping = false
         var waiting: [ObjectIdentifier: Exchange] = [:]
     }
@@ -74,13 +76,63 @@ package final class AdminServer: Sendable {
         limits: Limits = Limits()
     ) throws(AdminListenProblem) -> AdminServer {
         let listener = try AdminListener.open(address)
+        return try start(routes, listener.address, listener.descriptor, loop, platform, limits)
+    }
+
+    /// The same over TLS, which runs on `tlsLoop`.
+    ///
+    /// With a loop that does nothing else, a stuck node cannot keep `/livez` from being answered.
+    package static func start(
+        _ routes: AdminRoutes,
+        on address: SocketAddress,
+        tls: any TLSAcceptor,
+        tlsLoop: EventLoop,
+        loop: EventLoop,
+        platform: any HostPlatform,
+        limits: Limits = Limits()
+    ) async throws(AdminListenProblem) -> AdminServer {
+        let opened = await Task(executorPreference: tlsLoop) {
+            Result { () throws(NetworkError) in try tlsLoop.listen(address) }
+        }.value
+        let listener: TLSListener
+        do {
+            listener = TLSListener(
+                listener: try opened.get(),
+                tls: tls,
+                loop: tlsLoop,
+                writeTimeout: .seconds(Int64(limits.idleSeconds))
+            )
+        } catch .cannotListen(_, let reason) {
+            throw AdminListenProblem(address: address, reason: reason)
+        } catch {
+            throw AdminListenProblem(address: address, reason: "\(error)")
+        }
+        do {
+            let server = try start(routes, listener.listener.address, nil, loop, platform, limits)
+            server.state.withLock { $0.tls = listener }
+            listener.start(for: server)
+            return server
+        } catch {
+            listener.close()
+            throw error
+        }
+    }
+
+    private static func start(
+        _ routes: AdminRoutes,
+        _ address: SocketAddress,
+        _ listener: Int32?,
+        _ loop: EventLoop,
+        _ platform: any HostPlatform,
+        _ limits: Limits
+    ) throws(AdminListenProblem) -> AdminServer {
         let worker = platform.makeWorker(name: "admin-deadlines")
-        let server = AdminServer(listener.address, routes, loop, limits, worker)
+        let server = AdminServer(address, routes, loop, limits, worker)
         // Released by ``stop()``; a server that is not stopped lives as long as the process.
         let context = Unmanaged.passRetained(server)
         guard
             let daemon = chronik_mhd_start(
-                listener.descriptor,
+                listener ?? -1,
                 // Beyond what is let stay open, so that the daemon never stops accepting.
                 UInt32(2 * limits.connections + 16),
                 limits.connectionBytes,
@@ -104,6 +156,7 @@ package final class AdminServer: Sendable {
     package func stop() {
         let (daemon, waiting) = state.withLock { state in
             state.isStopping = true
+            state.tls.take()?.close()
             defer {
                 state.daemon = nil
                 state.waiting = [:]
@@ -117,6 +170,15 @@ package final class AdminServer: Sendable {
         deadlineWorker.stop()
         MHD_stop_daemon(daemon.pointer)
         Unmanaged.passUnretained(self).release()
+    }
+
+    /// Takes over `descriptor`, which carries the plaintext of the connection `original`.
+    func add(_ descriptor: Int32, peerOf original: Int32) {
+        // Under the lock, so that the daemon is not stopped meanwhile.
+        state.withLock { state in
+            guard let daemon = state.daemon else { return _ = close(descriptor) }
+            chronik_mhd_add(daemon.pointer, descriptor, original)
+        }
     }
 
     /// Whether a request waits for the node.
@@ -200,7 +262,8 @@ package final class AdminServer: Sendable {
             path: path,
             authorization: Self.header("Authorization", of: connection),
             origin: Self.header("Origin", of: connection),
-            host: Self.header("Host", of: connection)
+            host: Self.header("Host", of: connection),
+            clientHost: Self.clientHost(of: connection)
         )
         switch routes.answer(request) {
         case .now(let response): return send(response, connection)
@@ -257,6 +320,12 @@ package final class AdminServer: Sendable {
         MHD_add_response_header(made, "Cache-Control", "no-store")
         for header in response.headers { MHD_add_response_header(made, header.name, header.value) }
         return MHD_queue_response(connection, UInt32(response.status), made)
+    }
+
+    private static func clientHost(of connection: OpaquePointer) -> String {
+        var text = [UInt8](repeating: 0, count: 64)
+        chronik_mhd_peer(connection, &text, text.count)
+        return ClientIdentity.host(ofPeer: String(decoding: text.prefix { $0 != 0 }, as: UTF8.self))
     }
 
     private static func header(_ name: String, of connection: OpaquePointer) -> String? {

@@ -1,0 +1,28 @@
+package import Security
+
+/// A node's users, ACLs and audit log, as the admin API needs them.
+package protocol AdminAccess: Sendable {
+    var audit: AuditLog { get }
+
+    /// Checks a password off the caller's thread; a rejection is audited and returns late.
+    func logIn(user: [UInt8], password: [UInt8], from client: ClientIdentity) async -> AdminLogin
+
+    /// True for everybody unless authorization is enabled; callable on any thread.
+    func allows(
+        _ client: ClientIdentity,
+        _ operation: AclOperation,
+        on type: ResourceType,
+        _ name: String
+    ) -> Bool
+
+    /// Whether no topic of the cluster is hidden from the client.
+    func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool
+}
+
+/// What the check of a password came to.
+package enum AdminLogin: Sendable, Equatable {
+    case accepted(Principal)
+    case rejected
+    /// Too many checks are waiting; nothing is known about the password.
+    case busy
+}

@@ -1,0 +1,28 @@
+import Synchronization
+
+/// Bounds the requests whose password is being checked, or whose rejection is being delayed.
+///
+/// They are among the 64 requests that may wait for the node, so without a bound wrong passwords
+/// would crowd out `/readyz`. The bound per address also limits the rate of guesses.
+final class PendingLogins: Sendable {
+    static let limit = 48
+    static let limitPerHost = 16
+
+    private let hosts = Mutex<[String]>([])
+
+    /// False at a limit; otherwise ``end(_:)`` must follow.
+    func begin(_ host: String) -> Bool {
+        hosts.withLock { hosts in
+            guard hosts.count < Self.limit, hosts.count(where: { $0 == host }) < Self.limitPerHost
+            else { return false }
+            hosts.append(host)
+            return true
+        }
+    }
+
+    func end(_ host: String) {
+        hosts.withLock { hosts in
+            if let index = hosts.firstIndex(of: host) { hosts.remove(at: index) }
+        }
+    }
+}

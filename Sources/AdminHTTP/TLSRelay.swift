@@ -1,0 +1,72 @@
+import Bytes
+import Platform
+import Security
+
+/// Terminates the TLS of one connection, and relays its plaintext to and from the HTTP server.
+///
+/// The HTTP server has the other end of `inner` from before the handshake, so its limit on
+/// connections and its idle timeout also cover clients that never finish one.
+final class TLSRelay: @unchecked Sendable {
+    // Unchecked: confined to `loop`.
+    private static let blockBytes = 16 << 10
+
+    /// The client's socket: as it was accepted, and after the handshake the one over TLS.
+    private var outer: Socket
+    private let inner: Socket
+    private let loop: EventLoop
+    private let writeTimeout: Int64
+
+    init(client: Socket, server: Socket, on loop: EventLoop, writeTimeout: Int64) {
+        outer = client
+        inner = server
+        self.loop = loop
+        self.writeTimeout = writeTimeout
+    }
+
+    /// Returns once the connection has ended, with both sockets closed.
+    func run(_ tls: any TLSAcceptor) async throws(TLSRefusal) {
+        // The server sends nothing unasked: during the handshake this only notices that it closes.
+        let responses = Task.immediate(executorPreference: loop) { await self.relayResponses() }
+        do {
+            outer = try await tls.accept(outer, on: loop).socket
+        } catch {
+            close()
+            throw error
+        }
+        await relayRequests()
+        await responses.value
+        close()
+    }
+
+    private func relayRequests() async {
+        let block = ByteStorage(capacity: Self.blockBytes)
+        while let bytes = await Self.read(outer, into: block) {
+            // A server that has closed may have left a response, which is still to be relayed.
+            guard (try? await inner.write(ByteRope(bytes))) != nil else { return }
+        }
+        close()
+    }
+
+    private func relayResponses() async {
+        defer { close() }
+        guard (try? await inner.peek()) != nil else { return }
+        let block = ByteStorage(capacity: Self.blockBytes)
+        while let bytes = await Self.read(inner, into: block) {
+            let timer = loop.schedule(after: writeTimeout) { self.outer.abort() }
+            defer { timer.cancel() }
+            guard (try? await outer.write(ByteRope(bytes))) != nil else { return }
+        }
+    }
+
+    /// `nil` when the connection has ended, for whatever reason.
+    private static func read(_ socket: Socket, into block: ByteStorage) async -> ByteSlice? {
+        let buffer = UnsafeMutableRawBufferPointer(start: block.start, count: block.capacity)
+        guard let count = try? await socket.read(into: buffer), count > 0 else { return nil }
+        return block.slice(0..<count)
+    }
+
+    private func close() {
+        outer.close()
+        inner.close()
+    }
+}
