@@ -327,6 +327,11 @@ package struct CommandLineParser {
         } catch {
             problems += error.problems
         }
+        do {
+            _ = try configuration.cluster.secret.read(machine.readFile)
+        } catch {
+            problems += error.problems
+        }
         let files = [
             ("raft.tls.cert.file", configuration.cluster.tlsCertificateFile),
             ("raft.tls.key.file", configuration.cluster.tlsKeyFile),

@@ -155,12 +155,7 @@ struct ConfigurationLayers {
         configuration.listenerOptions.completeAdvertisedPorts()
         let it = configuration
         problems += ListenerChecks(configuration: it, kafka: listeners).problems
-        if !it.adminAddress.isLoopback && it.adminTokenFile == nil {
-            problems.append(
-                "admin.addr is \(ValueType.adminAddress.text(it.adminAddress)), which other machines "
-                    + "can reach; that needs admin.token.file, a file with a token that they must send"
-            )
-        }
+        problems += PortExposure(configuration: it).problems
         if it.walFileBytes > it.walTotalBytes / 2 {
             problems.append(
                 "wal.file.bytes is \(ByteSize.text(it.walFileBytes)); expected at most half of "
@@ -209,6 +204,6 @@ struct ConfigurationLayers {
             )
         }
         found += ListenerChecks(configuration: configuration, kafka: listeners).warnings
-        return found
+        return found + PortExposure(configuration: configuration).warnings
     }
 }

@@ -34,7 +34,13 @@ enum ChronikServer {
         case .cluster(let configuration, let warnings):
             let server = configuration.server
             startLogging(server, warnings)
-            run(server, NodeSettings.make(configuration), securedBy: NodeSecurity(configuration))
+            do {
+                let settings = try NodeSettings.make(configuration)
+                run(server, settings, securedBy: NodeSecurity(configuration))
+            } catch {
+                printError(error.message)
+                exit(ConfigurationError.exitCode)
+            }
         }
     }
 

@@ -3,6 +3,7 @@ import ClusterMetadata
 import Configuration
 import Coordinators
 import Platform
+import Raft
 import RaftRuntime
 import TLS
 import WriteAheadLog
@@ -26,7 +27,9 @@ enum NodeSettings {
         return settings
     }
 
-    static func make(_ configuration: ClusterConfiguration) -> Node.Settings {
+    static func make(
+        _ configuration: ClusterConfiguration
+    ) throws(ConfigurationError) -> Node.Settings {
         var settings = make(configuration.server)
         settings.cluster = ClusterSettings(
             clusterID: configuration.name,
@@ -45,18 +48,28 @@ enum NodeSettings {
         settings.cluster?.metadataAcknowledgement =
             configuration.metadataAcks == .leader ? .leader : .quorum
         settings.cluster?.proxiesProduces = configuration.producesAreProxied
-        let files = configuration.tls.map(CredentialFiles.init)
+        let secrets = try configuration.server.cluster.secret.read()
+        let isRequired = configuration.server.cluster.secret.isRequired
+        let secret = secrets.isEmpty ? nil : SharedSecret(secrets, isRequired: isRequired)
         let isFramed = configuration.transport == .framed
         settings.cluster?.makeWire = { wire in
-            let security = files.map { callSecurity($0, wire) }
+            let security = CallSecurity(
+                cluster: wire.clusterID,
+                secret: secret,
+                certificates: certificates(configuration, wire),
+                clock: wire.platform.clock
+            )
             return isFramed
                 ? CallableFramedWire(wire, security: security) : GRPCWire(wire, security: security)
         }
         return settings
     }
 
-    private static func callSecurity(_ files: CredentialFiles, _ wire: WireSettings) -> CallSecurity
-    {
+    private static func certificates(
+        _ configuration: ClusterConfiguration,
+        _ wire: WireSettings
+    ) -> CallSecurity.Certificates? {
+        guard let files = configuration.tls.map(CredentialFiles.init) else { return nil }
         guard let tls = wire.stage as? NodeTLS else {
             preconditionFailure("TLS asked for, and nothing to check certificates with")
         }
@@ -65,7 +78,12 @@ enum NodeSettings {
             "Until when this node's certificate is valid, in seconds since 1970.",
             kind: .gauge
         ) { Double(tls.validUntil) }
-        return CallSecurity(files, checkedBy: tls)
+        let nodes = configuration.nodes.map { ReplicaID(node: Int32($0.id)) }
+        return .init(
+            files: files,
+            tls: tls,
+            onlyOf: configuration.server.authenticationIsOn ? nodes : nil
+        )
     }
 
     private static func raft(_ configuration: ClusterConfiguration) -> RaftConfig {

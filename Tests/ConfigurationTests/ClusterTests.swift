@@ -147,7 +147,7 @@ private let threeNodes = """
             "--peers=2@127.0.0.1:5002,3@localhost:5003"
         )
         #expect("\(given.raftAdvertisedAddress)" == "127.0.0.1:5001")
-        #expect(warnings.isEmpty)
+        #expect(warnings.count == 1 && warnings[0].contains(": raft.addr 0.0.0.0:5001; "))
     }
 
     @Test(arguments: ["cluster", "start"])

@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test func `every stored property is a setting`() {
-        let ofClusters = Mirror(reflecting: ClusterSettings()).children.count
+        let ofClusters = Self.values(in: ClusterSettings())
         #expect(
             Self.values(in: ServerConfiguration()) - 2 == ServerSettings.all.count,
             "without origins and listenerOverrides"

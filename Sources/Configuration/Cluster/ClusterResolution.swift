@@ -270,6 +270,11 @@ struct ClusterResolution {
                     + "\(cluster.electionTimeoutMilliseconds)"
             )
         }
+        if cluster.secret.file == nil, cluster.secret.isRequired,
+            let origin = configuration.origins["raft.secret.required"]
+        {
+            problems.append("raft.secret.required is true (\(origin)); raft.secret.file is not set")
+        }
         let files = [
             ("raft.tls.cert.file", cluster.tlsCertificateFile),
             ("raft.tls.key.file", cluster.tlsKeyFile),
@@ -292,13 +297,6 @@ struct ClusterResolution {
             warnings.append(
                 "\(count) nodes survive the loss of \((count - 1) / 2), as \(count - 1) do; use an odd "
                     + "number"
-            )
-        }
-        let isFar = nodes.contains { !AdminAddress.at($0.raftAddress).isLoopback }
-        if isFar && configuration.cluster.tlsCertificateFile == nil {
-            warnings.append(
-                "nodes trust whoever reaches raft.addr, and talk in the clear; set raft.tls.cert.file, "
-                    + "raft.tls.key.file and raft.tls.ca.file unless their network is private"
             )
         }
         if configuration.cluster.metadataAcks == .leader {

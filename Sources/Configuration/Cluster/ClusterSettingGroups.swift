@@ -100,7 +100,7 @@ extension ServerSettings {
                 .path("FILE", "a file"),
                 "Certificates of who may sign for nodes, PEM."
             ),
-        ]
+        ] + RaftSecretOptions.settings
     )
 
     private static let replication = SettingGroup(

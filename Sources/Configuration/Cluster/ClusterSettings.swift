@@ -17,6 +17,7 @@ package struct ClusterSettings: Sendable {
     package var tlsCertificateFile: String?
     package var tlsKeyFile: String?
     package var tlsAuthorityFile: String?
+    package var secret = RaftSecretOptions()
 
     package var metadataAcks = MetadataAcks.quorum
     package var producesAreProxied = false

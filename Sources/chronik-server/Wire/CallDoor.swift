@@ -6,7 +6,6 @@ import Raft
 import RaftGRPC
 import RaftRuntime
 import Synchronization
-import TLS
 
 /// Where connections that speak gRPC are let in.
 ///
@@ -43,6 +42,7 @@ final class CallDoor: Sendable {
             handler: NodeCallHandler(node),
             answers: answers,
             delegate: delegate,
+            authenticator: security,
             vouch: security?.vouch,
             onArrival: onArrival,
             metrics: settings.metrics,
@@ -50,7 +50,7 @@ final class CallDoor: Sendable {
         )
         var configuration = GRPCServer.Configuration()
         configuration.credentials = security?.files
-        isSecured = security != nil
+        isSecured = security?.files != nil
         server = GRPCServer(service, configuration)
     }
 
@@ -135,17 +135,6 @@ final class CallDoor: Sendable {
         }
         await worker.run { server.stop() }
         worker.stop()
-    }
-}
-
-/// How callers prove who they are.
-struct CallSecurity: Sendable {
-    let files: CredentialFiles
-    let vouch: RaftService.Vouch
-
-    init(_ files: CredentialFiles, checkedBy tls: NodeTLS) {
-        self.files = files
-        vouch = { try tls.check(certificate: $0, isOf: $1) }
     }
 }
 

@@ -4,6 +4,7 @@ import Raft
 import RaftGRPC
 import RaftRuntime
 import Synchronization
+import TLS
 
 /// Frames between the nodes; on the same port gRPC for whoever speaks that.
 final class CallableFramedWire: ClusterWire {
@@ -16,7 +17,7 @@ final class CallableFramedWire: ClusterWire {
     init(_ settings: WireSettings, security: CallSecurity? = nil) {
         self.settings = settings
         self.security = security
-        frames = FramedWire(settings)
+        frames = FramedWire(settings, secret: security?.secret)
         answers = CallAnswers(over: frames.transport)
     }
 

@@ -30,6 +30,7 @@ final class GRPCWire: ClusterWire {
         let failures = LogLimiter(every: .seconds(10), clock: settings.platform.clock)
         var configuration = GRPCTransport.Configuration()
         configuration.credentials = security?.files
+        configuration.token = security?.token
         streams = GRPCTransport(
             identity: ServiceIdentity(settings),
             loop: loop,
@@ -67,7 +68,7 @@ final class GRPCWire: ClusterWire {
             security: security,
             onArrival: { [streams] in streams.peerIsAlive($0) }
         )
-        let listener = security == nil ? try loop.listen(settings.listen) : nil
+        let listener = security?.files == nil ? try loop.listen(settings.listen) : nil
         if listener == nil { try door.listen(on: settings.listen) }
         running.withLock { $0 = Running(door: door, listener: listener) }
         streams.start(delegate: delegate)

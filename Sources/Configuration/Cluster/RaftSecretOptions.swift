@@ -1,0 +1,66 @@
+import Platform
+
+/// The `raft.secret.*` settings.
+package struct RaftSecretOptions: Sendable {
+    static let maxSecrets = 4
+    /// A recorded handshake allows guessing offline, so a secret must be long.
+    static let secretBytes = 32...1024
+
+    package var file: String?
+    package var isRequired = true
+
+    static let settings = [
+        Setting(
+            "raft.secret.file",
+            optional: \.cluster.secret.file,
+            .path("FILE", "a file"),
+            "File with a secret that nodes prove to each other on raft.addr; one per line, and two nodes need one in common. It encrypts nothing."
+        ),
+        Setting(
+            "raft.secret.required",
+            \.cluster.secret.isRequired,
+            .flag,
+            "With raft.secret.file: refuse peers and gRPC calls without a secret. Turn it off while a running cluster gets its first one."
+        ),
+    ]
+
+    /// Whether nobody gets in without a secret.
+    var isEnforced: Bool { file != nil && isRequired }
+
+    /// The secrets in the file; none without a file.
+    package func read() throws(ConfigurationError) -> [String] {
+        try read { (path) throws(ConfigurationError) in try TextFile.read(path) }
+    }
+
+    func read(
+        _ readFile: (String) throws(ConfigurationError) -> String
+    ) throws(ConfigurationError) -> [String] {
+        guard let file else { return [] }
+        let text: String
+        do {
+            text = try readFile(file)
+        } catch {
+            throw ConfigurationError("raft.secret.file: \(error.message)")
+        }
+        var secrets: [String] = []
+        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        for (index, line) in lines.map(\.trimmed).enumerated() where !line.isEmpty {
+            guard Self.secretBytes.contains(line.utf8.count),
+                line.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f })
+            else {
+                throw ConfigurationError(
+                    "raft.secret.file: line \(index + 1) of \(file) is no secret; expected 32 to 1024 "
+                        + "printable ASCII characters without spaces, as from openssl rand -hex 32"
+                )
+            }
+            secrets.append(line)
+        }
+        guard (1...Self.maxSecrets).contains(secrets.count) else {
+            throw ConfigurationError(
+                "raft.secret.file: \(file) has \(secrets.count) secrets; expected 1 to "
+                    + "\(Self.maxSecrets), one per line, as from openssl rand -hex 32"
+            )
+        }
+        return secrets
+    }
+}

@@ -1,0 +1,71 @@
+import Platform
+import Security
+
+/// Which of a node's ports other machines can reach, and what stands in their way there.
+struct PortExposure {
+    let configuration: ServerConfiguration
+
+    /// Ports that would let others past the authentication of clients, or change the cluster.
+    var problems: [String] {
+        var found: [String] = []
+        if let raft = openRaftAddress, configuration.authenticationIsOn {
+            let remedy =
+                configuration.cluster.secret.file == nil
+                ? "set raft.secret.file, or raft.tls.cert.file, raft.tls.key.file and raft.tls.ca.file"
+                : "once every node has the secret, remove raft.secret.required=false"
+            found.append(
+                "raft.addr is \(raft), where other machines could read and write past the "
+                    + "authentication and the ACLs of clients; \(remedy)"
+            )
+        }
+        if let admin = reachableAdminAddress, configuration.adminTokenFile == nil {
+            found.append(
+                "admin.addr is \(admin), which other machines can reach; that needs "
+                    + "admin.token.file, a file with a token that they must send"
+            )
+        }
+        return found
+    }
+
+    var warnings: [String] { [openPortsWarning].compactMap(\.self) }
+
+    /// One line for all ports, with a remedy per kind.
+    private var openPortsWarning: String? {
+        var ports = configuration.listeners
+            .filter { !$0.securityProtocol.usesSASL && Self.isReachable($0.address) }
+            .map { "the listener \($0.name) on \($0.address)" }
+        var remedies =
+            ports.isEmpty ? [] : ["use SASL or required client certificates in listeners"]
+        if let raft = openRaftAddress {
+            ports.append("raft.addr \(raft)")
+            remedies.append(
+                configuration.cluster.secret.file == nil
+                    ? "set raft.secret.file or the raft.tls files"
+                    : "remove raft.secret.required=false once every node has the secret"
+            )
+        }
+        guard !ports.isEmpty else { return nil }
+        return "open to other machines without authentication: \(ports.joined(separator: ", ")); "
+            + "unless the network is private, \(remedies.joined(separator: ", and "))"
+    }
+
+    /// The bound address counts, not the advertised one; a standalone node has none.
+    private var openRaftAddress: SocketAddress? {
+        let cluster = configuration.cluster
+        guard let address = cluster.raftAddress, Self.isReachable(address),
+            cluster.tlsCertificateFile == nil, !cluster.secret.isEnforced
+        else { return nil }
+        return address
+    }
+
+    private var reachableAdminAddress: SocketAddress? {
+        guard case .at(let address) = configuration.adminAddress, Self.isReachable(address) else {
+            return nil
+        }
+        return address
+    }
+
+    private static func isReachable(_ address: SocketAddress) -> Bool {
+        !AdminAddress.at(address).isLoopback
+    }
+}

@@ -1,0 +1,87 @@
+import Testing
+
+@testable import Configuration
+
+private let secret = "0123456789abcdef0123456789abcdef"
+private let files = ["s": secret + "\n", "c": "", "k": "", "a": "", "t": secret]
+private let node = "cluster --node-id=1 --peers=2@b:5001,3@c:5001 --raft-addr=a:5001"
+private let sasl = "--listeners=SASL_PLAINTEXT://a:9092"
+private let nodeTLS = "--raft-tls-cert-file=c --raft-tls-key-file=k --raft-tls-ca-file=a"
+
+private func parse(_ parts: String...) throws -> Parsed {
+    try Parsed(parts.joined(separator: " "), files: files)
+}
+
+@Suite struct `Ports that other machines can reach` {
+    @Test func `with authentication an open Raft port is refused, with the remedy`() {
+        let open = Parsed.refusal { try parse(node, sasl) }
+        #expect(open.hasPrefix("raft.addr is a:5001") && open.contains("set raft.secret.file"))
+        let optional = Parsed.refusal {
+            try parse(node, sasl, "--raft-secret-file=s --raft-secret-required=false")
+        }
+        #expect(optional.contains("remove raft.secret.required=false"))
+    }
+
+    @Test func `the address that is bound counts, not the one that the nodes use`() throws {
+        let local = "cluster --node-id=1 --peers=2@127.0.0.1:2,3@127.0.0.1:3"
+        let refusal = Parsed.refusal { try parse(local, sasl, "--raft-addr=0.0.0.0:1") }
+        #expect(refusal.hasPrefix("raft.addr is 0.0.0.0:1"))
+        #expect(try parse(local, sasl, "--raft-addr=127.0.0.1:1").warnings.isEmpty)
+    }
+
+    @Test(arguments: ["--raft-secret-file=s", nodeTLS])
+    func `a required secret or node TLS closes the Raft port`(_ options: String) throws {
+        #expect(try parse(node, sasl, options).warnings.isEmpty)
+    }
+
+    @Test func `a configuration of the first release starts, with one warning for all ports`()
+        throws
+    {
+        #expect(
+            try parse(node, "--listen-addr=a:9092").warnings == [
+                "open to other machines without authentication: the listener PLAINTEXT on a:9092, "
+                    + "raft.addr a:5001; unless the network is private, use SASL or required client "
+                    + "certificates in listeners, and set raft.secret.file or the raft.tls files"
+            ]
+        )
+        #expect(try parse("standalone").warnings.isEmpty)
+    }
+
+    @Test func `the warning names only what is open`() throws {
+        let listeners = "--listeners=PLAINTEXT://a:1,SASL_PLAINTEXT://a:2"
+        let warning = try #require(try parse(node, listeners, nodeTLS).warnings.first)
+        #expect(warning.contains(": the listener PLAINTEXT on a:1; ") && !warning.contains("raft"))
+    }
+}
+
+@Suite struct `The file of Raft secrets` {
+    private func read(_ text: String) throws(ConfigurationError) -> [String] {
+        try RaftSecretOptions(file: "s").read { _ in text }
+    }
+
+    @Test func `its lines are secrets, however they end`() throws {
+        let other = String(secret.reversed())
+        #expect(try read(secret) == [secret])
+        #expect(try read("\r\n\(secret) \r\n\r\n\t\(other)\n") == [secret, other])
+    }
+
+    @Test(arguments: [
+        "", "\n", "hunter2", "\(secret)\nhunter2", "hunter2 \(secret)", "hunter2é\(secret)",
+        String(repeating: "hunter2", count: 200),
+        String(repeating: "hunter2\(secret)\n", count: 5),
+    ])
+    func `anything else stops the start, and is not shown`(_ text: String) {
+        let refusal = Parsed.refusal {
+            try Parsed("\(node) --listen-addr=a:1 --raft-secret-file=s", files: ["s": text])
+        }
+        #expect(refusal.hasPrefix("raft.secret.file: ") && refusal.contains("openssl rand"))
+        #expect(!refusal.contains("hunter2") && !refusal.contains(secret))
+    }
+
+    @Test func `a secret cannot be required without a file`() {
+        let refusal = Parsed.refusal {
+            try parse(node, "--listen-addr=a:1 --raft-secret-required=true")
+        }
+        #expect(refusal.contains("raft.secret.file is not set"))
+    }
+}
