@@ -40,7 +40,7 @@ extension MetadataImage {
         case .brokerSnapshot(let broker): put(broker)
         case .topic, .partition, .partitionState, .topicConfig, .brokerConfig, .removeTopic,
             .producerIDs, .leaderships, .assignment, .counters, .removedTopics, .snapshot,
-            .featureLevel, .entityConfig, .bucketClaim, .restore:
+            .featureLevel, .entityConfig, .bucketClaim, .restore, .security:
             preconditionFailure("\(record) is not of a broker")
         }
     }
