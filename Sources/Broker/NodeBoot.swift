@@ -207,7 +207,8 @@ struct NodeBoot {
             GroupDriver(
                 settings: settings.groups,
                 published: published,
-                patternWorker: platform.makeWorker(name: "patterns")
+                patternWorker: platform.makeWorker(name: "patterns"),
+                enforcesAcls: settings.broker.authorization.isEnabled
             ),
             shards: shards,
             published: published,
@@ -320,6 +321,7 @@ struct NodeBoot {
             budget: environment.budget,
             gate: gate,
             quotas: ClientQuotas(published: published, clock: platform.clock, metrics: metrics),
+            accessControl: AccessControl(settings.broker, published: published, audit: audit),
             metrics: metrics
         )
         let server = KafkaServer(
@@ -439,6 +441,7 @@ struct NodeBoot {
             published: published,
             in: environment
         )?.run()
+        if settings.broker.isSecured { await waitUntilCurrent(metadata) }
         if link == nil {
             await environment.leaders.waitForLeaders(of: published.current.allGroups, in: published)
         }
@@ -456,6 +459,15 @@ struct NodeBoot {
         }
         await FeatureLevelMarker(published: published, files: files, worker: worker)
             .follow(properties, upTo: settings.broker.maxFeatureLevel, on: platform.loops[0])
+    }
+
+    /// Registering gives up waiting for its own record, so the node may still have users and ACLs
+    /// that were deleted while it was down.
+    private func waitUntilCurrent(_ metadata: MetadataService) async {
+        while !(await metadata.isCurrent()) {
+            log.warning("the node serves no clients until it has the current users and ACLs")
+            await platform.loops[0].sleep(nanoseconds: .milliseconds(500))
+        }
     }
 
     private func sweepOnceCurrent(_ metadata: MetadataService, _ follower: TopologyFollower) {

@@ -14,6 +14,8 @@ package struct AclSet: Sendable {
     /// In ascending order of length.
     private var prefixLengths: [PrefixLength] = []
     package private(set) var count = 0
+    /// Counts the changes; it means nothing across nodes or restarts.
+    package private(set) var revision = 0
 
     private struct PrefixLength {
         let type: ResourceType
@@ -87,6 +89,7 @@ package struct AclSet: Sendable {
 
     private mutating func count(_ binding: AclBinding, by change: Int) {
         count += change
+        revision += 1
         guard binding.pattern == .prefixed else { return }
         let (type, bytes) = (binding.resourceType, binding.resourceName.utf8.count)
         if let index = prefixLengths.firstIndex(where: { $0.type == type && $0.bytes == bytes }) {
@@ -109,8 +112,10 @@ package struct AclSet: Sendable {
         grants(to: client, on: type, name, includingLiteral: true)
     }
 
-    /// Whether an ACL allows the operation on some resource of a type, and no deny covers all of
-    /// that ACL's resources (KIP-679). It costs as much as the client has ACLs.
+    /// Whether an ACL allows the operation on some resource of a type (KIP-679).
+    ///
+    /// An allow does not count if one deny covers all its resources. The cost grows with the number
+    /// of the client's own ACLs.
     package func allows(
         _ client: ClientIdentity,
         _ operation: AclOperation,

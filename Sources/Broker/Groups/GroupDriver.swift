@@ -14,6 +14,7 @@ struct GroupDriver: CoordinatorDriver {
     let settings: GroupSettings
     let published: PublishedImage
     let patternWorker: Worker
+    var enforcesAcls = false
     let retentionInterval = Int64.seconds(600)
 
     var snapshots: SnapshotPolicy {
@@ -38,11 +39,18 @@ struct GroupDriver: CoordinatorDriver {
         let names = await patternWorker.run { query.topicNames }
         var matches: [String: [String]] = [:]
         for pattern in query.patterns {
+            let visibility = query.visibility[pattern]
+            // A new coordinator learns whose pattern it is from the member's next heartbeat.
+            if enforcesAcls && visibility == nil { continue }
             var found: [String] = []
             for start in stride(from: 0, to: names.count, by: Self.namesPerJob) {
                 guard await leader.isCurrent() else { return }
                 let part = names[start...].prefix(Self.namesPerJob)
-                found += await patternWorker.run { PatternQuery.matches(of: pattern, in: part) }
+                found += await patternWorker.run {
+                    PatternQuery.matches(of: pattern, in: part).filter {
+                        visibility?.isVisible($0) ?? true
+                    }
+                }
             }
             matches[pattern] = found
         }

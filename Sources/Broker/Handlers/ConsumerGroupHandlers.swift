@@ -33,7 +33,8 @@ struct ConsumerGroupHeartbeatHandler: RequestHandler {
         let client = GroupClient(
             clientID: context.clientID,
             host: "/" + context.client.host,
-            version: context.apiVersion
+            version: context.apiVersion,
+            topics: broker.settings.authorization.isEnabled ? context.access : nil
         )
         let reply = await broker.groups.request(key: request.groupId) { coordinator, token, now in
             coordinator.consumerHeartbeat(request, client, token: token, now: now)
@@ -59,7 +60,7 @@ struct ConsumerGroupDescribeHandler: RequestHandler {
         for id in request.groupIds.distinct(by: \.self) {
             var group = await describe(id)
             if request.includeAuthorizedOperations && group.errorCode == ErrorCode.none.rawValue {
-                group.authorizedOperations = AuthorizedOperations.group
+                group.authorizedOperations = context.access.authorizedOperations(onGroup: id)
             }
             for member in group.members { try size.add(Self.leastBytes(of: member)) }
             response.groups.append(group)

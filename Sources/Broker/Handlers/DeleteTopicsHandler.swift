@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Security
 
 /// DeleteTopics: by name, and from version 6 by id.
 struct DeleteTopicsHandler: RequestHandler {
@@ -52,6 +53,12 @@ struct DeleteTopicsHandler: RequestHandler {
         let repeatedIDs = distinct.compactMap { $0.topic(in: image)?.id }.repeated
         for asked in distinct {
             let topic = repeated.contains(asked) ? nil : asked.topic(in: image)
+            if asked.isValid, !repeated.contains(asked),
+                let refused = Self.refusal(of: asked, topic, context.access)
+            {
+                response.responses.append(refused)
+                continue
+            }
             var outcome = MetadataAnswer.Outcome.done
             do throws(MetadataProblem) {
                 guard asked.isValid else {
@@ -71,6 +78,26 @@ struct DeleteTopicsHandler: RequestHandler {
             )
         }
         return response
+    }
+
+    /// Only a client that may describe a topic learns whether it exists, or the name of its id.
+    private static func refusal(
+        of asked: Asked,
+        _ topic: MetadataImage.Topic?,
+        _ access: Access
+    ) -> DeleteTopicsResponse.DeletableTopicResult? {
+        guard !access.allows(.delete, on: .cluster), let name = topic?.name ?? asked.name else {
+            return nil
+        }
+        let isVisible = access.allows(.describe, on: .topic(name))
+        if isVisible && topic == nil { return nil }
+        var denial = access.denial(of: .delete, on: .topic(name))
+        if denial == nil, asked.name != nil {
+            denial = access.denial(of: .describe, on: .topic(name))
+        }
+        return denial.map {
+            result(isVisible ? name : asked.name, asked.id, .init($0.error, $0.message))
+        }
     }
 
     /// The image to look topics up in, and why it may lack one that exists.

@@ -38,7 +38,7 @@ struct DescribeClusterHandler: RequestHandler {
             return node
         }
         if request.includeClusterAuthorizedOperations {
-            response.clusterAuthorizedOperations = AuthorizedOperations.cluster
+            response.clusterAuthorizedOperations = context.access.authorizedOperationsOnCluster
         }
         return response
     }

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Security
 
 /// DescribeTopicPartitions: topics in the order of their names, a page at a time (KIP-966).
 struct DescribeTopicPartitionsHandler: RequestHandler {
@@ -21,19 +22,23 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
         if let cursor = request.cursor,
             cursor.partitionIndex < 0 || !(asked.isEmpty || asked.contains(cursor.topicName))
         {
-            response.topics = asked.map { name in
-                var topic = Topic()
-                topic.name = name
-                topic.errorCode = ErrorCode.invalidRequest.rawValue
-                return topic
-            }
+            response.topics = asked.map { Self.entry($0, .invalidRequest) }
             return response
         }
         let image = broker.image
         let names = asked.isEmpty ? image.sortedTopics.map(\.name) : asked.sorted()
         let start = request.cursor ?? DescribeTopicPartitionsRequest.Cursor()
+        let access = context.access
+        var refused: [Topic] = []
+        let visible = names.filter { name in
+            guard name >= start.topicName else { return false }
+            if asked.isEmpty { return access.allows(.describe, on: .topic(name)) }
+            guard let denial = access.denial(of: .describe, on: .topic(name)) else { return true }
+            refused.append(Self.entry(name, denial.error))
+            return false
+        }
         var left = max(1, min(Self.maxPartitions, Int(request.responsePartitionLimit)))
-        for name in names where name >= start.topicName {
+        for name in visible {
             guard left > 0 else {
                 response.nextCursor = Self.cursor(name, 0)
                 break
@@ -51,6 +56,11 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
             }
             left -= page.count
         }
+        for (index, topic) in response.topics.enumerated() {
+            response.topics[index].topicAuthorizedOperations =
+                access.authorizedOperations(onTopic: topic.name ?? "")
+        }
+        response.topics += refused
         return response
     }
 
@@ -64,12 +74,16 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
         return cursor
     }
 
-    private static func missing(_ name: String) -> Topic {
+    private static func entry(_ name: String, _ error: ErrorCode) -> Topic {
         var topic = Topic()
         topic.name = name
-        topic.errorCode = PartitionDescription.error(ofMissingTopic: name).rawValue
+        topic.errorCode = error.rawValue
+        return topic
+    }
+
+    private static func missing(_ name: String) -> Topic {
+        var topic = entry(name, PartitionDescription.error(ofMissingTopic: name))
         topic.isInternal = InternalTopic(rawValue: name) != nil
-        topic.topicAuthorizedOperations = AuthorizedOperations.topic
         return topic
     }
 
@@ -82,7 +96,6 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
         answer.name = topic.name
         answer.topicId = topic.id
         answer.isInternal = topic.isInternal
-        answer.topicAuthorizedOperations = AuthorizedOperations.topic
         answer.partitions = topic.partitions[page].map { partition in
             let described = PartitionDescription(partition, in: image, on: broker)
             var entry = DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition()

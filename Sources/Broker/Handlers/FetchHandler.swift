@@ -40,10 +40,12 @@ struct FetchHandler: CallbackHandler {
         }
         // A connection has one fetch in progress at a time, and so has its session: otherwise small
         // requests over many connections could each stand for all partitions of one large session.
-        guard
-            !request.isIncremental
-                || request.sessionId == context.client.fetchSession.load(ordering: .relaxed)
-        else { return FetchResponse(error: .fetchSessionIdNotFound) }
+        var request = request
+        if request.sessionId != context.client.fetchSession.load(ordering: .relaxed) {
+            if request.isIncremental { return FetchResponse(error: .fetchSessionIdNotFound) }
+            // Nor may it close the session of another connection.
+            request.sessionId = 0
+        }
         let sessions = broker.sessions[context.client.loop.index]
         let plan: FetchPlan
         switch await sessions.open(request, usesTopicIDs: version >= 13) {
@@ -55,10 +57,15 @@ struct FetchHandler: CallbackHandler {
         }
         // From here on consumers know that they may read from followers (KIP-392).
         let mayFollow = version >= 11 && request.isFromConsumer
+        let authorization = FetchAuthorization(
+            plan,
+            isFromConsumer: request.isFromConsumer,
+            context.access
+        )
         var reader = FetchReader(
             broker: broker,
             request: request,
-            plan: plan,
+            plan: authorization.allowed,
             context: context,
             charge: charge,
             mayFollow: mayFollow
@@ -66,7 +73,7 @@ struct FetchHandler: CallbackHandler {
         await reader.read()
         reader.rememberReferrals()
         reader.nameLeaders(version >= 16)
-        var response = await sessions.close(plan, reader.results)
+        var response = await sessions.close(plan, authorization.results(with: reader.results))
         if version < 6 { response.translateErrors() }
         response.nodeEndpoints = LeaderHints.endpoints(in: broker.image, among: reader.results) {
             $0.outcome.leader

@@ -57,7 +57,7 @@ struct DescribeGroupsHandler: RequestHandler {
         for id in request.groups.distinct(by: \.self) {
             var group = await describe(id, version: context.apiVersion)
             if request.includeAuthorizedOperations && group.errorCode == ErrorCode.none.rawValue {
-                group.authorizedOperations = AuthorizedOperations.group
+                group.authorizedOperations = context.access.authorizedOperations(onGroup: id)
             }
             for member in group.members {
                 try size.add(member.memberId.wireByteCount + member.clientId.wireByteCount)

@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Security
 
 /// Metadata: brokers, topics, partitions and who leads them; makes a topic that is asked for and
 /// missing, where that is allowed.
@@ -35,30 +36,39 @@ struct MetadataHandler: RequestHandler {
         }
         let asked = named.map(Asked.init).distinct { $0 }
         let mayCreate = request.allowAutoTopicCreation && broker.settings.autoCreateTopics
-        let creationErrors = mayCreate ? await createMissing(asked) : [:]
+        let access = context.access
+        let creationErrors = mayCreate ? await createMissing(asked, access) : [:]
         var response = MetadataResponse()
         response.controllerId = await broker.metadata.leader ?? -1
         response.brokers = broker.brokersForClients.map(Self.node)
         response.clusterId = broker.clusterID
         let image = broker.image
         if request.topics == nil || (version == 0 && named.isEmpty) {
-            response.topics = image.sortedTopics.map { describe($0, in: image, version) }
+            response.topics = image.sortedTopics
+                .filter { access.allows(.describe, on: .topic($0.name)) }
+                .map { describe($0, in: image, version) }
         } else {
             // A topic may be named both ways.
             let resolved = asked.map { item -> Asked in
-                guard case .id(let id) = item, let name = image.topicNames[id] else { return item }
+                guard case .id(let id) = item, let name = image.topicNames[id],
+                    access.allows(.describe, on: .topic(name))
+                else { return item }
                 return .name(name)
             }
             response.topics = resolved.distinct { $0 }.map {
-                describe($0, in: image, version, creationErrors)
+                Self.denial(of: $0, in: image, access)
+                    ?? describe($0, in: image, version, creationErrors)
             }
         }
         if request.includeClusterAuthorizedOperations {
-            response.clusterAuthorizedOperations = AuthorizedOperations.cluster
+            response.clusterAuthorizedOperations = access.authorizedOperationsOnCluster
         }
         if request.includeTopicAuthorizedOperations {
-            for index in response.topics.indices where response.topics[index].name != nil {
-                response.topics[index].topicAuthorizedOperations = AuthorizedOperations.topic
+            let denied = ErrorCode.topicAuthorizationFailed.rawValue
+            for (index, topic) in response.topics.enumerated() where topic.errorCode != denied {
+                guard let name = topic.name else { continue }
+                response.topics[index].topicAuthorizedOperations =
+                    access.authorizedOperations(onTopic: name)
             }
         }
         return response
@@ -78,20 +88,45 @@ struct MetadataHandler: RequestHandler {
         return response
     }
 
+    /// The entry of a topic that the client may not describe; it repeats only what was asked.
+    private static func denial(of asked: Asked, in image: MetadataImage, _ access: Access) -> Topic?
+    {
+        var refused = Topic()
+        let name: String?
+        switch asked {
+        case .name(let given): (name, refused.name) = (given, given)
+        case .id(let id): (name, refused.name, refused.topicId) = (image.topicNames[id], nil, id)
+        }
+        guard let name, let denial = access.denial(of: .describe, on: .topic(name)) else {
+            return nil
+        }
+        refused.errorCode = denial.code
+        return refused
+    }
+
     /// Creates missing topics, and returns the error of each that could not be created.
     ///
     /// Those beyond the limit stay unknown, which makes a client ask for them again.
-    private func createMissing(_ asked: [Asked]) async -> [String: ErrorCode] {
+    private func createMissing(_ asked: [Asked], _ access: Access) async -> [String: ErrorCode] {
         var errors: [String: ErrorCode] = [:]
         var attempts = 0
         for case .name(let name) in asked where broker.image.topic(name) == nil {
+            guard access.allows(.describe, on: .topic(name)) else { continue }
+            if let denial = access.denial(ofCreating: name) {
+                errors[name] = denial.error
+                continue
+            }
             guard PartitionDescription.error(ofMissingTopic: name) == .unknownTopicOrPartition
             else { continue }
             guard attempts < MetadataChanges.maxItems else { break }
             attempts += 1
             do {
                 try await TopicCreation(broker: broker).createOnDemand(name)
+                access.audit(.init("topic:\(name)", "create on first use", code: 0))
             } catch {
+                access.audit(
+                    .init("topic:\(name)", "create on first use", code: error.code.rawValue)
+                )
                 // Another request may have been first: then the topic is there.
                 if error.code != .topicAlreadyExists { errors[name] = error.code }
             }

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Security
 
 /// OffsetFetch: of some partitions or all, of one group or from version 8 several.
 ///
@@ -70,7 +71,7 @@ struct OffsetFetchHandler: RequestHandler {
                 return entry
             }
             let reader = Reader(group: request.groupId, requiresStable: request.requireStable)
-            let group = await fetch(for: reader, topics, version: version)
+            let group = await fetch(for: reader, topics, version: version, context.access)
             response.errorCode = group.errorCode
             response.topics = group.topics.map(Self.singleGroupForm)
             return response
@@ -85,7 +86,7 @@ struct OffsetFetchHandler: RequestHandler {
                 memberEpoch: entries[0].memberEpoch,
                 requiresStable: request.requireStable
             )
-            let group = await fetch(for: reader, topics, version: version)
+            let group = await fetch(for: reader, topics, version: version, context.access)
             for topic in group.topics {
                 // Index, offset, leader epoch and error code.
                 try size.add(
@@ -101,7 +102,8 @@ struct OffsetFetchHandler: RequestHandler {
     private func fetch(
         for reader: Reader,
         _ topics: [RequestedTopic]?,
-        version: Int16
+        version: Int16,
+        _ access: Access
     ) async -> GroupResponse {
         let usesIDs = version >= 10
         let requested = topics.map { resolve($0, usesIDs: usesIDs) }
@@ -109,7 +111,12 @@ struct OffsetFetchHandler: RequestHandler {
         response.groupId = reader.group
         let refusal: ErrorCode
         do {
-            let found = try await offsets(for: reader, requested, usesIDs: usesIDs)
+            let found = try await authorizedOffsets(
+                for: reader,
+                requested,
+                usesIDs: usesIDs,
+                access
+            )
             response.topics = found.map(Self.response)
             return response
         } catch {
@@ -146,6 +153,34 @@ struct OffsetFetchHandler: RequestHandler {
             }
             return topic
         }
+    }
+
+    /// A forbidden topic is refused if the request names it, and otherwise left out.
+    private func authorizedOffsets(
+        for reader: Reader,
+        _ requested: [TopicOffsets]?,
+        usesIDs: Bool,
+        _ access: Access
+    ) async throws(Refusal) -> [TopicOffsets] {
+        if let denial = access.denial(of: .describe, on: .group(reader.group)) {
+            throw Refusal(code: denial.error)
+        }
+        guard let requested else {
+            return try await offsets(for: reader, nil, usesIDs: usesIDs)
+                .filter { access.allows(.describe, on: .topic($0.name)) }
+        }
+        var (allowed, refused): ([TopicOffsets], [TopicOffsets]) = ([], [])
+        for var topic in requested {
+            if topic.error == .none,
+                let denial = access.denial(of: .describe, on: .topic(topic.name))
+            {
+                topic.error = denial.error
+                refused.append(topic)
+            } else {
+                allowed.append(topic)
+            }
+        }
+        return try await offsets(for: reader, allowed, usesIDs: usesIDs) + refused
     }
 
     private func offsets(

@@ -2,6 +2,7 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import Security
 
 extension ErrorCode {
     /// Versions from before PRODUCER_FENCED report it as INVALID_PRODUCER_EPOCH.
@@ -30,23 +31,27 @@ struct AddPartitionsToTxnHandler: RequestHandler {
             transaction.producerId = request.v3AndBelowProducerId
             transaction.producerEpoch = request.v3AndBelowProducerEpoch
             transaction.topics = request.v3AndBelowTopics
-            response.resultsByTopicV3AndBelow = await results(of: transaction, context.apiVersion)
+            response.resultsByTopicV3AndBelow = await results(of: transaction, context)
             return response
         }
         for transaction in request.transactions.distinct(by: \.transactionalId) {
             var result = AddPartitionsToTxnResponse.AddPartitionsToTxnResult()
             result.transactionalId = transaction.transactionalId
-            result.topicResults = await results(of: transaction, context.apiVersion)
+            result.topicResults = await results(of: transaction, context)
             response.resultsByTransaction.append(result)
         }
         return response
     }
 
-    private func results(of transaction: Transaction, _ version: Int16) async -> [TopicResult] {
+    private func results(
+        of transaction: Transaction,
+        _ context: RequestContext
+    ) async -> [TopicResult] {
+        let version = context.apiVersion
         let partitions = transaction.topics.flatMap { topic in
             topic.partitions.map { TopicPartition(topic: topic.name, partition: $0) }
         }.distinct(by: \.self)
-        let codes = await add(partitions, to: transaction, version)
+        let codes = await add(partitions, to: transaction, version, context.access)
         var results: [TopicResult] = []
         var places: [String: Int] = [:]
         for partition in partitions {
@@ -69,7 +74,8 @@ struct AddPartitionsToTxnHandler: RequestHandler {
     private func add(
         _ partitions: [TopicPartition],
         to transaction: Transaction,
-        _ version: Int16
+        _ version: Int16,
+        _ access: Access
     ) async -> [TopicPartition: ErrorCode] {
         let image = broker.image
         var refused: [TopicPartition: ErrorCode] = [:]
@@ -78,6 +84,10 @@ struct AddPartitionsToTxnHandler: RequestHandler {
                 topic != .consumerOffsets || version < 4
             {
                 refused[partition] = .topicAuthorizationFailed
+            } else if version < 4,
+                let denial = access.denial(of: .write, on: .topic(partition.topic))
+            {
+                refused[partition] = denial.error
             } else if image.group(of: partition.topic, partition.partition) == nil {
                 refused[partition] = .unknownTopicOrPartition
             }

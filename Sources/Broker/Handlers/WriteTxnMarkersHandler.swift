@@ -63,7 +63,7 @@ struct WriteTxnMarkersHandler: RequestHandler {
         return errors
     }
 
-    private static func result(
+    static func result(
         of producerID: Int64,
         _ partitions: [TopicPartition],
         _ errors: [ErrorCode]

@@ -236,6 +236,7 @@ package struct BrokerSettings: Sendable {
     package var fetchSessionSlots = 1_000
     package var fetchMaxBytes = 57_671_680
     package var connection = ConnectionLimits()
+    package var authorization = AuthorizationSettings()
     package var cleaner = CleanerSettings()
     /// Broker-wide configuration as given, by Kafka's names.
     package var brokerConfigs: [String: String] = [:]

@@ -323,7 +323,9 @@ actor FetchSessions: LoopActor {
 }
 
 extension ReadOutcome {
+    /// Unknown to its client: a forbidden partition looks the same whether it exists or not.
     fileprivate var isOfUnknownPartition: Bool {
         error == .unknownTopicOrPartition || error == .unknownTopicId
+            || error == .topicAuthorizationFailed
     }
 }

@@ -78,9 +78,17 @@ struct Answer<Request: KafkaRequest>: Sendable {
     let version: Int16
     let correlationID: Int32
     let maxResponseBytes: Int
+    /// Audits the response, or completes it with what was not authorized.
+    var amendment: Authorization<Request>.Amendment?
 
     /// `nil` when nothing is to be answered.
     func give(_ response: Request.Response?) {
+        var response = response
+        if let amendment {
+            guard var amended = response.take() else { return close(.refusedWithoutResponse) }
+            amendment(&amended)
+            response = amended
+        }
         if let usage = pending.usage {
             pending.end(usage.finish(response, recordBytes: pending.recordBytes, encode: encode))
         } else {

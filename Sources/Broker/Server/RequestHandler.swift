@@ -6,7 +6,7 @@ import Security
 
 /// The work of one API; the handlers are under `Handlers/`.
 protocol RequestHandler: Sendable {
-    associatedtype Request: KafkaRequest
+    associatedtype Request: AuthorizedRequest
     /// The versions that work, which is what ApiVersions advertises.
     static var versions: ClosedRange<Int16> { get }
     /// `nil` when nothing is to be answered.
@@ -20,7 +20,7 @@ protocol RequestHandler: Sendable {
 
 /// The work of an API that gives its answer itself: to spare a task per request, or to act after it.
 protocol CallbackHandler: Sendable {
-    associatedtype Request: KafkaRequest
+    associatedtype Request: AuthorizedRequest
     /// The versions that work, which is what ApiVersions advertises.
     static var versions: ClosedRange<Int16> { get }
     /// Gives its answer once, on the connection's loop, on which it is called; maybe at once.
@@ -30,6 +30,11 @@ protocol CallbackHandler: Sendable {
 /// Why a connection is to be closed in place of an answer.
 struct ConnectionEnd: Error {
     let reason: String
+
+    /// A produce with acks=0 learns of a refusal in no other way.
+    static let refusedWithoutResponse = ConnectionEnd(
+        reason: "a produce with acks=0 is not authorized, or names an unknown topic id"
+    )
 }
 
 /// Who sent a request, and how.
@@ -37,6 +42,7 @@ struct RequestContext: Sendable {
     let client: ClientConnection
     /// As it was when the request started.
     let identity: ClientIdentity
+    let access: Access
     let clientID: String
     let apiVersion: Int16
     let correlationID: Int32
@@ -55,7 +61,9 @@ struct AnyRequestHandler: Sendable {
 
     init<H: RequestHandler>(_ handler: H) {
         self.init(H.versions) { (request: H.Request, context, answer) in
-            Task.immediate(executorPreference: context.client.loop) {
+            var answer = answer
+            guard let request = request.admit(context, &answer) else { return }
+            Task.immediate(executorPreference: context.client.loop) { [answer] in
                 do throws(ConnectionEnd) {
                     answer.give(try await handler.handle(request, context))
                 } catch {
@@ -66,10 +74,15 @@ struct AnyRequestHandler: Sendable {
     }
 
     init<H: CallbackHandler>(_ handler: H) {
-        self.init(H.versions, handler.begin)
+        self.init(H.versions) { (request: H.Request, context, answer) in
+            var answer = answer
+            guard let request = request.admit(context, &answer) else { return }
+            handler.begin(request, context, answer)
+        }
     }
 
-    private init<R: KafkaRequest>(
+    /// Authorizes nothing; the broker's APIs use the initializers above.
+    init<R: KafkaRequest>(
         _ versions: ClosedRange<Int16>,
         _ begin: @escaping @Sendable (R, RequestContext, Answer<R>) -> Void
     ) {

@@ -10,6 +10,7 @@ final class RequestRouter: Sendable {
     let traffic: TrafficMetrics
     let stalledReaders: Counter
     let quotas: ClientQuotas?
+    private let accessControl: AccessControl?
     private let gate: ProduceGate?
     private let latencies: [LatencyHistogram?]
 
@@ -18,6 +19,7 @@ final class RequestRouter: Sendable {
         budget: MemoryBudget,
         gate: ProduceGate? = nil,
         quotas: ClientQuotas? = nil,
+        accessControl: AccessControl? = nil,
         metrics: MetricsRegistry
     ) {
         let highest = registered.map { Int($0.api.rawValue) }.max() ?? 0
@@ -50,6 +52,7 @@ final class RequestRouter: Sendable {
         ) { Double(budget.responses.bytes) }
         self.gate = gate
         self.quotas = quotas
+        self.accessControl = accessControl
     }
 
     /// Whether a request may start while earlier ones of the same API are in progress.
@@ -93,9 +96,11 @@ final class RequestRouter: Sendable {
             from: &reader,
             version: handler.api.requestHeaderVersion(for: version)
         )
+        let identity = client.identity
         let context = RequestContext(
             client: client,
-            identity: client.identity,
+            identity: identity,
+            access: Access(accessControl, client: identity, api: handler.api),
             clientID: header.clientId ?? "",
             apiVersion: version,
             correlationID: correlationID,

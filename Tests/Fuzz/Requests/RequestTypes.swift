@@ -1,3 +1,4 @@
+import FuzzDriver
 import KafkaMessages
 
 @testable import Broker
@@ -13,7 +14,11 @@ struct RequestType: Sendable {
         key = R.apiKey
         request = Codec(R.self)
         response = Codec(R.Response.self)
-        handler = AnyRequestHandler(CheckingHandler<R>())
+        // It has every version of its API, and does nothing but check the request.
+        handler = AnyRequestHandler(R.validVersions) { (request: R, context, answer) in
+            RoundTrip.check(request, version: context.apiVersion, decodedFrom: .max)
+            answer.give(nil)
+        }
     }
 
     /// By their keys; all there are.

@@ -7,11 +7,19 @@ package struct GroupClient: Sendable {
     package let clientID: String
     package let host: String
     package let version: Int16
+    /// `nil` where ACLs are not enforced.
+    package let topics: (any TopicVisibility)?
 
-    package init(clientID: String, host: String, version: Int16) {
+    package init(
+        clientID: String,
+        host: String,
+        version: Int16,
+        topics: (any TopicVisibility)? = nil
+    ) {
         self.clientID = clientID
         self.host = host
         self.version = version
+        self.topics = topics
     }
 }
 

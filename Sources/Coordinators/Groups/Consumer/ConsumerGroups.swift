@@ -22,6 +22,7 @@ final class ConsumerGroups {
         var checkedTopics: TopicsVersion?
         var lastAssignment: Int64?
         var patterns = PatternRefresh()
+        var visibility: [String: any TopicVisibility] = [:]
     }
 
     private final class Entry {
@@ -159,10 +160,28 @@ final class ConsumerGroups {
             let isIncomplete = entry.group.hasUnresolvedPatterns
             if entry.volatile.patterns.begin(TopicsVersion(image), isIncomplete, now: now) {
                 let patterns = entry.group.patterns.elements.sorted()
-                effects.actions.append(PatternQuery(group: id, patterns: patterns, image: image))
+                effects.actions.append(
+                    PatternQuery(
+                        group: id,
+                        patterns: patterns,
+                        image: image,
+                        visibility: entry.volatile.visibility
+                    )
+                )
             }
         }
         migration.downgradeIfAllClassic(entry.group, &effects)
+    }
+
+    /// Notes what a member with this pattern may see; after a change of the ACLs it is resolved again.
+    func note(_ visibility: any TopicVisibility, for pattern: String, in id: String) {
+        guard let entry = entries[id] else { return }
+        let before = entry.volatile.visibility.updateValue(visibility, forKey: pattern)
+        guard before?.revision != visibility.revision else { return }
+        entry.volatile.patterns.invalidate()
+        entry.volatile.visibility = entry.volatile.visibility.filter {
+            entry.group.patterns[$0.key] > 0
+        }
     }
 
     /// Commits the topics that the patterns of a ``PatternQuery`` match.

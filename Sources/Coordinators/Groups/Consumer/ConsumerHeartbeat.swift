@@ -126,6 +126,9 @@ struct ConsumerHeartbeat {
         response.heartbeatIntervalMs = Int32(interval)
         groups.commit(draft, for: caller, now: now, &effects) { [response] effects, now in
             groups.renewSession(of: member, in: request.groupId, now: now)
+            if let pattern = subscription.pattern, let topics = client.topics {
+                groups.note(topics, for: pattern, in: request.groupId)
+            }
             effects.replies.append((caller.token, .consumerHeartbeat(response)))
         }
     }

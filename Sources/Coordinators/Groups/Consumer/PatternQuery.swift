@@ -9,6 +9,8 @@ package struct PatternQuery: Sendable {
     package let group: String
     package let patterns: [String]
     package let image: MetadataImage
+    /// Per pattern, what the member that used it last may see; none before its first heartbeat.
+    package let visibility: [String: any TopicVisibility]
 
     /// Sorted; its cost grows with the number of topics.
     package var topicNames: [String] { image.sortedTopics.map(\.name) }

@@ -1,0 +1,180 @@
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+import Security
+
+/// The authorizer and the audit log of a node that has any security setting.
+final class AccessControl: Sendable {
+    let authorizer: Authorizer
+    let audit: AuditLog
+
+    /// `nil` for a node that is not secured: nothing is checked or audited.
+    init?(_ settings: BrokerSettings, published: PublishedImage, audit: AuditLog) {
+        guard settings.isSecured else { return nil }
+        authorizer = Authorizer(settings.authorization, published: published)
+        self.audit = audit
+    }
+}
+
+extension BrokerSettings {
+    var isSecured: Bool {
+        authorization.isEnabled || listeners.contains { $0.securityProtocol != .plaintext }
+    }
+}
+
+/// A resource as ACLs name it.
+struct AclResource: Sendable {
+    let type: ResourceType
+    let name: String
+
+    static let cluster = Self(type: .cluster, name: ResourceType.clusterName)
+
+    static func topic(_ name: String) -> Self { Self(type: .topic, name: name) }
+    static func group(_ id: String) -> Self { Self(type: .group, name: id) }
+    static func transactionalID(_ id: String) -> Self { Self(type: .transactionalID, name: id) }
+}
+
+/// The error for an operation that is not allowed; it says nothing of whether the resource exists.
+struct Denial: Sendable {
+    let operation: AclOperation
+    let type: ResourceType
+
+    var error: ErrorCode {
+        switch type {
+        case .topic: .topicAuthorizationFailed
+        case .group: .groupAuthorizationFailed
+        case .transactionalID: .transactionalIdAuthorizationFailed
+        case .delegationToken: .delegationTokenAuthorizationFailed
+        case .cluster, .user: .clusterAuthorizationFailed
+        }
+    }
+
+    var code: Int16 { error.rawValue }
+
+    var message: String { "not authorized: this needs the operation \(operation) on the \(type)" }
+}
+
+/// The authorization and auditing of one request, by the ACLs as they were when it started.
+struct Access: Sendable {
+    private final class Subject: Sendable {
+        let control: AccessControl
+        let client: ClientIdentity
+        let api: APIKey
+        let permissions: Permissions
+
+        init(_ control: AccessControl, _ client: ClientIdentity, _ api: APIKey) {
+            self.control = control
+            self.client = client
+            self.api = api
+            permissions = control.authorizer.permissions(of: client)
+        }
+    }
+
+    /// `nil` on a node without security settings.
+    private let subject: Subject?
+
+    init(_ control: AccessControl?, client: ClientIdentity, api: APIKey) {
+        subject = control.map { Subject($0, client, api) }
+    }
+
+    /// Whether every operation is allowed: ACLs are off, or the client is a super user.
+    var isUnrestricted: Bool {
+        guard let subject else { return true }
+        if case .everything = subject.permissions { return true }
+        return false
+    }
+
+    var isAudited: Bool { subject != nil }
+
+    // MARK: Checks
+
+    /// For what the client did not ask for by name, or could be allowed in another way.
+    func allows(_ operation: AclOperation, on resource: AclResource) -> Bool {
+        operations(on: resource).contains(operation)
+    }
+
+    func allows(_ operation: AclOperation, onAny type: ResourceType) -> Bool {
+        subject?.permissions.allows(operation, onAny: type) ?? true
+    }
+
+    /// `nil` if the operation is allowed; otherwise the refusal is audited.
+    func denial(of operation: AclOperation, on resource: AclResource) -> Denial? {
+        guard let subject, !allows(operation, on: resource) else { return nil }
+        subject.control.audit.refused(
+            subject.client,
+            request: "\(subject.api)",
+            operation,
+            on: resource.type,
+            resource.name
+        )
+        return Denial(operation: operation, type: resource.type)
+    }
+
+    /// The name to authorize a topic id by; an id never gets another name.
+    func topicName(of id: KafkaUUID) -> String? {
+        subject?.control.authorizer.published.read { $0.topicNames[id] }
+    }
+
+    private func operations(on resource: AclResource) -> AclOperations {
+        subject?.permissions.operations(on: resource.type, resource.name) ?? .every
+    }
+
+    // MARK: Authorized operations (KIP-430)
+
+    private static let topicOperations = AclOperations([
+        .read, .write, .create, .delete, .alter, .describe, .describeConfigs, .alterConfigs,
+    ])
+    private static let groupOperations = AclOperations([
+        .read, .delete, .describe, .describeConfigs, .alterConfigs,
+    ])
+    private static let clusterOperations = AclOperations([
+        .create, .alter, .describe, .clusterAction, .describeConfigs, .alterConfigs,
+        .idempotentWrite,
+    ])
+
+    func authorizedOperations(onTopic name: String) -> Int32 {
+        operations(on: .topic(name)).intersection(Self.topicOperations).bits
+    }
+
+    func authorizedOperations(onGroup id: String) -> Int32 {
+        operations(on: .group(id)).intersection(Self.groupOperations).bits
+    }
+
+    /// None for a client that may not describe the cluster.
+    var authorizedOperationsOnCluster: Int32 {
+        let allowed = operations(on: .cluster)
+        return allowed.contains(.describe) ? allowed.intersection(Self.clusterOperations).bits : 0
+    }
+
+    // MARK: Changes
+
+    /// Audits a change that took effect, or timed out and may have.
+    func audit(_ change: AdministrativeChange) {
+        guard let subject else { return }
+        var detail = change.detail
+        switch ErrorCode(rawValue: change.code) {
+        case .none?: break
+        case .requestTimedOut?: detail = "timed out, and may have taken effect: " + detail
+        default: return
+        }
+        subject.control.audit.changed(
+            subject.client,
+            request: "\(subject.api)",
+            resource: change.resource,
+            detail: detail
+        )
+    }
+}
+
+extension Access: TopicVisibility {
+    func isVisible(_ topic: String) -> Bool { allows(.describe, on: .topic(topic)) }
+
+    var revision: Int {
+        switch subject?.permissions {
+        case .byAcls(let acls, _, _): acls.revision
+        case .everything, nil: -1
+        case .nothing: -2
+        }
+    }
+}

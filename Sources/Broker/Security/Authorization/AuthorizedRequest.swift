@@ -1,0 +1,145 @@
+import KafkaMessages
+
+/// A request that declares which permissions it needs; no other can have a handler.
+///
+/// The declarations are in the files beside this one, and follow Kafka's API by API.
+protocol AuthorizedRequest: KafkaRequest {
+    /// Runs before the handler, for a client that is subject to ACLs.
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self>
+    /// What audits the handler's response; only an ``AdministrativeRequest`` has it.
+    func auditor(_ access: Access) -> Authorization<Self>.Amendment?
+}
+
+/// A request that changes the cluster; its changes go to the audit log.
+protocol AdministrativeRequest: AuthorizedRequest {
+    /// What was attempted, with the outcomes in the handler's response.
+    func changes(_ response: Response) -> [AdministrativeChange]
+}
+
+extension AdministrativeRequest {
+    func auditor(_ access: Access) -> Authorization<Self>.Amendment? {
+        { response in for change in changes(response) { access.audit(change) } }
+    }
+}
+
+/// What becomes of a request before its handler sees it.
+enum Authorization<Request: KafkaRequest> {
+    typealias Amendment = @Sendable (inout Request.Response) -> Void
+
+    case allowed
+    /// The handler checks each item through ``RequestContext/access``, because which resources
+    /// they are shows only while it runs.
+    case checkedByHandler
+    /// Answered without the handler.
+    case refused(Request.Response)
+    /// The connection is closed, for a request that has no response.
+    case disconnected(ConnectionEnd)
+    /// The handler gets this request instead, and its response is amended: with the refused items,
+    /// or by taking out what the client may not see.
+    case restricted(Request, Amendment)
+}
+
+extension AuthorizedRequest {
+    func auditor(_ access: Access) -> Authorization<Self>.Amendment? { nil }
+
+    /// The request for the handler; `nil` if it is answered already.
+    ///
+    /// The one place where requests are authorized and their changes audited.
+    func admit(_ context: RequestContext, _ answer: inout Answer<Self>) -> Self? {
+        let access = context.access
+        guard access.isAudited else { return self }
+        switch access.isUnrestricted ? .allowed : authorize(access, version: context.apiVersion) {
+        case .allowed, .checkedByHandler:
+            answer.amendment = auditor(access)
+            return self
+        case .restricted(let rest, let amend):
+            let audit = rest.auditor(access)
+            answer.amendment = {
+                audit?(&$0)
+                amend(&$0)
+            }
+            return rest
+        case .refused(let response): answer.give(response)
+        case .disconnected(let end): answer.close(end)
+        }
+        return nil
+    }
+
+    /// Allows the whole request, or answers it with what `refuse` makes of an empty response.
+    func require(
+        _ denial: Denial?,
+        _ empty: @autoclosure () -> Response,
+        else refuse: (inout Response, Denial) -> Void
+    ) -> Authorization<Self> {
+        guard let denial else { return .allowed }
+        var response = empty()
+        refuse(&response, denial)
+        return .refused(response)
+    }
+
+    /// Takes out the items for which `refusal` has a result, and appends those to the response.
+    ///
+    /// The handler does not run if no item is left. With `name`, a repeated item is refused once.
+    func restrict<Item, Result: Sendable>(
+        _ items: WritableKeyPath<Self, [Item]>,
+        _ empty: @autoclosure () -> Response,
+        results: any WritableKeyPath<Response, [Result]> & Sendable,
+        oncePer name: ((Item) -> String)? = nil,
+        refusal: (Item) -> Result?
+    ) -> Authorization<Self> {
+        var refused: [Result] = []
+        var refusedNames: Set<String> = []
+        // Stays `nil`, and allocates nothing, while everything is allowed.
+        var kept: [Item]?
+        let all = self[keyPath: items]
+        for (index, item) in all.enumerated() {
+            guard let result = refusal(item) else {
+                kept?.append(item)
+                continue
+            }
+            if kept == nil { kept = Array(all[..<index]) }
+            if let name, !refusedNames.insert(name(item)).inserted { continue }
+            refused.append(result)
+        }
+        guard let kept else { return .allowed }
+        guard !kept.isEmpty else {
+            var response = empty()
+            response[keyPath: results] = refused
+            return .refused(response)
+        }
+        var request = self
+        request[keyPath: items] = kept
+        return .restricted(request) { [refused] in $0[keyPath: results] += refused }
+    }
+}
+
+extension Authorization {
+    /// Also amends the response of a request that reaches its handler.
+    func filtering(_ request: Request, _ filter: @escaping Amendment) -> Self {
+        switch self {
+        case .allowed, .checkedByHandler: .restricted(request, filter)
+        case .refused, .disconnected: self
+        case .restricted(let rest, let amend):
+            .restricted(rest) {
+                filter(&$0)
+                amend(&$0)
+            }
+        }
+    }
+}
+
+/// One item of a request that changes the cluster, for the audit log.
+struct AdministrativeChange {
+    /// Such as `topic:orders`.
+    let resource: String
+    /// Never a secret.
+    let detail: String
+    /// The item's error code in the response.
+    let code: Int16
+
+    init(_ resource: String, _ detail: String, code: Int16) {
+        self.resource = resource
+        self.detail = detail
+        self.code = code
+    }
+}

@@ -1,0 +1,194 @@
+import KafkaMessages
+import KafkaProtocol
+import Security
+
+// What the requests about topics and configurations need.
+
+/// Describe on each topic, and Create on it or on the cluster to have it created.
+extension MetadataRequest: AuthorizedRequest {
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+}
+
+/// Describe on each topic.
+extension DescribeTopicPartitionsRequest: AuthorizedRequest {
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+}
+
+extension Access {
+    /// Create on the cluster stands for Create on every topic.
+    func denial(ofCreating topic: String) -> Denial? {
+        allows(.create, on: .cluster) ? nil : denial(of: .create, on: .topic(topic))
+    }
+}
+
+/// Create on each topic or on the cluster, and DescribeConfigs on a topic to be told its settings.
+extension CreateTopicsRequest: AdministrativeRequest {
+    private typealias Result = CreateTopicsResponse.CreatableTopicResult
+
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        restrict(\.topics, CreateTopicsResponse(), results: \.topics, oncePer: \.name) { topic in
+            guard let denial = access.denial(ofCreating: topic.name) else { return nil }
+            var refused = Result()
+            refused.name = topic.name
+            (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
+            return refused
+        }
+        .filtering(self) { response in
+            guard version >= 5 else { return }
+            for (index, topic) in response.topics.enumerated()
+            where topic.errorCode == 0 && !access.allows(.describeConfigs, on: .topic(topic.name)) {
+                var hidden = Result()
+                (hidden.name, hidden.topicId) = (topic.name, topic.topicId)
+                hidden.errorMessage = topic.errorMessage
+                hidden.topicConfigErrorCode = ErrorCode.topicAuthorizationFailed.rawValue
+                response.topics[index] = hidden
+            }
+        }
+    }
+
+    func changes(_ response: CreateTopicsResponse) -> [AdministrativeChange] {
+        guard !validateOnly else { return [] }
+        return response.topics.map { .init("topic:\($0.name)", "create", code: $0.errorCode) }
+    }
+}
+
+/// Delete on each topic or on the cluster; which error a refusal has depends on Describe.
+extension DeleteTopicsRequest: AdministrativeRequest {
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+
+    func changes(_ response: DeleteTopicsResponse) -> [AdministrativeChange] {
+        response.responses.compactMap { result in
+            result.name.map { .init("topic:\($0)", "delete", code: result.errorCode) }
+        }
+    }
+}
+
+/// Alter on each topic.
+extension CreatePartitionsRequest: AdministrativeRequest {
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        restrict(\.topics, CreatePartitionsResponse(), results: \.results, oncePer: \.name) {
+            guard let denial = access.denial(of: .alter, on: .topic($0.name)) else { return nil }
+            var refused = CreatePartitionsResponse.CreatePartitionsTopicResult()
+            refused.name = $0.name
+            (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
+            return refused
+        }
+    }
+
+    func changes(_ response: CreatePartitionsResponse) -> [AdministrativeChange] {
+        guard !validateOnly else { return [] }
+        return zip(topics.distinct(by: \.name), response.results).map { topic, result in
+            .init(
+                "topic:\(topic.name)",
+                "grow to \(topic.count) partitions",
+                code: result.errorCode
+            )
+        }
+    }
+}
+
+// MARK: Configurations
+
+extension ConfigResource.Name {
+    /// Everything but topics and groups belongs to the cluster.
+    fileprivate var aclResource: AclResource {
+        switch ConfigResource.Kind(rawValue: type) {
+        case .topic?: .topic(name)
+        case .group?: .group(name)
+        case .broker?, .brokerLogger?, .clientMetrics?, nil: .cluster
+        }
+    }
+
+    /// Values are audited only once they were accepted: no key that holds a secret is.
+    fileprivate func change(
+        _ keys: [(name: String, operation: Int8, value: String?)],
+        prefix: String = "",
+        code: Int16
+    ) -> AdministrativeChange {
+        let kind = ConfigResource.Kind(rawValue: type).map { "\($0)" } ?? "\(type)"
+        let texts = keys.map { key in
+            let verb = ConfigChanges.Operation(rawValue: key.operation)
+            let value = code == 0 && verb != .delete ? "=" + (key.value ?? "") : ""
+            return "\(verb.map { "\($0)" } ?? "change") \(key.name)\(value)"
+        }
+        return .init("\(kind):\(name)", prefix + texts.joined(separator: ", "), code: code)
+    }
+}
+
+/// DescribeConfigs on each topic or group, and on the cluster for brokers and loggers.
+extension DescribeConfigsRequest: AuthorizedRequest {
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        restrict(\.resources, DescribeConfigsResponse(), results: \.results) { asked in
+            let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
+            guard let denial = access.denial(of: .describeConfigs, on: name.aclResource) else {
+                return nil
+            }
+            var refused = DescribeConfigsResponse.DescribeConfigsResult()
+            (refused.resourceType, refused.resourceName) = (name.type, name.name)
+            (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
+            return refused
+        }
+    }
+}
+
+/// AlterConfigs on each topic or group, and on the cluster for brokers.
+extension AlterConfigsRequest: AdministrativeRequest {
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        restrict(\.resources, AlterConfigsResponse(), results: \.responses) { asked in
+            let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
+            guard let denial = access.denial(of: .alterConfigs, on: name.aclResource) else {
+                return nil
+            }
+            var refused = AlterConfigsResponse.AlterConfigsResourceResponse()
+            (refused.resourceType, refused.resourceName) = (name.type, name.name)
+            (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
+            return refused
+        }
+    }
+
+    func changes(_ response: AlterConfigsResponse) -> [AdministrativeChange] {
+        guard !validateOnly else { return [] }
+        return zip(resources, response.responses).map { asked, result in
+            ConfigResource.Name(type: asked.resourceType, name: asked.resourceName).change(
+                asked.configs.map { ($0.name, ConfigChanges.Operation.set.rawValue, $0.value) },
+                prefix: "delete all keys; ",
+                code: result.errorCode
+            )
+        }
+    }
+}
+
+/// AlterConfigs on each topic or group, and on the cluster for brokers and loggers.
+extension IncrementalAlterConfigsRequest: AdministrativeRequest {
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        restrict(\.resources, IncrementalAlterConfigsResponse(), results: \.responses) { asked in
+            let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
+            guard let denial = access.denial(of: .alterConfigs, on: name.aclResource) else {
+                return nil
+            }
+            var refused = IncrementalAlterConfigsResponse.AlterConfigsResourceResponse()
+            (refused.resourceType, refused.resourceName) = (name.type, name.name)
+            (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
+            return refused
+        }
+    }
+
+    func changes(_ response: IncrementalAlterConfigsResponse) -> [AdministrativeChange] {
+        guard !validateOnly else { return [] }
+        return zip(resources, response.responses).map { asked, result in
+            ConfigResource.Name(type: asked.resourceType, name: asked.resourceName).change(
+                asked.configs.map { ($0.name, $0.configOperation, $0.value) },
+                code: result.errorCode
+            )
+        }
+    }
+}
+
+/// DescribeConfigs on the cluster.
+extension ListConfigResourcesRequest: AuthorizedRequest {
+    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        require(access.denial(of: .describeConfigs, on: .cluster), ListConfigResourcesResponse()) {
+            $0.errorCode = $1.code
+        }
+    }
+}
