@@ -411,12 +411,12 @@ struct NodeBoot {
         let reclaimsEarly = (link != nil || restoreFile != nil) && recovered.damage.isEmpty
         if reclaimsEarly { await follower.startReclaiming() }
         let raft = link?.advertised ?? SocketAddress(host: "localhost", port: 0)
-        let advertised = listeners[0].advertisedAddress
+        let advertised = listeners.map(BrokerListener.init)
         let registration = BrokerRegistration(
             id: nodeID,
             directoryID: directory.directoryID,
             incarnation: NodeIncarnation.id(of: incarnation),
-            kafka: BrokerEndpoint(host: advertised.host, port: advertised.port),
+            kafka: advertised.registrationAddress,
             raft: BrokerEndpoint(host: raft.host, port: raft.port),
             rack: settings.cluster?.rack
         )
@@ -426,6 +426,8 @@ struct NodeBoot {
             throw NodeProblem.notRegistered(nodeID, error)
         }
         if await metadata.waitForFirstRecord() { try await rememberRegistration() }
+        await ListenerRegistration(advertised, of: registration, in: metadata)
+            .start(isAlone: link == nil)
         await link?.follow(
             metadata,
             published,

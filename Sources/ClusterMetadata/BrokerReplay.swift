@@ -37,6 +37,8 @@ extension MetadataImage {
         case .removeBroker(let id, let epoch):
             brokers.removeAll { $0.id == id && $0.epoch == epoch }
             if broker(id) == nil { entityConfigs.removeBroker(id) }
+        case .brokerListeners(let given):
+            modifyBroker(given.id, given.epoch) { $0.registeredListeners = given.listeners }
         case .brokerSnapshot(let broker): put(broker)
         case .topic, .partition, .partitionState, .topicConfig, .brokerConfig, .removeTopic,
             .producerIDs, .leaderships, .assignment, .counters, .removedTopics, .snapshot,

@@ -62,6 +62,8 @@ extension MetadataController {
                     isRetry: command.isRetry
                 )
             }
+        case .registerListeners(let listeners):
+            one { (controller) throws(MetadataProblem) in try controller.register(listeners) }
         case .bucket(let command):
             one { (controller) throws(MetadataProblem) in try controller.handle(command) }
         case .security(let change): handle(change, isRetry: command.isRetry)

@@ -20,6 +20,7 @@ package struct BrokerRegistration: Sendable, Equatable {
     package var directoryID: KafkaUUID
     /// The run of the process.
     package var incarnation: KafkaUUID
+    /// Of the listener PLAINTEXT; port 0 if there is none. ``BrokerListeners`` has the others.
     package var kafka: BrokerEndpoint
     package var raft: BrokerEndpoint
     package var rack: String?
@@ -53,6 +54,7 @@ extension MetadataImage {
         package internal(set) var isStopping = false
         /// Set when an operator has given its data directory up, until another one registers.
         package internal(set) var mayBeReplaced = false
+        var registeredListeners: [BrokerListener]?
 
         package var id: Int32 { registration.id }
         package var host: String { registration.kafka.host }

@@ -18,6 +18,8 @@ package struct MetadataCommand: Sendable, Equatable {
         /// Needs ``FeatureLevel/level2``.
         case alterEntityConfigs(ConfigEntity, [ConfigAlteration], validateOnly: Bool)
         case registerBroker(BrokerRegistration, clusterID: String)
+        /// Needs ``FeatureLevel/level2``.
+        case registerListeners(BrokerListeners)
         case stopBroker(id: Int32, epoch: Int64)
         case replaceBroker(id: Int32, directoryID: KafkaUUID)
         case unregisterBroker(id: Int32)

@@ -27,6 +27,7 @@ extension MetadataCommand {
         case reassign = 13
         case alterEntityConfigs = 14
         case bucket = 15
+        case registerListeners = 16
         case security = 17
     }
 
@@ -47,6 +48,7 @@ extension MetadataCommand {
         case .reassign: .reassign
         case .alterEntityConfigs: .alterEntityConfigs
         case .bucket: .bucket
+        case .registerListeners: .registerListeners
         case .security: .security
         }
     }
@@ -97,6 +99,7 @@ extension MetadataCommand {
         case .reportMembers(let reports): writer.write(list: reports) { $0.write($1) }
         case .reassign(let reassignments): writer.write(list: reassignments) { $0.write($1) }
         case .bucket(let command): command.write(to: &writer)
+        case .registerListeners(let listeners): listeners.write(to: &writer)
         case .security(let command): command.write(to: &writer)
         }
     }
@@ -116,6 +119,7 @@ extension MetadataCommand {
             .allocateProducerIDs, .reportLeaderships:
             request = try Self.readBroker(kind, &reader)
         case .bucket: request = .bucket(try BucketCommand(from: &reader))
+        case .registerListeners: request = .registerListeners(try BrokerListeners(from: &reader))
         case .security: request = .security(try SecurityCommand(from: &reader))
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }

@@ -143,7 +143,7 @@ package struct MetadataImage: Sendable {
         case .removeTopic(let id): removeTopic(id)
         case .producerIDs(let next): nextProducerID = max(nextProducerID, next)
         case .broker, .brokerRegistration, .brokerState, .brokerReplacement, .removeBroker,
-            .brokerSnapshot:
+            .brokerListeners, .brokerSnapshot:
             replayBroker(record)
         case .leaderships(let reports): for report in reports { replay(report) }
         case .assignment(let groupID, let assignment):

@@ -32,6 +32,8 @@ package enum MetadataRecord: Equatable, Sendable {
     /// The data directory is given up: another may register under the id.
     case brokerReplacement(id: Int32, directoryID: KafkaUUID)
     case removeBroker(id: Int32, epoch: Int64)
+    /// Needs ``FeatureLevel/level2``.
+    case brokerListeners(BrokerListeners)
     case leaderships([GroupLeadership])
     case assignment(groupID: UInt64, ReplicaAssignment)
     /// Precedes every record of that level, so a node that cannot read them stops here.

@@ -25,6 +25,7 @@ extension MetadataRecord {
         case entityConfig = 20
         case bucketClaim = 21
         case restore = 22
+        case brokerListeners = 23
         case security = 24
     }
 
@@ -52,6 +53,7 @@ extension MetadataRecord {
         case .entityConfig: .entityConfig
         case .bucketClaim: .bucketClaim
         case .restore: .restore
+        case .brokerListeners: .brokerListeners
         case .security: .security
         }
     }
@@ -102,6 +104,7 @@ extension MetadataRecord {
         case .featureLevel(let level): writer.write(level.rawValue)
         case .bucketClaim(let claim): claim.write(to: &writer)
         case .restore(let restore): restore.write(to: &writer)
+        case .brokerListeners(let listeners): listeners.write(to: &writer)
         case .security(let record): record.write(to: &writer)
         case .snapshot(let piece):
             writer.write(UInt32(piece.count))
@@ -161,6 +164,7 @@ extension MetadataRecord {
         case .featureLevel: self = .featureLevel(try reader.readFeatureLevel())
         case .bucketClaim: self = .bucketClaim(try BucketClaim(from: &reader))
         case .restore: self = .restore(try ClusterRestore(from: &reader))
+        case .brokerListeners: self = .brokerListeners(try BrokerListeners(from: &reader))
         case .security: self = .security(try SecurityRecord(from: &reader))
         case .entityConfig:
             self = .entityConfig(

@@ -140,6 +140,10 @@ package struct MetadataSnapshotWriter: Sendable {
             )
         )
         records += image.brokers.map { .brokerSnapshot($0) }
+        for broker in image.brokers {
+            guard let listeners = broker.registeredListeners else { continue }
+            records.append(.brokerListeners(.init(id: broker.id, epoch: broker.epoch, listeners)))
+        }
         records += configs.defaultRecords { !earlyKeys.contains($0) }
         records += configs.entityRecords
         records += image.securityRecords.map { .security($0) }

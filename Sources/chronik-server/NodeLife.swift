@@ -53,6 +53,9 @@ actor NodeLife: LoopActor {
                 "ready for Kafka clients",
                 [
                     "listen": "\(node.address)",
+                    "listeners": node.listeners.map { "\($0.name)://\($0.address)" }.joined(
+                        separator: ","
+                    ),
                     "advertised": "\(node.listeners[0].advertisedAddress)",
                     "data-dir": settings.broker.dataDirectory, "cluster": node.clusterID,
                     "admin": admin.map { "\($0.server.address)" } ?? "none",

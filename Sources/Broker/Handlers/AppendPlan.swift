@@ -306,7 +306,8 @@ final class AppendPlan: @unchecked Sendable {
         return "a produce with acks=0 to \(topic.name)-\(partition) failed: \(target.result.error)"
     }
 
-    func response(_ image: @autoclosure () -> MetadataImage) -> ProduceResponse {
+    /// Without `addresses` for a node that forwarded it: that one knows its client's listener.
+    func response(_ addresses: @autoclosure () -> ClientAddresses?) -> ProduceResponse {
         var response = ProduceResponse()
         response.responses.reserveCapacity(request.topicData.count)
         var next = 0
@@ -323,7 +324,7 @@ final class AppendPlan: @unchecked Sendable {
             }
             response.responses.append(answer)
         }
-        response.nodeEndpoints = LeaderHints.endpoints(in: image(), among: targets) {
+        response.nodeEndpoints = LeaderHints.endpoints(at: addresses(), among: targets) {
             $0.result.leader
         }
         return response

@@ -24,15 +24,18 @@ struct DescribeClusterHandler: RequestHandler {
                 "this listener serves brokers' endpoints only; connect with bootstrap.servers"
             return response
         }
-        let leader = await broker.metadata.leader
+        let metadataLeader = await broker.metadata.leader
+        let addresses = ClientAddresses(for: context.client, on: broker)
+        let leader = addresses.controller(whenLedBy: metadataLeader)
         let brokers = request.includeFencedBrokers ? broker.image.brokers : broker.brokersForClients
         response.clusterId = broker.clusterID
         response.controllerId = brokers.first { $0.id == leader }?.id ?? -1
-        response.brokers = brokers.map { known in
+        response.brokers = brokers.compactMap { known in
+            guard let address = addresses.address(of: known.id) else { return nil }
             var node = DescribeClusterResponse.DescribeClusterBroker()
             node.brokerId = known.id
-            node.host = known.host
-            node.port = Int32(known.port)
+            node.host = address.host
+            node.port = Int32(address.port)
             node.rack = known.rack
             node.isFenced = known.isFenced
             return node

@@ -25,7 +25,8 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
             response.topics = asked.map { Self.entry($0, .invalidRequest) }
             return response
         }
-        let image = broker.image
+        let addresses = ClientAddresses(for: context.client, on: broker)
+        let image = addresses.image
         let names = asked.isEmpty ? image.sortedTopics.map(\.name) : asked.sorted()
         let start = request.cursor ?? DescribeTopicPartitionsRequest.Cursor()
         let access = context.access
@@ -49,7 +50,7 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
             }
             let first = name == start.topicName ? Int(start.partitionIndex) : 0
             let page = (first..<first + left).clamped(to: 0..<topic.partitions.count)
-            response.topics.append(describe(topic, page, in: image))
+            response.topics.append(describe(topic, page, at: addresses))
             guard page.upperBound == topic.partitions.count else {
                 response.nextCursor = Self.cursor(name, page.upperBound)
                 break
@@ -90,14 +91,14 @@ struct DescribeTopicPartitionsHandler: RequestHandler {
     private func describe(
         _ topic: MetadataImage.Topic,
         _ page: Range<Int>,
-        in image: MetadataImage
+        at addresses: ClientAddresses
     ) -> Topic {
         var answer = Topic()
         answer.name = topic.name
         answer.topicId = topic.id
         answer.isInternal = topic.isInternal
         answer.partitions = topic.partitions[page].map { partition in
-            let described = PartitionDescription(partition, in: image, on: broker)
+            let described = PartitionDescription(partition, at: addresses, on: broker)
             var entry = DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition()
             entry.partitionIndex = partition.index
             entry.leaderId = described.leader

@@ -75,7 +75,10 @@ struct FetchHandler: CallbackHandler {
         reader.nameLeaders(version >= 16)
         var response = await sessions.close(plan, authorization.results(with: reader.results))
         if version < 6 { response.translateErrors() }
-        response.nodeEndpoints = LeaderHints.endpoints(in: broker.image, among: reader.results) {
+        response.nodeEndpoints = LeaderHints.endpoints(
+            at: ClientAddresses(for: context.client, on: broker),
+            among: reader.results
+        ) {
             $0.outcome.leader
         }
         return response

@@ -25,6 +25,8 @@ struct FetchReader {
     private let mayFollow: Bool
     /// Of a consumer that may be sent to a follower, but for the partitions at these places.
     private let rack: String?
+    /// Followers that lack the consumer's listener.
+    private let unreachable: [Int32]
     private var servedHere: Set<Int> = []
     /// From its first wait for records on, its downloads go before those of fetches that do not wait.
     private var waits = false
@@ -39,6 +41,8 @@ struct FetchReader {
     ) {
         self.mayFollow = mayFollow
         rack = mayFollow && !request.rackId.isEmpty ? request.rackId : nil
+        unreachable =
+            rack == nil ? [] : ClientAddresses(for: context.client, on: broker).unreachable
         self.broker = broker
         let client = context.client
         self.client = client
@@ -228,6 +232,7 @@ struct FetchReader {
             lastFetchedEpoch: partition.lastFetchedEpoch,
             mayFollow: mayFollow,
             rack: servedHere.contains(place) ? nil : rack,
+            unreachable: unreachable,
             isReadCommitted: plan.isReadCommitted,
             waits: waits
         )

@@ -3,7 +3,6 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
-import Security
 
 /// FindCoordinator: creates `__consumer_offsets` or `__transaction_state` when it is first needed.
 struct FindCoordinatorHandler: RequestHandler {
@@ -21,11 +20,12 @@ struct FindCoordinatorHandler: RequestHandler {
     ) async -> FindCoordinatorResponse? {
         var response = FindCoordinatorResponse()
         let topic = await topic(keyType: request.keyType, version: context.apiVersion)
+        let addresses = ClientAddresses(for: context.client, on: broker)
         if context.apiVersion >= 4 {
             response.coordinators = request.coordinatorKeys.distinct(by: \.self).map { key in
                 var entry = FindCoordinatorResponse.Coordinator()
                 entry.key = key
-                switch place(of: key, topic) {
+                switch place(of: key, topic, addresses) {
                 case .success(let place):
                     (entry.nodeId, entry.host, entry.port) = (place.id, place.host, place.port)
                 case .failure(let problem):
@@ -37,7 +37,7 @@ struct FindCoordinatorHandler: RequestHandler {
             }
             return response
         }
-        switch place(of: request.key, topic) {
+        switch place(of: request.key, topic, addresses) {
         case .success(let place):
             (response.nodeId, response.host, response.port) = (place.id, place.host, place.port)
         case .failure(let problem):
@@ -56,7 +56,8 @@ struct FindCoordinatorHandler: RequestHandler {
 
     private func place(
         of key: String,
-        _ topic: Result<InternalTopic, MetadataProblem>
+        _ topic: Result<InternalTopic, MetadataProblem>,
+        _ addresses: ClientAddresses
     ) -> Result<Place, MetadataProblem> {
         let coordinator: Int32?
         switch topic {
@@ -68,14 +69,11 @@ struct FindCoordinatorHandler: RequestHandler {
         guard let id = coordinator else {
             return .failure(.init(.coordinatorNotAvailable, "the coordinator is being elected"))
         }
-        if id == broker.nodeID {
-            let own = broker.listeners[0].advertisedAddress
-            return .success(Place(id: id, host: own.host, port: Int32(own.port)))
+        guard let address = addresses.address(of: id) else {
+            let reason = addresses.unreachable.contains(id) ? "lacks this listener" : "is not known"
+            return .failure(.init(.coordinatorNotAvailable, "the coordinator \(reason)"))
         }
-        guard let other = broker.image.broker(id) else {
-            return .failure(.init(.coordinatorNotAvailable, "the coordinator is not known"))
-        }
-        return .success(Place(id: id, host: other.host, port: Int32(other.port)))
+        return .success(Place(id: id, host: address.host, port: Int32(address.port)))
     }
 
     /// The topic whose leaders coordinate keys of this type, once it exists.

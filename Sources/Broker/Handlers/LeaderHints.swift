@@ -3,9 +3,9 @@ import KafkaMessages
 
 /// What a client that came to the wrong node is told, so that it need not ask again (KIP-951).
 enum LeaderHints {
-    /// Where the brokers that lead are, each once; `image` is looked at only if there are any.
+    /// Where the brokers that lead are, each once; `addresses` is looked at only if there are any.
     static func endpoints<Outcome, Endpoint: LeaderEndpoint>(
-        in image: @autoclosure () -> MetadataImage,
+        at addresses: @autoclosure () -> ClientAddresses?,
         among outcomes: [Outcome],
         leader: (Outcome) -> KnownLeader?
     ) -> [Endpoint] {
@@ -13,13 +13,14 @@ enum LeaderHints {
         for outcome in outcomes {
             if let id = leader(outcome)?.id, !ids.contains(id) { ids.append(id) }
         }
-        guard !ids.isEmpty else { return [] }
-        let image = image()
-        return ids.compactMap { image.broker($0) }.map { broker in
+        guard !ids.isEmpty, let addresses = addresses() else { return [] }
+        return ids.compactMap { id in
+            guard let broker = addresses.image.broker(id), let address = addresses.address(of: id)
+            else { return nil }
             var endpoint = Endpoint()
             endpoint.nodeId = broker.id
-            endpoint.host = broker.host
-            endpoint.port = Int32(broker.port)
+            endpoint.host = address.host
+            endpoint.port = Int32(address.port)
             endpoint.rack = broker.rack
             return endpoint
         }

@@ -39,14 +39,16 @@ struct MetadataHandler: RequestHandler {
         let access = context.access
         let creationErrors = mayCreate ? await createMissing(asked, access) : [:]
         var response = MetadataResponse()
-        response.controllerId = await broker.metadata.leader ?? -1
-        response.brokers = broker.brokersForClients.map(Self.node)
+        let leader = await broker.metadata.leader
+        let addresses = ClientAddresses(for: context.client, on: broker)
+        response.controllerId = addresses.controller(whenLedBy: leader) ?? -1
+        response.brokers = broker.brokersForClients.compactMap { Self.node($0, at: addresses) }
         response.clusterId = broker.clusterID
-        let image = broker.image
+        let image = addresses.image
         if request.topics == nil || (version == 0 && named.isEmpty) {
             response.topics = image.sortedTopics
                 .filter { access.allows(.describe, on: .topic($0.name)) }
-                .map { describe($0, in: image, version) }
+                .map { describe($0, at: addresses, version) }
         } else {
             // A topic may be named both ways.
             let resolved = asked.map { item -> Asked in
@@ -56,8 +58,8 @@ struct MetadataHandler: RequestHandler {
                 return .name(name)
             }
             response.topics = resolved.distinct { $0 }.map {
-                Self.denial(of: $0, in: image, access)
-                    ?? describe($0, in: image, version, creationErrors)
+                Self.denial(of: $0, at: addresses, access)
+                    ?? describe($0, at: addresses, version, creationErrors)
             }
         }
         if request.includeClusterAuthorizedOperations {
@@ -89,13 +91,17 @@ struct MetadataHandler: RequestHandler {
     }
 
     /// The entry of a topic that the client may not describe; it repeats only what was asked.
-    private static func denial(of asked: Asked, in image: MetadataImage, _ access: Access) -> Topic?
-    {
+    private static func denial(
+        of asked: Asked,
+        at addresses: ClientAddresses,
+        _ access: Access
+    ) -> Topic? {
         var refused = Topic()
         let name: String?
         switch asked {
         case .name(let given): (name, refused.name) = (given, given)
-        case .id(let id): (name, refused.name, refused.topicId) = (image.topicNames[id], nil, id)
+        case .id(let id):
+            (name, refused.name, refused.topicId) = (addresses.image.topicNames[id], nil, id)
         }
         guard let name, let denial = access.denial(of: .describe, on: .topic(name)) else {
             return nil
@@ -135,12 +141,14 @@ struct MetadataHandler: RequestHandler {
     }
 
     private static func node(
-        _ known: MetadataImage.Broker
-    ) -> MetadataResponse.MetadataResponseBroker {
+        _ known: MetadataImage.Broker,
+        at addresses: ClientAddresses
+    ) -> MetadataResponse.MetadataResponseBroker? {
+        guard let address = addresses.address(of: known.id) else { return nil }
         var node = MetadataResponse.MetadataResponseBroker()
         node.nodeId = known.id
-        node.host = known.host
-        node.port = Int32(known.port)
+        node.host = address.host
+        node.port = Int32(address.port)
         node.rack = known.rack
         return node
     }
@@ -148,7 +156,7 @@ struct MetadataHandler: RequestHandler {
     /// `asked` is an id only where no topic has that id.
     private func describe(
         _ asked: Asked,
-        in image: MetadataImage,
+        at addresses: ClientAddresses,
         _ version: Int16,
         _ creationErrors: [String: ErrorCode]
     ) -> Topic {
@@ -159,7 +167,9 @@ struct MetadataHandler: RequestHandler {
             missing.topicId = id
             missing.errorCode = ErrorCode.unknownTopicId.rawValue
         case .name(let name):
-            if let topic = image.topic(name) { return describe(topic, in: image, version) }
+            if let topic = addresses.image.topic(name) {
+                return describe(topic, at: addresses, version)
+            }
             missing.name = name
             missing.isInternal = InternalTopic(rawValue: name) != nil
             missing.errorCode =
@@ -170,7 +180,7 @@ struct MetadataHandler: RequestHandler {
 
     private func describe(
         _ topic: MetadataImage.Topic,
-        in image: MetadataImage,
+        at addresses: ClientAddresses,
         _ version: Int16
     ) -> Topic {
         var answer = Topic()
@@ -178,7 +188,7 @@ struct MetadataHandler: RequestHandler {
         answer.topicId = topic.id
         answer.isInternal = topic.isInternal
         answer.partitions = topic.partitions.map { partition in
-            let described = PartitionDescription(partition, in: image, on: broker)
+            let described = PartitionDescription(partition, at: addresses, on: broker)
             var entry = MetadataResponse.MetadataResponsePartition()
             entry.partitionIndex = partition.index
             entry.leaderId = described.leader
@@ -193,6 +203,9 @@ struct MetadataHandler: RequestHandler {
                 entry.errorCode = ErrorCode.replicaNotAvailable.rawValue
             }
             if described.leader < 0 { entry.errorCode = ErrorCode.leaderNotAvailable.rawValue }
+            if described.isLeaderUnreachable && version >= 6 {
+                entry.errorCode = ErrorCode.listenerNotFound.rawValue
+            }
             return entry
         }
         return answer

@@ -10,15 +10,26 @@ struct PartitionDescription {
     let replicas: [Int32]
     let inSync: [Int32]
     let offline: [Int32]
+    /// Whether there is a leader, but without the client's listener.
+    let isLeaderUnreachable: Bool
 
-    init(_ partition: MetadataImage.Partition, in image: MetadataImage, on broker: BrokerServices) {
+    init(
+        _ partition: MetadataImage.Partition,
+        at addresses: ClientAddresses,
+        on broker: BrokerServices
+    ) {
+        let (image, unreachable) = (addresses.image, addresses.unreachable)
         let view = image.clientView(of: partition)
         let leadership = broker.leadership(of: partition, in: image)
-        leader = leadership?.leader ?? -1
+        isLeaderUnreachable = leadership.map { unreachable.contains($0.leader) } ?? false
+        leader = isLeaderUnreachable ? -1 : leadership?.leader ?? -1
         leaderEpoch = leadership?.epoch ?? view.leaderEpoch
         replicas = partition.replicas
         inSync = view.inSync.isEmpty ? partition.replicas : view.inSync
-        offline = view.offline
+        offline =
+            unreachable.isEmpty
+            ? view.offline
+            : partition.replicas.filter { view.offline.contains($0) || unreachable.contains($0) }
     }
 
     /// Why no partitions are described under a name that no topic has.

@@ -30,7 +30,7 @@ struct ProduceHandler: CallbackHandler {
         )
         append(plan, passing: broker.proxy) { [broker] plan in
             if request.acks != 0 {
-                var response = plan.response(broker.image)
+                var response = plan.response(ClientAddresses(for: context.client, on: broker))
                 if context.apiVersion < 4 { response.translateErrors() }
                 answer.give(response)
             } else if let failure = plan.firstFailure {
@@ -57,8 +57,8 @@ struct ProduceHandler: CallbackHandler {
                 isAdmitted: isAdmitted,
                 on: loop
             )
-            append(plan, passing: nil) { [broker] plan in
-                continuation.resume(returning: plan.response(broker.image))
+            append(plan, passing: nil) { plan in
+                continuation.resume(returning: plan.response(nil))
             }
         }
     }

@@ -55,6 +55,7 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
     /// What this node registered as; 0 before that.
     var brokerEpoch: Int64 = 0
     var registration: (own: BrokerRegistration, clusterID: String)?
+    var listenerRegistration: ListenerRegistration?
     let log = Logger("metadata")
     /// Whether this node starts without a log of the metadata.
     let isNew: Bool
@@ -212,6 +213,7 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
         let delta = MetadataDelta(from: before, to: pipeline.committed)
         if !delta.isEmpty { follow(delta) }
         keepRegistered(delta)
+        listenerRegistration?.onLoop { $0.imageChanged() }
     }
 
     private func leadershipChanged(_ epoch: Int32?) {

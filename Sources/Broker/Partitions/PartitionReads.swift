@@ -18,6 +18,8 @@ struct ReadItem: Sendable {
     var mayFollow = false
     /// Where the consumer is, if it would rather read from a replica there.
     var rack: String?
+    /// Nodes to which it cannot be sent.
+    var unreachable: [Int32] = []
     /// Reads end at the last stable offset, and name the aborted transactions.
     var isReadCommitted = false
     /// Whether the fetch is about to wait for what this read does not find.
@@ -158,7 +160,7 @@ extension PartitionShard {
         outcome.logStartOffset = partition.log.logStartOffset.rawValue
         let range = outcome.logStartOffset...outcome.highWatermark
         if let rack = item.rack, range.contains(item.offset),
-            let near = preferredReplica(of: partition, rack: rack)
+            let near = preferredReplica(of: partition, rack: rack, except: item.unreachable)
         {
             outcome.preferredReplica = near
             return outcome
@@ -297,7 +299,11 @@ extension PartitionShard {
     }
 
     /// Of the followers that keep up, one in the consumer's rack; `nil` if the leader is there too.
-    private func preferredReplica(of partition: Partition, rack: String) -> Int32? {
+    private func preferredReplica(
+        of partition: Partition,
+        rack: String,
+        except unreachable: [Int32]
+    ) -> Int32? {
         guard partition.leaderEpoch != nil, !partition.replica.isAlone else { return nil }
         let rackOf = environment.rackOf
         let own = Int32(truncatingIfNeeded: environment.replicaID.rawValue)
@@ -307,7 +313,8 @@ extension PartitionShard {
             peer.match >= status.commit && manager.peers.isLinked(peer.id)
                 && rackOf(Int32(truncatingIfNeeded: peer.id.rawValue)) == rack
         }
-        return near.map { Int32(truncatingIfNeeded: $0.id.rawValue) }.min()
+        return near.map { Int32(truncatingIfNeeded: $0.id.rawValue) }
+            .filter { !unreachable.contains($0) }.min()
     }
 
     /// Fires `signal` when any of the partitions has news.

@@ -34,8 +34,8 @@ extension BrokerState {
     init(_ broker: MetadataImage.Broker) {
         self.init()
         node = raftID(broker.id)
-        host = broker.host
-        port = UInt32(broker.port)
+        host = broker.mainAddress?.host ?? ""
+        port = UInt32(broker.mainAddress?.port ?? 0)
         rack = broker.rack ?? ""
         isAlive = !broker.isFenced && !broker.isStopping
     }

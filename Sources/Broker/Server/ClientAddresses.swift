@@ -1,0 +1,50 @@
+import ClusterMetadata
+import Platform
+import Security
+
+/// Where the clients of one listener reach the brokers: each at its listener of the same name.
+///
+/// To them a broker without that listener is offline, as in Kafka.
+struct ClientAddresses {
+    let image: MetadataImage
+    /// The registered brokers that lack the listener; none, unless one is being added or removed.
+    let unreachable: [Int32]
+    private let nodeID: Int32
+    private let listener: ListenerSettings
+
+    init(for client: ClientConnection, on broker: BrokerServices) {
+        let (nodeID, listener) = (broker.nodeID, client.listener)
+        self.nodeID = nodeID
+        self.listener = listener
+        image = broker.image
+        unreachable = image.brokers.compactMap {
+            $0.id == nodeID || $0.address(ofListener: listener.name) != nil ? nil : $0.id
+        }
+    }
+
+    /// This node knows its own address also at feature level 1, where the metadata does not.
+    func address(of id: Int32) -> BrokerEndpoint? {
+        id == nodeID
+            ? BrokerEndpoint(listener.advertisedAddress)
+            : image.broker(id)?.address(ofListener: listener.name)
+    }
+
+    /// The broker for administrative requests. Every node forwards those to the metadata's leader.
+    func controller(whenLedBy leader: Int32?) -> Int32? {
+        leader.map { unreachable.contains($0) ? nodeID : $0 }
+    }
+}
+
+extension BrokerEndpoint {
+    init(_ address: SocketAddress) { self.init(host: address.host, port: address.port) }
+}
+
+extension BrokerListener {
+    init(_ bound: ListenerSettings) {
+        self.init(
+            name: bound.name,
+            bound.securityProtocol,
+            at: BrokerEndpoint(bound.advertisedAddress)
+        )
+    }
+}
