@@ -13,6 +13,7 @@ struct ConfigurationLayers {
     private let machine: Machine
     private let home: HomeDirectory
     private let listeners: KafkaListeners
+    private let kafkaOnly: KafkaOnlyKeys
     private var notes: [String] = []
     /// Settings whose value is from a source in Kafka's dialect.
     private var keysFromKafka: Set<String> = []
@@ -27,7 +28,7 @@ struct ConfigurationLayers {
         } else {
             notes = environment.ignoredKafkaWarnings
         }
-        let kafkaOnly = KafkaOnlyKeys(sources.flatMap(\.kafkaOnlyKeys))
+        kafkaOnly = KafkaOnlyKeys(sources.flatMap(\.kafkaOnlyKeys))
         self.machine = machine
         nodes = fromFile.nodes
         home = HomeDirectory(environment: machine.environment)
@@ -169,6 +170,7 @@ struct ConfigurationLayers {
                     + "\(it.groupMaxSessionTimeoutMilliseconds)"
             )
         }
+        problems += it.saslErrors + kafkaOnly.securityErrors(with: it.listeners)
         problems += it.consumerGroups.contradictions + it.objectStoreContradictions
         if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
             problems.append(
@@ -189,7 +191,7 @@ struct ConfigurationLayers {
 
     /// What works, and will surprise.
     var warnings: [String] {
-        var found = notes + configuration.objectStoreWarnings
+        var found = notes + configuration.objectStoreWarnings + configuration.saslWarnings
         if let limit = machine.memoryLimit, configuration.memoryBytes > limit / 2 {
             found.append(
                 "memory.bytes is \(ByteSize.text(configuration.memoryBytes)) and the cgroup allows "

@@ -72,12 +72,14 @@ extension ServerConfiguration {
 
     /// Called on the configuration that has the listener's overrides.
     private func settings(of item: ListenerAddress) -> ListenerSettings {
-        ListenerSettings(
+        var settings = ListenerSettings(
             name: item.effectiveName,
             listenerOptions.securityProtocol(of: item.effectiveName) ?? .plaintext,
             address: item.address,
             advertised: listenerOptions.advertised(for: item)
         )
+        settings.sasl = sasl.resolved
+        return settings
     }
 
     /// Whether clients are told apart anywhere, so that no other port may let strangers past.

@@ -6,7 +6,8 @@ import Platform
 package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
-            log, machine, connections, topics, retention, compaction, objectStore,
+            log, machine, connections, SaslOptions.settings,
+            topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,
             transactions, admin, speech, kafka,
         ]

@@ -92,13 +92,12 @@ import Testing
 
     @Test func `other security keys have their own warning, without their values`() throws {
         let parsed = try Parsed(
-            properties: "ssl.key.password=hunter2\nlistener.name.a.plain.sasl.jaas.config=hunter2"
+            properties: "ssl.provider=hunter2\nlistener.name.a.plain.sasl.jaas.config=hunter2"
         )
         #expect(
             parsed.warnings == [
-                "Kafka's security settings are not supported, and clients connect without TLS, "
-                    + "authentication or ACLs; ignored: ssl.key.password, "
-                    + "listener.name.a.plain.sasl.jaas.config"
+                "these security settings of Kafka have no effect, and are ignored: "
+                    + "ssl.provider, listener.name.a.plain.sasl.jaas.config"
             ]
         )
     }

@@ -47,7 +47,9 @@ struct SettingSource {
             let origin = ValueOrigin.file(file.path, line: entry.line)
             if let setting = ServerSettings.named(entry.key) {
                 // Kafka's templates leave what is optional empty.
-                if dialect == .kafka, entry.value.trimmed.isEmpty, setting.defaultText == nil {
+                if dialect == .kafka, entry.value.trimmed.isEmpty,
+                    setting.defaultText == nil || setting.isPerListener
+                {
                     continue
                 }
                 add(

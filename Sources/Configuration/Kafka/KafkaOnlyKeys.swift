@@ -1,4 +1,5 @@
 import Platform
+import Security
 
 /// A key of a properties file, or a `KAFKA_*` variable, that is no setting here.
 struct KafkaOnlyKey {
@@ -14,14 +15,14 @@ struct KafkaOnlyKey {
 /// Decides what becomes of Kafka's keys that are no settings here: each is named once.
 ///
 /// A key that would protect the broker in Kafka is an error, since starting without it would
-/// leave the broker open. Other security keys get a warning of their own, and the rest share one.
+/// leave the broker open. Other security keys are errors on a node with a secured listener, and
+/// else get a warning of their own. The rest share one warning.
 struct KafkaOnlyKeys {
     private enum Kind { case protection, security, voters, other }
 
     private static let securityParts: Set<Substring> = [
         "ssl", "sasl", "acl", "authorizer", "principal", "delegation", "super",
     ]
-    private static let noSecurity = "clients connect without TLS, authentication or ACLs"
 
     /// The last of each key, in the order of first mention.
     private var keys: [KafkaOnlyKey] = []
@@ -42,13 +43,33 @@ struct KafkaOnlyKeys {
         keys.first { $0.key == key }.map(\.value.unquoted).flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    var problems: [String] {
-        of(.protection).map { key in
-            let place = if case .file = key.origin { "\(key.origin): " } else { "" }
-            return "\(place)\(key.name) asks for security that is not supported: "
-                + "\(Self.noSecurity), and TLS between nodes is set with raft.tls.*; remove it to "
-                + "run without"
+    var problems: [String] { of(.protection).map(Self.refusal) }
+
+    /// Where a listener is secured, an ignored key could leave it weaker than its operator thinks.
+    func securityErrors(with listeners: [ListenerSettings]) -> [String] {
+        listeners.contains { $0.securityProtocol != .plaintext }
+            ? of(.security).map(Self.refusal) : []
+    }
+
+    private static func refusal(of key: KafkaOnlyKey) -> String {
+        let place = if case .file = key.origin { "\(key.origin): " } else { "" }
+        return "\(place)\(key.name) is not supported; \(remedy(for: key.key.lowercased()))"
+    }
+
+    private static func remedy(for key: String) -> String {
+        if key == "authorizer.class.name" { return "set authorization.enable=true instead" }
+        if key.hasSuffix("protocol") && !key.hasSuffix("ssl.protocol") {
+            return
+                "remove it, and secure the nodes' own traffic with raft.tls.* or raft.secret.file"
         }
+        if key.hasSuffix("sasl.jaas.config") {
+            return "remove it; users come from bootstrap.user.file and AlterUserScramCredentials"
+        }
+        if let setting = ServerSettings.all.first(where: { key.hasSuffix("." + $0.key) }) {
+            return
+                "set \(setting.isPerListener ? "[listener.name.NAME.]" : "")\(setting.key) instead"
+        }
+        return "remove it to run without"
     }
 
     /// When the keys' source counts.
@@ -61,7 +82,7 @@ struct KafkaOnlyKeys {
         var found: [String] = []
         if !security.isEmpty {
             found.append(
-                "Kafka's security settings are not supported, and \(Self.noSecurity); ignored: "
+                "these security settings of Kafka have no effect, and are ignored: "
                     + security.map(\.name).joined(separator: ", ")
             )
         }
@@ -98,7 +119,9 @@ struct KafkaOnlyKeys {
             return value.listItems.count > 1 ? .voters : .other
         case let name:
             let parts = name.split(separator: ".")
-            return parts.contains(where: securityParts.contains) ? .security : .other
+            let isSecurity =
+                parts.contains(where: securityParts.contains) || parts.contains("reauth")
+            return isSecurity ? .security : .other
         }
     }
 }

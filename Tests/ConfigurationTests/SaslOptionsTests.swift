@@ -1,0 +1,74 @@
+import Security
+import Testing
+
+@testable import Configuration
+
+@Suite struct SaslOptionsTests {
+    private let secured = "listeners=SASL_PLAINTEXT://127.0.0.1:9092\n"
+
+    @Test func `the SCRAM mechanisms are on by default`() throws {
+        let parsed = try Parsed(properties: secured)
+        #expect(parsed.server.listeners.map(\.sasl.mechanisms) == [[.scramSHA256, .scramSHA512]])
+    }
+
+    @Test func `a listener overrides the node's settings`() throws {
+        let parsed = try Parsed(
+            properties: """
+                listeners=A://127.0.0.1:1,B://127.0.0.1:2
+                listener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT
+                sasl.enabled.mechanisms=SCRAM-SHA-512, plain,PLAIN
+                connections.max.reauth.ms=60000
+                sasl.server.max.receive.size=524288
+                connection.failed.authentication.delay.ms=0
+                listener.name.b.sasl.enabled.mechanisms=SCRAM-SHA-256
+                listener.name.b.sasl.authentication.timeout.ms=2s
+                """
+        )
+        var a = SaslSettings()
+        a.mechanisms = [.scramSHA512, .plain]
+        (a.maxSessionMilliseconds, a.maxReceiveBytes) = (60_000, 524_288)
+        a.failureDelayMilliseconds = 0
+        var b = a
+        (b.mechanisms, b.timeoutMilliseconds) = ([.scramSHA256], 2_000)
+        #expect(parsed.server.listeners.map(\.sasl) == [a, b])
+    }
+
+    @Test(arguments: [
+        ("sasl.enabled.mechanisms=GSSAPI,PLAIN", "expected some of SCRAM-SHA-256"),
+        ("sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url"),
+        ("connection.failed.authentication.delay.ms=10000", "less than sasl.authentication"),
+        ("listener.name.sasl_plaintext.plain.sasl.jaas.config=hunter2", "bootstrap.user.file"),
+        ("sasl.mechanism.inter.broker.protocol=PLAIN", "raft.secret.file"),
+        ("principal.builder.class=hunter2", "remove it"),
+        (
+            "listener.name.sasl_plaintext.plain.connections.max.reauth.ms=5",
+            "set [listener.name.NAME.]connections.max.reauth.ms"
+        ),
+    ])
+    func `what cannot be honoured is refused only where a listener is secured`(
+        _ line: String,
+        _ remedy: String
+    ) {
+        let message = Parsed.refusal { try Parsed(properties: secured + line) }
+        #expect(message.contains(remedy) && !message.contains("hunter2"), "\(message)")
+        #expect(Parsed.refusal { try Parsed(properties: line) } == "")
+    }
+
+    @Test func `an empty value in Kafka's file leaves the default`() throws {
+        let parsed = try Parsed(properties: secured + "sasl.enabled.mechanisms=")
+        #expect(parsed.server.listeners.map(\.sasl) == [SaslSettings()])
+    }
+
+    @Test(arguments: [("127.0.0.1", 0), ("10.0.0.1", 1)])
+    func `passwords that leave the machine unencrypted get a warning`(
+        _ host: String,
+        _ count: Int
+    )
+        throws
+    {
+        let parsed = try Parsed(
+            properties: "listeners=SASL_PLAINTEXT://\(host):9092\nsasl.enabled.mechanisms=PLAIN"
+        )
+        #expect(parsed.warnings.count { $0.contains("unencrypted with PLAIN") } == count)
+    }
+}
