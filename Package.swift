@@ -189,6 +189,10 @@ let package = Package(
             ["Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol"]
         ),
         tests("PatternsTests", ["Patterns"]),
+        tests(
+            "AuthenticationTests",
+            ["Platform", "KafkaMessages", "Security", "Authentication", "Simulator"]
+        ),
         tests("RaftTests", ["Raft", "RaftScript"]),
         tests("RaftSimulationTests", ["RaftSimulation", "ClusterSimulation", "chronik-sim"]),
         tests("WriteAheadLogTests", ["Bytes", "Platform", "WriteAheadLog", "Simulator"]),
@@ -316,6 +320,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
             path: "Frames",
             ["Bytes", "Raft", "RaftRuntime", "RaftTransport", "FuzzDriver"]
         ),
+        fuzzer("fuzz-sasl", path: "Sasl", ["Bytes", "Security", "Authentication", "FuzzDriver"]),
         fuzzer("fuzz-log", path: "Log", ["Bytes", "Platform", "WriteAheadLog", "FuzzDriver"]),
         fuzzer(
             "fuzz-segments",
