@@ -53,7 +53,7 @@ struct PortExposure {
     private var openRaftAddress: SocketAddress? {
         let cluster = configuration.cluster
         guard let address = cluster.raftAddress, Self.isReachable(address),
-            cluster.tlsCertificateFile == nil, !cluster.secret.isEnforced
+            cluster.tlsCertificateFile == nil, !cluster.secret.isRequired
         else { return nil }
         return address
     }

@@ -270,10 +270,10 @@ struct ClusterResolution {
                     + "\(cluster.electionTimeoutMilliseconds)"
             )
         }
-        if cluster.secret.file == nil, cluster.secret.isRequired,
-            let origin = configuration.origins["raft.secret.required"]
-        {
-            problems.append("raft.secret.required is true (\(origin)); raft.secret.file is not set")
+        if cluster.secret.file == nil, cluster.secret.required == true {
+            problems.append(
+                "raft.secret.required is true (\(origin("raft.secret.required"))); raft.secret.file is not set"
+            )
         }
         let files = [
             ("raft.tls.cert.file", cluster.tlsCertificateFile),

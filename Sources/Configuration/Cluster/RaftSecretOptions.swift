@@ -7,7 +7,7 @@ package struct RaftSecretOptions: Sendable {
     static let secretBytes = 32...1024
 
     package var file: String?
-    package var isRequired = true
+    var required: Bool?
 
     static let settings = [
         Setting(
@@ -18,14 +18,14 @@ package struct RaftSecretOptions: Sendable {
         ),
         Setting(
             "raft.secret.required",
-            \.cluster.secret.isRequired,
+            optional: \.cluster.secret.required,
             .flag,
-            "With raft.secret.file: refuse peers and gRPC calls without a secret. Turn it off while a running cluster gets its first one."
+            "Refuse peers and gRPC calls without a secret; else true with raft.secret.file. Turn it off while a running cluster gets its first one."
         ),
     ]
 
     /// Whether nobody gets in without a secret.
-    var isEnforced: Bool { file != nil && isRequired }
+    package var isRequired: Bool { file != nil && required != false }
 
     /// The secrets in the file; none without a file.
     package func read() throws(ConfigurationError) -> [String] {

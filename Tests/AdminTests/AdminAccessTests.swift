@@ -1,0 +1,190 @@
+import Authentication
+import Platform
+import Security
+import Synchronization
+import Testing
+
+@testable import Admin
+
+/// The password of every user is `pass:word`; `reader` may describe the cluster and the topic
+/// `open`, and `operator` may do everything.
+private final class ScriptedAccess: AdminAccess {
+    private final class Sink: AuditSink {
+        let events = Mutex<[AuditEvent]>([])
+        func write(_ event: AuditEvent) { events.withLock { $0.append(event) } }
+    }
+
+    private static let platform = RealPlatform(loopCount: 1)
+
+    let audit: AuditLog
+    private let sink = Sink()
+
+    init() {
+        audit = AuditLog(loop: Self.platform.loops[0], metrics: MetricsRegistry(), sink: sink)
+    }
+
+    var events: [AuditEvent] { sink.events.withLock { $0 } }
+
+    func logIn(user: [UInt8], password: [UInt8], from client: ClientIdentity) -> AdminLogin {
+        guard password == Array("pass:word".utf8) else { return .rejected }
+        return .accepted(Principal(user: String(decoding: user, as: UTF8.self)))
+    }
+
+    func allows(
+        _ client: ClientIdentity,
+        _ operation: AclOperation,
+        on type: ResourceType,
+        _ name: String
+    ) -> Bool {
+        mayDescribeEveryTopic(client)
+            || client.principal.name == "reader" && operation == .describe
+                && (type == .cluster || name == "open")
+    }
+
+    func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool {
+        client.principal.name == "operator"
+    }
+}
+
+private let token = "0123456789abcdef"
+private let reads = ["members", "partitions", "health", "recovery-points"].map {
+    ("GET", "/admin/cluster/" + $0)
+}
+private let changes = [
+    "transfer-leader/t/0/1", "replace-node/3", "remove-node/3", "recovery-point",
+]
+.map { ("POST", "/admin/cluster/" + $0) }
+
+private func basic(_ pair: String) -> String {
+    "Basic " + String(decoding: Base64.encode(Array(pair.utf8)), as: UTF8.self)
+}
+
+private func login(_ user: String) -> String { basic(user + ":pass:word") }
+
+@Suite struct `The admin routes with users` {
+    private let view = ScriptedView()
+    private let access = ScriptedAccess()
+
+    private func ask(
+        _ path: String,
+        _ authorization: String?,
+        method: String = "GET",
+        users: AdminUsers = .required,
+        hasToken: Bool = false,
+        isPublished: Bool = true
+    ) async -> AdminResponse {
+        let routes = AdminRoutes(token: hasToken ? AdminToken(token) : nil, users: users)
+        if isPublished { routes.publish(view, access: access) }
+        let request = AdminRequest(
+            method: method,
+            path: path,
+            authorization: authorization,
+            clientHost: "192.0.2.1"
+        )
+        switch routes.answer(request) {
+        case .now(let response): return response
+        case .asking(let ask), .askingStore(let ask): return await ask()()
+        }
+    }
+
+    // CVE-2026-82266: a request without credentials was a super user's.
+    @Test(arguments: reads + changes + [("GET", "/metrics")])
+    func `every route needs a login and its ACL`(method: String, path: String) async {
+        view.point = .failed(reason: "reached")
+        let status = { (header: String?) in await ask(path, header, method: method).status }
+        #expect(await status(nil) == 401)
+        #expect(await status(basic("operator:wrong")) == 401)
+        #expect(await status(login("nobody")) == 403)
+        #expect(await ask(path, nil, method: method, users: .optional).status == 403)
+        #expect((await status(login("reader")) == 403) == (method == "POST"))
+        #expect(view.asked == nil && !access.events.contains { "\($0)".contains(".changed") })
+        let served = path.contains("recovery-point") ? 503 : 200
+        #expect(await status(login("operator")) == served)
+        #expect(await ask(path, "Bearer \(token)", method: method, hasToken: true).status == served)
+    }
+
+    @Test(arguments: [
+        "", "Basic", "Basic !!!!", basic("operator"), "Bearer \(token)", "Digest x", "pass:word",
+    ])
+    func `credentials that are not valid never count as none`(_ header: String) async {
+        let response = await ask("/metrics", header, users: .optional)
+        #expect(response.status == 401 && response.headers.first?.value.hasPrefix("Basic ") == true)
+        #expect(access.events.count == 1 && !"\(access.events)".contains("pass:word"))
+    }
+
+    @Test func `with a token nobody is anonymous`() async {
+        let response = await ask("/metrics", nil, users: .optional, hasToken: true)
+        #expect(response.status == 401 && response.headers.count == 2)
+    }
+
+    @Test func `a node without authentication takes no password for its token`() async {
+        #expect(
+            await ask("/metrics", login("operator"), users: .none, hasToken: true).status == 401
+        )
+    }
+
+    @Test func `probes need nothing, and nothing else is served before the node is`() async {
+        for path in ["/livez", "/readyz"] {
+            #expect(await ask(path, nil).status == 200)
+            #expect(await ask(path, basic("a:b")).status == 200)
+        }
+        #expect(await ask("/metrics", login("operator"), isPublished: false).status == 503)
+        #expect(await ask("/metrics", nil, users: .optional, isPublished: false).status == 503)
+        #expect(await ask("/unknown", basic("a:b")).status == 401)
+    }
+
+    @Test func `topics that the caller may not describe are not named`() async {
+        view.health = ClusterHealth([
+            .leaderless(topic: "open", partition: 0), .leaderless(topic: "hidden", partition: 0),
+            .underReplicated(topic: "hidden", partition: 0, missing: [2]),
+            .offline(node: 1, topic: "hidden", partition: 0),
+            .damaged(node: 1, .init(topic: "hidden", partition: 0, file: "f", offsets: 0..<1)),
+            .objectStore(node: 1, "hidden-0 does not upload"),
+        ])
+        for topic in ["open", "hidden"] {
+            _ = view.metrics.gauge("first", "", labels: ["topic": topic, "partition": "0"])
+            _ = view.metrics.gauge("second", "", labels: ["node_id": "1", "topic": topic])
+        }
+        for path in ["/metrics", "/admin/cluster/health"] {
+            let body = await ask(path, login("reader")).body
+            #expect(body.contains("\"open\"") && !body.contains("hidden"), "\(body)")
+            #expect(await ask(path, login("operator")).body.contains("hidden"))
+        }
+        let health = await ask("/admin/cluster/health", login("reader")).body
+        #expect(health.hasPrefix(#"{"healthy":false,"counts":{"leaderless":2,"#))
+        let partitions = await ask("/admin/cluster/partitions", login("reader")).body
+        #expect(partitions == #"{"partitions":[]}"# + "\n")
+    }
+
+    @Test func `refusals and changes are audited, and reads are not`() async {
+        let path = "/admin/cluster/remove-node/3"
+        _ = await ask("/metrics", login("reader"))
+        _ = await ask(path, login("reader"), method: "POST")
+        _ = await ask(path, login("operator"), method: "POST")
+        _ = await ask(path, "Bearer \(token)", method: "POST", hasToken: true)
+        let changed = AuditEvent.Details.changed(
+            request: "POST \(path)",
+            resource: "node:3",
+            detail: "status 200"
+        )
+        #expect(
+            access.events.map(\.details) == [
+                .refused(request: "POST \(path)", .alter, .cluster, name: "kafka-cluster"),
+                changed, changed,
+            ]
+        )
+        #expect(
+            access.events.map { "\($0.client.principal) \($0.client.host)" }
+                == ["User:reader 192.0.2.1", "User:operator 192.0.2.1", "Token:admin 192.0.2.1"]
+        )
+    }
+
+    @Test func `pending logins are bounded per address and in all`() {
+        let logins = PendingLogins()
+        #expect((0..<100).count { _ in logins.begin("a") } == PendingLogins.limitPerHost)
+        let others = (0..<100).count { logins.begin("\($0)") }
+        #expect(others == PendingLogins.limit - PendingLogins.limitPerHost)
+        logins.end("a")
+        #expect(logins.begin("a") && !logins.begin("b"))
+    }
+}
