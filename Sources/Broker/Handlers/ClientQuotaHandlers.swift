@@ -1,0 +1,114 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+
+/// DescribeClientQuotas: the quotas that are set for the entities that match a filter.
+struct DescribeClientQuotasHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...1
+
+    let broker: BrokerServices
+
+    func handle(
+        _ request: DescribeClientQuotasRequest,
+        _ context: RequestContext
+    ) async -> DescribeClientQuotasResponse? {
+        var response = DescribeClientQuotasResponse()
+        do {
+            let filter = try QuotaFilter(
+                validating: request.components.map { ($0.entityType, $0.matchType, $0.match) },
+                strict: request.strict
+            )
+            response.errorMessage = nil
+            response.entries = await SecurityStore(broker: broker).read { image in
+                image.quotas.all.filter { filter.matches($0.entity) }.map(Self.entry)
+            }
+        } catch {
+            (response.errorCode, response.errorMessage) = (error.code.rawValue, error.message)
+            response.entries = nil
+        }
+        return response
+    }
+
+    private static func entry(
+        _ entity: QuotaEntity,
+        _ values: QuotaTable.Values
+    ) -> DescribeClientQuotasResponse.EntryData {
+        var entry = DescribeClientQuotasResponse.EntryData()
+        entry.entity = entity.components.map { component in
+            var data = DescribeClientQuotasResponse.EntityData()
+            (data.entityType, data.entityName) = component
+            return data
+        }
+        entry.values = values.all.map { key, value in
+            var data = DescribeClientQuotasResponse.ValueData()
+            (data.key, data.value) = (key.rawValue, value)
+            return data
+        }
+        return entry
+    }
+}
+
+/// AlterClientQuotas: sets and removes quotas; those of one entity change together or not at all.
+struct AlterClientQuotasHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...1
+
+    private typealias Entry = AlterClientQuotasRequest.EntryData
+
+    private struct Component: Hashable {
+        let type: String
+        let name: String?
+    }
+
+    let broker: BrokerServices
+
+    func handle(
+        _ request: AlterClientQuotasRequest,
+        _ context: RequestContext
+    ) async -> AlterClientQuotasResponse? {
+        let entries = request.entries
+        let outcomes: [MetadataAnswer.Outcome]
+        if let excess = MetadataChanges.excess(entries.count, of: "entities") {
+            outcomes = MetadataChanges.refusal(excess, count: entries.count)
+        } else {
+            let repeated = entries.map(Self.identity).repeated
+            outcomes = await SecurityStore(broker: broker).commit(
+                entries.map { Self.change($0, isRepeated: repeated.contains(Self.identity($0))) },
+                validateOnly: request.validateOnly
+            )
+        }
+        var response = AlterClientQuotasResponse()
+        response.entries = zip(entries, outcomes).map { entry, outcome in
+            var result = AlterClientQuotasResponse.EntryData()
+            (result.errorCode, result.errorMessage) = (outcome.code.rawValue, outcome.message)
+            result.entity = entry.entity.map { asked in
+                var data = AlterClientQuotasResponse.EntityData()
+                (data.entityType, data.entityName) = (asked.entityType, asked.entityName)
+                return data
+            }
+            return result
+        }
+        return response
+    }
+
+    /// The order of an entity's components means nothing.
+    private static func identity(_ entry: Entry) -> Set<Component> {
+        Set(entry.entity.map { Component(type: $0.entityType, name: $0.entityName) })
+    }
+
+    private static func change(_ entry: Entry, isRepeated: Bool) -> SecurityStore.Change {
+        SecurityStore.Change { () throws(MetadataProblem) in
+            guard !isRepeated else { throw .init(.invalidRequest, "the entity is named twice") }
+            guard entry.ops.map(\.key).repeated.isEmpty else {
+                throw .init(.invalidRequest, "a quota of the entity is named twice")
+            }
+            let entity = try QuotaEntity(
+                validating: entry.entity.map { ($0.entityType, $0.entityName) }
+            )
+            // As in Kafka, removing an unknown quota succeeds: it is not set.
+            return try entry.ops.filter { !$0.remove || QuotaKey(rawValue: $0.key) != nil }.map {
+                (op) throws(MetadataProblem) in
+                .quota(entity, try QuotaKey(validating: op.key), op.remove ? nil : op.value)
+            }
+        }
+    }
+}

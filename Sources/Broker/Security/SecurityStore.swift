@@ -1,0 +1,84 @@
+import Bytes
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+
+/// How handlers read and change the replicated users, ACLs and quotas.
+struct SecurityStore {
+    /// The records of one item of a request, or why it is invalid.
+    typealias Change = Result<[SecurityRecord], MetadataProblem>
+
+    /// Half of what a call between nodes can carry.
+    static let maxCommandBytes = 4 << 20
+
+    let broker: BrokerServices
+
+    /// Commits the valid changes in one batch, and returns one outcome per change.
+    ///
+    /// This node's image has them by then.
+    func commit(_ changes: [Change], validateOnly: Bool = false) async -> [MetadataAnswer.Outcome] {
+        let valid = changes.compactMap { try? $0.get() }
+        var decided: ArraySlice<MetadataAnswer.Outcome>
+        do {
+            decided = try await write(valid, validateOnly: validateOnly)[...]
+        } catch {
+            decided = MetadataChanges.refusal(error, count: valid.count)[...]
+        }
+        return changes.map { change in
+            if case .failure(let error) = change { return error.outcome }
+            return decided.removeFirst()
+        }
+    }
+
+    /// Reads the metadata on a worker, as there may be very many entries.
+    ///
+    /// The image has every acknowledged change, unless the metadata's leader cannot be reached.
+    func read<Value: Sendable>(
+        _ body: @escaping @Sendable (MetadataImage) -> Value
+    ) async -> Value {
+        let image = (try? await broker.metadata.linearizableImage()) ?? broker.image
+        return await broker.admin.worker.run { body(image) }
+    }
+
+    /// An image with every acknowledged change; like a write, it outlasts a leader election.
+    func currentImage() async throws(MetadataProblem) -> MetadataImage {
+        let deadline = broker.clock.monotonicNanoseconds + MetadataService.patience
+        while true {
+            do {
+                return try await broker.metadata.linearizableImage()
+            } catch {
+                guard broker.clock.monotonicNanoseconds < deadline else {
+                    throw .init(.requestTimedOut, error.message)
+                }
+                await broker.metadata.loop.sleep(nanoseconds: MetadataService.pause)
+            }
+        }
+    }
+
+    private func write(
+        _ changes: [[SecurityRecord]],
+        validateOnly: Bool
+    ) async throws(MetadataProblem) -> [MetadataAnswer.Outcome] {
+        guard !changes.isEmpty else { return [] }
+        // A leader of release 0.1.0 could not read the command.
+        if broker.image.featureLevel < .level2,
+            let refusal = SecurityCommand.refusal(at: try await currentImage().featureLevel)
+        {
+            throw refusal
+        }
+        let command = MetadataCommand(
+            .security(.alter(changes: changes, validateOnly: validateOnly))
+        )
+        guard command.encoded().count <= Self.maxCommandBytes else {
+            throw .init(
+                .policyViolation,
+                "the changes take more than \(Self.maxCommandBytes) bytes; split the request"
+            )
+        }
+        let answer = try await broker.metadata.write(command)
+        guard case .outcomes(let outcomes) = answer, outcomes.count == changes.count else {
+            throw answer.problem
+        }
+        return outcomes
+    }
+}
