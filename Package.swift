@@ -97,7 +97,7 @@ let package = Package(
             "ObjectStorage",
             [
                 "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "LogStorage",
-                "ClusterMetadata",
+                "ClusterMetadata", "Security", "Authentication", "COpenSSL",
             ]
         ),
         module(

@@ -20,6 +20,7 @@ package final class Node: Sendable {
         /// The other nodes; `nil` for a node that is its whole cluster.
         package var cluster: ClusterSettings?
         package var objectStorage: ObjectStorageSettings?
+        package var bootstrapUser: BootstrapUser?
         package var auditSink: any AuditSink = AuditLogger()
 
         package init(

@@ -443,6 +443,10 @@ struct NodeBoot {
             published: published,
             in: environment
         )?.run()
+        if let user = settings.bootstrapUser {
+            try await BootstrapUserCreation(user: user, metadata: metadata, published: published)
+                .run()
+        }
         if settings.broker.isSecured { await waitUntilCurrent(metadata) }
         if link == nil {
             await environment.leaders.waitForLeaders(of: published.current.allGroups, in: published)

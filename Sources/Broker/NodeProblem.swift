@@ -5,6 +5,7 @@ package import KafkaMessages
 package enum NodeProblem: Error, CustomStringConvertible {
     case notRegistered(Int32, MetadataProblem)
     case logLost(Int32, directory: KafkaUUID)
+    case noBootstrapUser(MetadataProblem)
     case logGone(String)
     case logGoneOf(Int32, String)
     case belongsToCluster(String)
@@ -14,6 +15,8 @@ package enum NodeProblem: Error, CustomStringConvertible {
         switch self {
         case .notRegistered(let id, let problem):
             "node \(id) was not taken into the cluster: \(problem.message) (\(problem.code))"
+        case .noBootstrapUser(let problem):
+            "the user of bootstrap.user.file cannot be created: \(problem.message)"
         case .featureLevel(let finalized, let id, let supported):
             finalized.refusal(of: id, supports: supported)
         case .logLost(let id, let directory):

@@ -321,7 +321,7 @@ package struct CommandLineParser {
 
     /// Files that a start would read, before anything is started.
     private func checkFiles(_ configuration: ServerConfiguration) throws(ConfigurationError) {
-        var problems: [String] = []
+        var problems = configuration.secretFileErrors(machine.readFile)
         do {
             _ = try configuration.readAdminToken(machine.readFile)
         } catch {

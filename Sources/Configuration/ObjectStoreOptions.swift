@@ -11,6 +11,7 @@ package struct ObjectStoreOptions: Sendable {
     package var cacheBytes: Int?
     package var recoveryIntervalMilliseconds = 300_000
     package var recoveryPoints = 12
+    var encryptionKeyFile: String?
 }
 
 extension ServerSettings {
@@ -169,6 +170,12 @@ extension ServerSettings {
                 \.objectStore.recoveryPoints,
                 .count(1...1_000),
                 "Recovery points that are kept, with the objects that they name."
+            ),
+            Setting(
+                "object.store.encryption.key.file",
+                optional: \.objectStore.encryptionKeyFile,
+                .path("FILE", "a file"),
+                "File with the key that encrypts the users in recovery points, as `openssl rand -hex 32` writes it; the same on every node. Without it they are left out."
             ),
         ]
     )

@@ -66,6 +66,7 @@ package struct ServerConfiguration: Sendable {
 
     // Object storage.
     package var objectStore = ObjectStoreOptions()
+    var bootstrapUserFile: String?
     package var remoteStorageEnabled = false
     package var localRetentionBytes = -2
     package var localRetentionMilliseconds = -2

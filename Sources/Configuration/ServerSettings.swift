@@ -9,7 +9,7 @@ package enum ServerSettings {
             log, machine, connections, SaslOptions.settings,
             topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,
-            transactions, admin, speech, kafka,
+            transactions, users, admin, speech, kafka,
         ]
 
     package static let all = groups.flatMap(\.settings)

@@ -14,6 +14,8 @@ package struct ObjectStorageSettings: Sendable {
     package var recoveryIntervalMilliseconds: Int64 = 300_000
     /// How many of the newest recovery points are kept.
     package var keptRecoveryPoints = 12
+    /// Encrypts the users of recovery points; without it they are left out.
+    package var encryptionKey: EncryptionKey?
 
     package init(store: any ObjectStore) { self.store = store }
 }

@@ -90,6 +90,9 @@ enum ChronikServer {
         let platform = RealPlatform(loopCount: loopCount)
         do {
             settings.cluster?.stage = try security?.stage(on: platform)
+            settings.bootstrapUser = try configuration.readBootstrapUser().map {
+                BootstrapUser(name: $0.name, password: $0.password, on: platform)
+            }
             settings.objectStorage = try ObjectStores.nodeSettings(configuration, on: platform)
         } catch {
             printError("\(error)")

@@ -46,7 +46,14 @@ enum ObjectStores {
         settings.cacheBytes = options.cacheBytes
         settings.recoveryIntervalMilliseconds = Int64(options.recoveryIntervalMilliseconds)
         settings.keptRecoveryPoints = options.recoveryPoints
+        settings.encryptionKey = try encryptionKey(configuration)
         return settings
+    }
+
+    static func encryptionKey(
+        _ configuration: ServerConfiguration
+    ) throws(ConfigurationError) -> EncryptionKey? {
+        try configuration.readEncryptionKey().map(EncryptionKey.init)
     }
 
     private static func createDirectory(_ path: String, in files: FileSystem) {

@@ -35,7 +35,19 @@ enum RestoreReport {
         return [
             "recovery point \(point.id) of \(utc(point.time)), cluster \(point.clusterID), \(nodes)",
             "",
-        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows) + defaults(of: point)
+        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows) + security(of: plan)
+            + defaults(of: point)
+    }
+
+    private static func security(of plan: RestorePlan) -> [String] {
+        guard plan.userCount + plan.aclCount + plan.quotaEntityCount > 0 else { return [] }
+        var remark = " (not restored)"
+        if case .records = plan.users { remark = "" }
+        return [
+            "",
+            "users: \(plan.userCount)\(remark), ACLs: \(plan.aclCount), entities with quotas:"
+                + " \(plan.quotaEntityCount)",
+        ]
     }
 
     private static func defaults(of point: RecoveryPoint) -> [String] {
@@ -52,6 +64,17 @@ enum RestoreReport {
                 "the newest point is \(max(0, now - newest.time) / 1_000) s old, so its cluster may"
                     + " still run. Stop it first: once the restored cluster starts, the old one can"
                     + " no longer upload, and its objects may be deleted"
+            )
+        }
+        if plan.users == .notSaved {
+            warnings.append(
+                "the point was written without object.store.encryption.key.file, so it has no users;"
+                    + " create them again, starting with bootstrap.user.file"
+            )
+        } else if plan.users == .needsKey, plan.userCount > 0 {
+            warnings.append(
+                "the point's users are encrypted and will be left out; to restore them, run this"
+                    + " command and the nodes with object.store.encryption.key.file"
             )
         }
         let missing = plan.missingObjects

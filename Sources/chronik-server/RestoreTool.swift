@@ -11,6 +11,7 @@ struct RestoreTool: Sendable {
 
     private let command: RestoreCommand
     private let source: any ObjectSource
+    private let key: EncryptionKey?
     private let platform: RealPlatform
 
     /// Prints the outcome, and ends the process.
@@ -18,7 +19,9 @@ struct RestoreTool: Sendable {
         signal(SIGPIPE, SIG_IGN)
         let platform = RealPlatform(loopCount: 1)
         let store: (any ObjectStore)?
+        let key: EncryptionKey?
         do {
+            key = try ObjectStores.encryptionKey(command.configuration)
             store = try ObjectStores.open(command.configuration, on: platform)
         } catch {
             ChronikServer.printError(error.message)
@@ -32,7 +35,7 @@ struct RestoreTool: Sendable {
             generator: platform.makeGenerator(),
             metrics: MetricsRegistry()
         )
-        let tool = RestoreTool(command: command, source: source, platform: platform)
+        let tool = RestoreTool(command: command, source: source, key: key, platform: platform)
         Task(executorPreference: platform.loops[0]) {
             do {
                 try await tool.carryOut()
@@ -70,7 +73,9 @@ struct RestoreTool: Sendable {
 
     private func plan(_ point: String?) async throws -> RestorePlan {
         note("reading the recovery points of \(source.url)")
-        let plan = try await RestorePreparation.plan(from: source, point: point) { done, total in
+        let plan = try await RestorePreparation.plan(from: source, point: point, key: key) {
+            done,
+            total in
             note("verified part \(done) of \(total)")
         }
         output(RestoreReport.plan(plan))

@@ -50,7 +50,11 @@ import Testing
             let root = try await RecoveryPoint.read(known, from: store)
             var parts: [RecoveryPart] = []
             for part in root.parts { parts.append(try await part.read(from: store)) }
-            return Saved(root: root, image: try await root.readMetadata(from: store), parts: parts)
+            return Saved(
+                root: root,
+                image: try await root.readMetadata(from: store).image,
+                parts: parts
+            )
         }
     }
 

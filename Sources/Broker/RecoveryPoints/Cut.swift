@@ -79,12 +79,13 @@ actor Cut: LoopActor {
                 && (topic.isInternal || contents.has(topic.id, partition.index))
         }
         let writer = PartWriter(to: sources.bucket, on: sources.worker)
+        let key = environment.objectStorage?.settings.encryptionKey
         var point = RecoveryPoint(
             id: plan.id,
             time: time,
             clusterID: clusterID,
             nodeCount: after.brokers.count,
-            metadata: try await writer.write(after)
+            metadata: try await writer.write(after, key: key)
         )
         point.predecessors = plan.predecessors
         point.parts = references

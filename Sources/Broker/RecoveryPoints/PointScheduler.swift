@@ -21,6 +21,7 @@ actor PointScheduler: LoopActor {
     private let participant: CutParticipant
     private let metrics: RecoveryPointMetrics
     private let log = Logger("recovery-points")
+    private let unsavedUsersLimiter: LogLimiter
     private var attempt: Task<Void, Never>?
     /// Set while a request needs a cut that has not begun.
     private var isRequested = false
@@ -45,6 +46,7 @@ actor PointScheduler: LoopActor {
         self.participant = participant
         self.metrics = metrics
         loop = sources.shards[0].loop
+        unsavedUsersLimiter = LogLimiter(every: .seconds(3_600), clock: loop.clock)
     }
 
     private var now: Int64 { loop.clock.monotonicNanoseconds }
@@ -127,9 +129,22 @@ actor PointScheduler: LoopActor {
             metrics.written.increment()
             CoverageMark.recoveryPointWritten.hit()
             log.info("a recovery point was written", ["id": "\(point.id)"])
+            reportUnsavedUsers()
             await collect(with: collector, after: published)
         } catch {
             fail(cut, "\(error)")
+        }
+    }
+
+    private func reportUnsavedUsers() {
+        let count = sources.published.read { $0.users.count }
+        guard count > 0, settings.encryptionKey == nil else { return }
+        unsavedUsersLimiter.limited { _ in
+            log.warning(
+                "recovery points are written without the users; set"
+                    + " object.store.encryption.key.file on every node",
+                ["users": "\(count)"]
+            )
         }
     }
 

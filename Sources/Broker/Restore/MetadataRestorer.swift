@@ -105,6 +105,7 @@ struct MetadataRestorer: Sendable {
             if error.reason == .damaged { damaged += 1 }
             throw Self.failure(error, isPermanent: damaged >= Self.damagedAttempts)
         }
+        let users = try await users(of: cluster)
         guard published.current.restore != nil, let claim = published.current.bucketClaim else {
             return try await begin(cluster)
         }
@@ -117,7 +118,42 @@ struct MetadataRestorer: Sendable {
         } catch {
             throw Self.failure(error, isPermanent: false)
         }
+        try await commitSecurity(of: cluster, users: users)
         try await commitTopics(of: cluster)
+    }
+
+    /// `nil` if the cluster is restored without its users.
+    private func users(of cluster: SavedCluster) async throws(Failure) -> [SecurityRecord]? {
+        let key = settings.objectStorage?.encryptionKey
+        switch await worker.run({ cluster.users.contents(with: key) }) {
+        case .records(let records): return records
+        case .notSaved: return nil
+        case .wrongKey: throw .permanent(.wrongKey(for: cluster.point.id))
+        case .needsKey:
+            // Only a node that was prepared without the key may end this stage without the users.
+            guard file == nil else { return nil }
+            throw .temporary("this node has no object.store.encryption.key.file for the users")
+        }
+    }
+
+    private func commitSecurity(
+        of cluster: SavedCluster,
+        users: [SecurityRecord]?
+    ) async throws(Failure) {
+        let commands = await worker.run {
+            let records = ((users ?? []) + cluster.image.securityRecords)
+            return Self.commands(records.map { MetadataRecord.security($0) }) { $0.encoded().count }
+        }
+        for records in commands { try await write(.restoreConfigs(records)) }
+        if users == nil {
+            logger.warning(
+                "the users are not restored; create them again, starting with bootstrap.user.file",
+                ["users": "\(cluster.users.count)"]
+            )
+        }
+        if !cluster.image.acls.isEmpty, !settings.broker.authorization.isEnabled {
+            logger.warning("the restored ACLs are not enforced; set authorization.enable")
+        }
     }
 
     private static func failure(_ error: ObjectStoreError, isPermanent: Bool) -> Failure {

@@ -8,11 +8,20 @@ package struct RestoreError: Error, CustomStringConvertible {
     package let description: String
 
     init(_ description: String) { self.description = description }
+
+    static func wrongKey(for point: RecoveryPointID) -> RestoreError {
+        RestoreError(
+            "the users of recovery point \(point) are encrypted with another key; set"
+                + " object.store.encryption.key.file to the key of the cluster that wrote it, or"
+                + " run `chronik-server restore` without a key to leave the users out"
+        )
+    }
 }
 
 /// What `chronik-server restore` leaves in a data directory; it is removed once the restore is done.
 ///
-///     version u8 = 1 | url text | point text | highest owner u32 | CRC-32C u32 of all before it
+///     version u8 = 1 | url text | point text | highest owner u32 | restores users flag
+///     CRC-32C u32 of all before it
 struct RestoreFile: Sendable, Equatable {
     static let name = "restore"
     private static let version: UInt8 = 1
@@ -22,6 +31,8 @@ struct RestoreFile: Sendable, Equatable {
     let point: String
     /// As the command saw it, so that of two restores that are prepared together only one succeeds.
     let highestOwner: UInt32
+    /// Whether the command could decrypt users, so that a start without the key is a mistake.
+    var restoresUsers = false
 
     static func path(in directory: String) -> String { directory + "/" + name }
 
@@ -31,6 +42,7 @@ struct RestoreFile: Sendable, Equatable {
         writer.write(text: url)
         writer.write(text: point)
         writer.write(highestOwner)
+        writer.write(flag: restoresUsers)
         let body = writer.finishContiguous()
         var whole = ByteWriter(capacity: body.count + 4)
         whole.write(body)
@@ -58,7 +70,8 @@ struct RestoreFile: Sendable, Equatable {
         let file = RestoreFile(
             url: try reader.readText(),
             point: try reader.readText(),
-            highestOwner: try reader.read()
+            highestOwner: try reader.read(),
+            restoresUsers: try reader.readFlag()
         )
         let checksum = bytes.prefix(bytes.count - reader.remaining)
             .withUnsafeBytes { CRC32C.checksum($0) }
@@ -77,6 +90,12 @@ struct RestoreFile: Sendable, Equatable {
             throw RestoreError(
                 "\(prepared), but object.store.url is \(configured). A restored cluster reads its"
                     + " records in place: set object.store.url = \(url)"
+            )
+        }
+        guard !restoresUsers || settings.objectStorage?.encryptionKey != nil else {
+            throw RestoreError(
+                "\(prepared), with its users; start the node with the same"
+                    + " object.store.encryption.key.file"
             )
         }
         guard settings.broker.maxFeatureLevel >= .level2 else {

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import LogStorage
 package import ObjectStorage
 package import Platform
@@ -9,6 +10,11 @@ package struct RestorePlan: Sendable {
     package let newest: RecoveryPoint?
     /// The keys of objects with records that the point names and the store lacks, sorted.
     package let missingObjects: [String]
+    package let userCount: Int
+    /// Never ``SavedUsers/Contents/wrongKey``.
+    package let users: SavedUsers.Contents
+    package let aclCount: Int
+    package let quotaEntityCount: Int
     let highestOwner: UInt32
 }
 
@@ -47,6 +53,7 @@ package enum RestorePreparation {
     package static func plan(
         from source: any ObjectSource,
         point wanted: String? = nil,
+        key: EncryptionKey? = nil,
         progress: (_ done: Int, _ total: Int) -> Void = { _, _ in }
     ) async throws -> RestorePlan {
         // First, so that a cluster that takes the prefix over meanwhile is not displaced unseen.
@@ -61,6 +68,8 @@ package enum RestorePreparation {
             done += 1
             progress(done, point.parts.count)
         }
+        let users = cluster.users.contents(with: key)
+        guard users != .wrongKey else { throw RestoreError.wrongKey(for: point.id) }
         let highestOwner = owners.reduce(point.id.incarnation, max)
         _ = try cluster.restore(as: highestOwner &+ 1)
         guard highestOwner < .max else {
@@ -70,6 +79,10 @@ package enum RestorePreparation {
             point: point,
             newest: try? listed.first?.root.get(),
             missingObjects: try await missing(of: named, in: source),
+            userCount: cluster.users.count,
+            users: users,
+            aclCount: cluster.image.acls.count,
+            quotaEntityCount: cluster.image.quotas.count,
             highestOwner: highestOwner
         )
     }
@@ -142,8 +155,9 @@ package enum RestorePreparation {
         defer { withExtendedLifetime(lock) {} }
         try checkEmpty(path, files)
         try files.syncName(of: path)
-        try RestoreFile(url: url, point: "\(plan.point.id)", highestOwner: plan.highestOwner)
-            .write(in: path, files)
+        var file = RestoreFile(url: url, point: "\(plan.point.id)", highestOwner: plan.highestOwner)
+        if case .records(let records) = plan.users { file.restoresUsers = !records.isEmpty }
+        try file.write(in: path, files)
     }
 
     /// Plans and prepares.
@@ -151,9 +165,10 @@ package enum RestorePreparation {
         _ path: String,
         from source: any ObjectSource,
         point: String? = nil,
+        key: EncryptionKey? = nil,
         files: FileSystem
     ) async throws -> RestorePlan {
-        let plan = try await plan(from: source, point: point)
+        let plan = try await plan(from: source, point: point, key: key)
         try prepare(path, for: plan, from: source.url, files: files)
         return plan
     }

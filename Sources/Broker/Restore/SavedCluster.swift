@@ -23,14 +23,10 @@ struct SavedCluster: Sendable {
 
     let point: RecoveryPoint
     let image: MetadataImage
+    let users: SavedUsers
     private var manifests: [PartitionKey: PartitionManifest] = [:]
     /// By partition of `__consumer_offsets`.
     private var groups: [Int32: [RecoveryPart.Group]] = [:]
-
-    init(_ point: RecoveryPoint, image: MetadataImage) {
-        self.point = point
-        self.image = image
-    }
 
     /// Downloads and checks the point's metadata and parts; `progress` gets each part.
     init(
@@ -39,7 +35,8 @@ struct SavedCluster: Sendable {
         on worker: Worker? = nil,
         progress: (RecoveryPart) -> Void = { _ in }
     ) async throws(ObjectStoreError) {
-        self.init(point, image: try await point.readMetadata(from: source))
+        self.point = point
+        (image, users) = try await point.readMetadata(from: source)
         for reference in point.parts {
             let part = try await reference.read(from: source, on: worker)
             add(part)

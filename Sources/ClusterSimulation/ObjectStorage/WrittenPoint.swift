@@ -95,7 +95,7 @@ struct WrittenPoint {
     }
 
     func readMetadata() async throws(ObjectStoreError) -> MetadataImage {
-        try await root.readMetadata(from: Copy(objects: objects))
+        try await root.readMetadata(from: Copy(objects: objects)).image
     }
 
     /// Serves whole objects, without a delay or a fault.

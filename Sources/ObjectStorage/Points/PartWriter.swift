@@ -18,9 +18,12 @@ package struct PartWriter: Sendable {
         self.worker = worker
     }
 
-    package func write(_ image: MetadataImage) async throws(ObjectStoreError) -> PartReference {
+    package func write(
+        _ image: MetadataImage,
+        key: EncryptionKey?
+    ) async throws(ObjectStoreError) -> PartReference {
         let name = try makeName()
-        let (body, reference) = await worker.run { RecoveryPoint.encode(image, as: name) }
+        let (body, reference) = await worker.run { RecoveryPoint.encode(image, key: key, as: name) }
         try await write(body, as: name)
         return reference
     }

@@ -97,14 +97,15 @@ package struct RecoveryPoint: Sendable, Equatable {
         return point
     }
 
+    /// The image has no users.
     package func readMetadata(
         from source: any ObjectSource
-    ) async throws(ObjectStoreError) -> MetadataImage {
+    ) async throws(ObjectStoreError) -> (image: MetadataImage, users: SavedUsers) {
         var reader = ByteReader(try await metadata.download(from: source))
         var snapshot = MetadataSnapshotReader()
         do {
-            while reader.remaining > 0 { _ = try snapshot.append(try reader.readSized()) }
-            return try snapshot.finish().image
+            while try !snapshot.append(try reader.readSized()) {}
+            return (try snapshot.finish().image, try SavedUsers(from: &reader, in: metadata.name))
         } catch {
             throw source.error(.damaged, metadata.name.key, "unreadable metadata (\(error))")
         }
@@ -113,13 +114,17 @@ package struct RecoveryPoint: Sendable, Equatable {
     // MARK: Coding
 
     /// The object of a point's metadata: the pieces of its snapshot, each after a u32 length.
+    ///
+    /// The snapshot has no users; they follow it as ``SavedUsers``.
     package static func encode(
         _ image: MetadataImage,
+        key: EncryptionKey? = nil,
         as name: ObjectName
     ) -> (body: ObjectBody, reference: PartReference) {
-        var snapshot = MetadataSnapshotWriter(image, at: .init(index: 0, term: 0))
+        var snapshot = MetadataSnapshotWriter(image.withoutUsers, at: .init(index: 0, term: 0))
         var out = ByteWriter(capacity: MetadataSnapshot.pieceBytes)
         while let piece = snapshot.next() { out.write(sized: piece) }
+        SavedUsers(image.users, key: key, in: name).write(to: &out)
         let body = ObjectBody(out.finishContiguous())
         return (body, PartReference(name, body, headBytes: 0))
     }

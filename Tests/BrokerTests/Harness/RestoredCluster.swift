@@ -64,13 +64,18 @@ extension TieredCluster {
     }
 
     @discardableResult
-    func prepare(_ machine: Machine, point: RecoveryPointID? = nil) throws -> RestorePlan {
+    func prepare(
+        _ machine: Machine,
+        point: RecoveryPointID? = nil,
+        key: EncryptionKey? = nil
+    ) throws -> RestorePlan {
         try withDisk(of: machine) {
             try nodes.perform { [store] _ in
                 try await RestorePreparation.prepare(
                     "/data",
                     from: store,
                     point: point?.description,
+                    key: key,
                     files: machine.disk
                 )
             }

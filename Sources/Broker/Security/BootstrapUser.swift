@@ -1,0 +1,106 @@
+import Authentication
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+package import Platform
+import Security
+
+/// The user of `bootstrap.user.file`; it keeps no password.
+package struct BootstrapUser: Sendable {
+    /// In the form of `String(wireBytes:)`.
+    let name: String
+    let credentials: [ScramCredential]
+
+    /// Hashes the password, so it must not run on an event loop.
+    package init(name: String, password: [UInt8], on platform: any HostPlatform) {
+        self.init(name: name, password: password, salts: SecureRandom(platform))
+    }
+
+    init(name: String, password: [UInt8], salts: SecureRandom) {
+        self.name = String(wireBytes: name.utf8)
+        credentials = ScramMechanism.allCases.map {
+            Scram.credential(
+                password: password,
+                salt: salts.bytes(Scram.saltBytes),
+                iterations: ScramCredential.allowedIterations.lowerBound,
+                mechanism: $0
+            )
+        }
+    }
+}
+
+/// Has the metadata create a starting node's bootstrap user, once per name and cluster.
+struct BootstrapUserCreation: Sendable {
+    /// For a level that all registered nodes support; a node that is down holds it back longer.
+    private static let levelTimeout = Int64.seconds(5)
+    private static let levelCheckInterval = Int64.seconds(600)
+    private static let retryInterval = Int64.milliseconds(500)
+    private static let logger = Logger("metadata")
+
+    let user: BootstrapUser
+    let metadata: MetadataService
+    let published: PublishedImage
+
+    /// Returns once the user exists, or at feature level 1 leaves that to the background.
+    ///
+    /// Waiting for the level would stall the rolling upgrade that raises it.
+    func run() async throws(NodeProblem) {
+        await published.wait(on: metadata.loop, nanoseconds: Self.levelTimeout) { image in
+            image.featureLevel >= .level2
+                || image.brokers.contains { $0.registration.supportedLevel < .level2 }
+        }
+        guard let refusal = SecurityCommand.refusal(at: published.current.featureLevel) else {
+            return try await create()
+        }
+        Self.logger.warning(
+            "the bootstrap user is not created yet",
+            ["user": user.name.wireText, "reason": refusal.message]
+        )
+        Task.immediate(executorPreference: metadata.loop) { await createAtLevel2() }
+    }
+
+    private func createAtLevel2() async {
+        while published.current.featureLevel < .level2 {
+            await published.wait(on: metadata.loop, nanoseconds: Self.levelCheckInterval) {
+                $0.featureLevel >= .level2
+            }
+        }
+        do { try await create() } catch { Self.logger.error("\(error)") }
+    }
+
+    private func create() async throws(NodeProblem) {
+        let command = MetadataCommand(.security(.bootstrap(user: user.name, user.credentials)))
+        let limiter = LogLimiter(every: .seconds(10), clock: metadata.loop.clock)
+        while !published.current.users.wasBootstrapped(user.name) {
+            do {
+                try await metadata.write(command).requireDone()
+            } catch {
+                if error.code == .kafkaStorageError || error.code == .unacceptableCredential {
+                    throw .noBootstrapUser(error)
+                }
+                limiter.limited { _ in
+                    Self.logger.warning(
+                        "the node waits for the bootstrap user",
+                        ["reason": error.message]
+                    )
+                }
+                await metadata.loop.sleep(nanoseconds: Self.retryInterval)
+            }
+        }
+        report()
+    }
+
+    private func report() {
+        guard published.current.users.isBootstrapUser(user.name) else {
+            return Self.logger.warning(
+                "the bootstrap user was deleted, and is not created again; for a new super user, put"
+                    + " another name into bootstrap.user.file",
+                ["user": user.name.wireText]
+            )
+        }
+        Self.logger.info(
+            "the bootstrap user exists; editing its file does not change its password",
+            ["user": user.name.wireText]
+        )
+    }
+}

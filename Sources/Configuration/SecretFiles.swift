@@ -1,0 +1,118 @@
+extension ServerSettings {
+    static let users = SettingGroup(
+        heading: "Users",
+        settings: [
+            Setting(
+                "bootstrap.user.file",
+                optional: \.bootstrapUserFile,
+                .path("FILE", "a file"),
+                "File with one line, name:password. That user is created once per cluster, as a super user; later changes of the password in the file have no effect."
+            )
+        ]
+    )
+}
+
+/// The files of the bootstrap user and of the encryption key; no error quotes their content.
+extension ServerConfiguration {
+    private static let maxFieldBytes = 1_024
+    private static let keyBytes = 32
+
+    /// `nil` without `bootstrap.user.file`.
+    package func readBootstrapUser() throws(ConfigurationError) -> (
+        name: String, password: [UInt8]
+    )? {
+        try readBootstrapUser(TextFile.read)
+    }
+
+    /// `nil` without `object.store.encryption.key.file`.
+    package func readEncryptionKey() throws(ConfigurationError) -> [UInt8]? {
+        try readEncryptionKey(TextFile.read)
+    }
+
+    func readBootstrapUser(
+        _ readFile: (String) throws(ConfigurationError) -> String
+    ) throws(ConfigurationError) -> (name: String, password: [UInt8])? {
+        guard let bootstrapUserFile else { return nil }
+        let file = SecretFile(
+            setting: "bootstrap.user.file",
+            path: bootstrapUserFile,
+            expected: "one line, name:password"
+        )
+        let line = try file.onlyLine(readFile)
+        guard let colon = line.firstIndex(of: ":") else { throw file.error("has no colon") }
+        let (name, password) = (line[..<colon], line[colon...].dropFirst())
+        // The user is created once, so a guess about what was meant could not be corrected.
+        guard line.first != "\"", line.first != "'" else { throw file.error("begins with a quote") }
+        for (field, text) in [("name", name), ("password", password)] {
+            guard let first = text.first, let last = text.last else {
+                throw file.error("has an empty \(field)")
+            }
+            guard !first.properties.isWhitespace, !last.properties.isWhitespace else {
+                throw file.error("has a space before or after the \(field)")
+            }
+            guard !text.contains(where: { $0.properties.generalCategory == .control }) else {
+                throw file.error("has a control character in the \(field)")
+            }
+            guard String(text).utf8.count <= Self.maxFieldBytes else {
+                throw file.error("has a \(field) of more than \(Self.maxFieldBytes) bytes")
+            }
+        }
+        guard String(name) != "ANONYMOUS" else {
+            throw file.error("names ANONYMOUS, which would make a super user of every stranger")
+        }
+        return (String(name), Array(String(password).utf8))
+    }
+
+    func readEncryptionKey(
+        _ readFile: (String) throws(ConfigurationError) -> String
+    ) throws(ConfigurationError) -> [UInt8]? {
+        guard let path = objectStore.encryptionKeyFile else { return nil }
+        let file = SecretFile(
+            setting: "object.store.encryption.key.file",
+            path: path,
+            expected: "\(2 * Self.keyBytes) hexadecimal digits, as from `openssl rand -hex 32`"
+        )
+        let text = try file.onlyLine(readFile).filter { !$0.properties.isWhitespace }
+        let digits = text.compactMap { UInt8(String($0), radix: 16) }
+        guard digits.count == text.count, digits.count == 2 * Self.keyBytes else {
+            throw file.error("holds no key")
+        }
+        return (0..<Self.keyBytes).map { digits[2 * $0] << 4 | digits[2 * $0 + 1] }
+    }
+
+    /// What is wrong with those files.
+    func secretFileErrors(_ readFile: (String) throws(ConfigurationError) -> String) -> [String] {
+        var errors: [String] = []
+        do { _ = try readBootstrapUser(readFile) } catch { errors += error.problems }
+        do { _ = try readEncryptionKey(readFile) } catch { errors += error.problems }
+        return errors
+    }
+}
+
+private struct SecretFile {
+    let setting: String
+    let path: String
+    let expected: String
+
+    /// The one line that is not blank, with any line ending or none.
+    func onlyLine(
+        _ readFile: (String) throws(ConfigurationError) -> String
+    ) throws(ConfigurationError) -> Substring.UnicodeScalarView {
+        let text: String
+        do {
+            text = try readFile(path)
+        } catch {
+            throw ConfigurationError("\(setting): \(error.message)")
+        }
+        let lines = text.unicodeScalars.split { $0 == "\n" || $0 == "\r" }
+            .filter { !$0.allSatisfy(\.properties.isWhitespace) }
+        guard lines.count == 1 else {
+            throw error(lines.isEmpty ? "is empty" : "has \(lines.count) lines")
+        }
+        return lines[0]
+    }
+
+    func error(_ reason: String) -> ConfigurationError {
+        ConfigurationError("\(setting): \(path) \(reason); expected \(expected)")
+    }
+}
