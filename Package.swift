@@ -48,6 +48,7 @@ let package = Package(
     name: "chronik",
     products: [
         .library(name: "Raft", targets: ["Raft", "RaftRuntime", "RaftTransport", "Bytes"]),
+        .library(name: "RaftTLS", targets: ["TLS"]),
         .library(name: "RaftTesting", targets: ["RaftTesting"]),
         .executable(name: "chronik-server", targets: ["chronik-server"]),
         .executable(name: "chronik-bench", targets: ["chronik-bench"]),
@@ -77,6 +78,7 @@ let package = Package(
         module("Compression", ["Bytes", "CCodecs"]),
         module("KafkaProtocol", ["Bytes", "Platform", "Compression", "KafkaMessages"]),
         module("Patterns", ["CRE2"]),
+        module("PrincipalMapping", ["Patterns"]),
         module("Security", ["Bytes", "Platform"]),
         module("Authentication", ["Platform", "KafkaMessages", "Security", "COpenSSL"]),
         module("Raft"),
@@ -86,7 +88,10 @@ let package = Package(
         module("RaftRuntime", ["Bytes", "Platform", "Raft", "WriteAheadLog"]),
         module("RaftTransport", ["Bytes", "Platform", "Raft", "RaftRuntime"]),
         module("RaftGRPC", ["Bytes", "Platform", "Raft", "RaftRuntime", "CGRPC"]),
-        module("TLS", ["Bytes", "Platform", "Raft", "RaftTransport", "COpenSSL"]),
+        module(
+            "TLS",
+            ["Bytes", "Platform", "Security", "Raft", "RaftRuntime", "RaftTransport", "COpenSSL"]
+        ),
         module("S3", ["Bytes", "Platform", "CCurl", "CExpat", "COpenSSL"]),
         module("LogStorage", ["Bytes", "Platform", "KafkaProtocol"]),
         module(
@@ -110,7 +115,8 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "RaftTransport", "LogStorage", "ClusterMetadata", "Coordinators",
-                "Admin", "Patterns", "ObjectStorage", "Security", "Authentication",
+                "Admin", "Patterns", "PrincipalMapping", "ObjectStorage", "Security",
+                "Authentication",
             ]
         ),
         module(
@@ -137,7 +143,7 @@ let package = Package(
                 "KafkaHistory", "Inspection", "LogStorage", "ObjectStorage",
             ]
         ),
-        module("Configuration", ["Platform", "S3", "Security", "CTOML"]),
+        module("Configuration", ["Platform", "S3", "Security", "PrincipalMapping", "CTOML"]),
 
         program(
             "chronik-server",
@@ -220,7 +226,10 @@ let package = Package(
         ),
         tests(
             "TLSTests",
-            ["Bytes", "Platform", "Raft", "RaftRuntime", "RaftTransport", "TLS", "COpenSSL"]
+            [
+                "Bytes", "Platform", "Security", "PrincipalMapping", "Raft", "RaftRuntime",
+                "RaftTransport", "TLS", "COpenSSL",
+            ]
         ),
         tests(
             "LogStorageTests",

@@ -342,8 +342,9 @@ struct NodeBoot {
         link?.serve(admin)
         link?.serve(ForwardedProduces(broker, gate: gate, budget: environment.budget, on: loop))
         // A client that finds nobody asks another node; one that is let in waits for its answer.
-        for listener in bound { try listener.socket.listen() }
-        await server.start(bound)
+        let secured = try ListenerTLS.attach(to: bound, audit: audit, metrics: metrics)
+        for listener in secured { try listener.socket.listen() }
+        await server.start(secured)
         let scrubber = Scrubber(
             shards: shards,
             intervalMilliseconds: settings.broker.scrubIntervalMilliseconds

@@ -170,6 +170,7 @@ struct ConfigurationLayers {
                     + "\(it.groupMaxSessionTimeoutMilliseconds)"
             )
         }
+        problems += TLSChecks(it).errors
         problems += it.saslErrors + kafkaOnly.securityErrors(with: it.listeners)
         problems += it.consumerGroups.contradictions + it.objectStoreContradictions
         if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
@@ -192,6 +193,7 @@ struct ConfigurationLayers {
     /// What works, and will surprise.
     var warnings: [String] {
         var found = notes + configuration.objectStoreWarnings + configuration.saslWarnings
+        found += TLSChecks(configuration).warnings
         if let limit = machine.memoryLimit, configuration.memoryBytes > limit / 2 {
             found.append(
                 "memory.bytes is \(ByteSize.text(configuration.memoryBytes)) and the cgroup allows "

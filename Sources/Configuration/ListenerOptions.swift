@@ -78,18 +78,21 @@ extension ServerConfiguration {
             address: item.address,
             advertised: listenerOptions.advertised(for: item)
         )
+        settings.tls = tlsSettings(of: settings)
         settings.sasl = sasl.resolved
         return settings
     }
 
     /// Whether clients are told apart anywhere, so that no other port may let strangers past.
     package var authenticationIsOn: Bool {
-        listeners.contains { $0.securityProtocol.usesSASL }
+        listeners.contains { $0.securityProtocol.usesSASL || $0.asksForCertificates }
     }
 
     /// Whether some listener serves a client that does not say who it is.
     package var admitsAnonymousClients: Bool {
-        listeners.contains { !$0.securityProtocol.usesSASL }
+        listeners.contains {
+            !$0.securityProtocol.usesSASL && $0.tls?.clientAuthentication != .required
+        }
     }
 
     /// The address of the first listener.

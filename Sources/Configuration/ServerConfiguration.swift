@@ -7,6 +7,7 @@ package import Platform
 package struct ServerConfiguration: Sendable {
     // Where it is and where it keeps things.
     package var listenerOptions = ListenerOptions()
+    var tls = TLSOptions()
     var sasl = SaslOptions()
     package var dataDirectory = "./data"
     package var nodeID = 1

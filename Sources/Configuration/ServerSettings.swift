@@ -6,7 +6,7 @@ import Platform
 package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
-            log, machine, connections, SaslOptions.settings,
+            log, machine, connections, TLSOptions.settings, SaslOptions.settings,
             topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,
             transactions, users, admin, speech, kafka,

@@ -1,4 +1,5 @@
 import S3
+import Security
 
 /// One thing that can be set: its key, its type, what it means and where its value lies.
 ///
@@ -83,7 +84,7 @@ package struct Setting: Sendable {
         allowed = type.allowed
         form = type.form
         isFlag = Value.self == Bool.self
-        isSecret = Value.self == Secret.self
+        isSecret = Value.self == Secret.self || Value.self == KeyPassword.self
         text = { get($0).map(type.text) }
         plainText = { get($0).map(type.plain) }
         self.set = { configuration, text in

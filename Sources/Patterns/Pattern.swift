@@ -15,10 +15,11 @@ package final class Pattern: Sendable {
     /// RE2 synchronizes the caches of a compiled expression itself.
     private nonisolated(unsafe) let compiled: OpaquePointer
 
-    package init(_ text: String) throws(InvalidPattern) {
+    /// Without `capturing`, parentheses only group.
+    package init(_ text: String, capturing: Bool = false) throws(InvalidPattern) {
         let length = text.utf8.count
         guard length <= Self.maxLength else { throw .tooLong(length: length) }
-        let compiled = cre2_compile(text, length, Int64(Self.maxMemory))
+        let compiled = cre2_compile(text, length, Int64(Self.maxMemory), capturing)
         if let error = Self.error(of: compiled) {
             cre2_free(compiled)
             throw error
@@ -32,6 +33,17 @@ package final class Pattern: Sendable {
     /// Whether the pattern matches `name` from its first byte to its last.
     package func matchesWhole(_ name: String) -> Bool {
         cre2_matches_whole(compiled, name, name.utf8.count)
+    }
+
+    package var groupCount: Int { Int(cre2_group_count(compiled)) }
+
+    /// The byte ranges of the first match at or after `offset`, then of each group.
+    ///
+    /// The range of a group that took no part is empty.
+    package func firstMatch(in name: String, from offset: Int) -> [Range<Int>]? {
+        var bounds = [Int](repeating: 0, count: 2 * (groupCount + 1))
+        guard cre2_find(compiled, name, name.utf8.count, offset, &bounds) else { return nil }
+        return (0...groupCount).map { max(0, bounds[2 * $0])..<max(0, bounds[2 * $0 + 1]) }
     }
 
     private static func error(of compiled: OpaquePointer) -> InvalidPattern? {

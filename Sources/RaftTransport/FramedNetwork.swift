@@ -4,6 +4,8 @@ public import RaftRuntime
 
 /// Reaches the other nodes by length-prefixed frames over TCP, in the clear: for networks that are
 /// trusted.
+///
+/// `FramedTLSNetwork`, of the product `RaftTLS`, is the same with mutual TLS.
 public struct FramedNetwork: RaftNetwork {
     private let listenAddress: String
 
@@ -14,7 +16,14 @@ public struct FramedNetwork: RaftNetwork {
     public init(listen listenAddress: String) { self.listenAddress = listenAddress }
 
     public func makeTransport(for seat: HostSeat) throws(RaftHostError) -> any HostTransport {
-        try FramedHostTransport(seat, listen: try SocketAddress(checking: listenAddress))
+        try makeTransport(for: seat, stage: nil)
+    }
+
+    package func makeTransport(
+        for seat: HostSeat,
+        stage: (any StreamStage)?
+    ) throws(RaftHostError) -> any HostTransport {
+        FramedHostTransport(seat, listen: try SocketAddress(checking: listenAddress), stage: stage)
     }
 }
 
@@ -23,18 +32,20 @@ private final class FramedHostTransport: HostTransport {
     private let transport: FramedTransport
     private let home: EventLoop
 
-    init(_ seat: HostSeat, listen address: SocketAddress) throws(RaftHostError) {
+    init(_ seat: HostSeat, listen address: SocketAddress, stage: (any StreamStage)?) {
         let platform = seat.threads.platform
         home = platform.loops[0]
-        transport = FramedTransport(
-            FramedTransportConfiguration(
-                identity: NodeIdentity(
-                    cluster: seat.cluster,
-                    node: seat.node,
-                    incarnation: seat.incarnation
-                ),
-                listenAddress: address
+        var configuration = FramedTransportConfiguration(
+            identity: NodeIdentity(
+                cluster: seat.cluster,
+                node: seat.node,
+                incarnation: seat.incarnation
             ),
+            listenAddress: address
+        )
+        configuration.stage = stage
+        transport = FramedTransport(
+            configuration,
             loops: platform.loops,
             generator: platform.makeGenerator(),
             metrics: MetricsRegistry()

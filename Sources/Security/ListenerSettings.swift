@@ -9,6 +9,9 @@ package struct ListenerSettings: Sendable {
     package var address: SocketAddress
     /// The address for clients, if it is another; port 0 stands for the port of ``address``.
     package var advertised: SocketAddress?
+    /// Both are required if the protocol uses TLS; the program makes the second from the first.
+    package var tls: ListenerTLSSettings?
+    package var tlsAcceptor: (any TLSAcceptor)?
     /// Applies if the protocol uses SASL.
     package var sasl = SaslSettings()
 

@@ -19,17 +19,34 @@ final class Certificate {
     deinit { X509_free(x509) }
 
     /// Until when it is valid, in seconds since 1970.
-    var validUntil: Int64 { chronik_tls_valid_until(x509) }
+    var validUntil: Int64 { chronik_tls_seconds(X509_get0_notAfter(x509)) }
+    var validFrom: Int64 { chronik_tls_seconds(X509_get0_notBefore(x509)) }
+
+    /// In the form of RFC 2253; `nil` if it is malformed.
+    var subject: String? { DistinguishedName.text(of: X509_get_subject_name(x509)) }
+
+    /// Whether its key usage, if it states one, permits an `X509_PURPOSE_*`.
+    func permits(_ purpose: Int32) -> Bool { X509_check_purpose(x509, purpose, 0) == 1 }
+
+    /// By names and key identifiers; the signature is not checked.
+    func isIssued(by issuer: Certificate) -> Bool {
+        X509_check_issued(issuer.x509, x509) == X509_V_OK
+    }
+
+    static func isAddress(_ host: String) -> Bool {
+        guard let address = a2i_IPADDRESS(host) else {
+            ERR_clear_error()
+            return false
+        }
+        ASN1_OCTET_STRING_free(address)
+        return true
+    }
 
     /// Whether a subject alternative name is that host: the address itself, or the DNS name.
     ///
     /// A wildcard stands for one label. The subject's common name counts for nothing.
     func isOf(_ host: String) -> Bool {
-        if let address = a2i_IPADDRESS(host) {
-            ASN1_OCTET_STRING_free(address)
-            return X509_check_ip_asc(x509, host, 0) == 1
-        }
-        ERR_clear_error()
+        if Self.isAddress(host) { return X509_check_ip_asc(x509, host, 0) == 1 }
         let flags = UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT)
         return X509_check_host(x509, host, host.utf8.count, flags, nil) == 1
     }

@@ -4,57 +4,55 @@ internal import Synchronization
 
 /// The credentials in use, taken anew from the files whenever those have changed.
 ///
-/// Looked at before each handshake, on a worker; connections that are open keep what they were
-/// made with. Files that cannot be used leave the old ones in force.
+/// The files are read on a worker; connections that are open keep what they were made with. Files
+/// that cannot be used leave the old ones in force.
 final class CredentialStore: Sendable {
     private struct State {
         var credentials: Credentials
-        var fingerprint: [UInt8]
         /// What was found unusable, so that it is told once.
         var refused: String?
         /// How many days were left when it was last told that there are few.
         var toldDays: Int64?
     }
 
-    private static let log = Logger("tls")
+    static let log = Logger("tls")
     private static let fewDays: Int64 = 30
 
-    private let files: CredentialFiles
+    let worker: Worker
+    private let role: TLSRole
     private let system: FileSystem
-    private let worker: Worker
     private let clock: any Clock
     private let state: Mutex<State>
 
     /// Reads the files here and now.
     init(
-        _ files: CredentialFiles,
+        _ role: TLSRole,
         _ system: FileSystem,
         worker: Worker,
         clock: any Clock
     ) throws(TLSError) {
-        self.files = files
+        self.role = role
         self.system = system
         self.worker = worker
         self.clock = clock
-        let contents = try Credentials.Contents(files, system)
-        state = Mutex(
-            State(
-                credentials: try Credentials(contents, files),
-                fingerprint: contents.fingerprint
-            )
-        )
+        let credentials = try Credentials(try Credentials.Contents(role, system), role)
+        try CertificateCheck(credentials, role, clock).run()
+        state = Mutex(State(credentials: credentials))
         warn()
         lookLater()
     }
 
     /// Connections may last for months.
     private func lookLater() {
-        worker.execute(after: .seconds(43_200)) { [weak self] in
+        worker.execute(after: role.rereadNanoseconds) { [weak self] in
             guard let self else { return }
             _ = reread()
             lookLater()
         }
     }
+
+    /// As of the last reading; never waits for a disk.
+    var latest: Credentials { state.withLock { $0.credentials } }
 
     func current() async -> Credentials {
         await worker.run { self.reread() }
@@ -65,19 +63,21 @@ final class CredentialStore: Sendable {
         defer { warn() }
         let old = state.withLock { $0 }
         do {
-            let contents = try Credentials.Contents(files, system)
-            let fingerprint = contents.fingerprint
-            guard fingerprint != old.fingerprint else {
+            let contents = try Credentials.Contents(role, system)
+            guard contents != old.credentials.contents else {
                 state.withLock { $0.refused = nil }
                 return old.credentials
             }
-            let new = try Credentials(contents, files)
-            // Nobody would talk to this node any more.
-            guard daysLeft(of: new) > 0 || daysLeft(of: old.credentials) <= 0 else {
-                throw TLSError.unusable(file: files.certificate, reason: "it has expired")
+            let new = try Credentials(contents, role)
+            // Removing an authority must take effect whatever that means for the own certificate.
+            if contents.certificate != old.credentials.contents.certificate {
+                try CertificateCheck(new, role, clock).run()
             }
-            state.withLock { $0 = State(credentials: new, fingerprint: fingerprint) }
-            Self.log.info("certificates changed: new connections use the new ones")
+            state.withLock { $0 = State(credentials: new) }
+            Self.log.info(
+                "certificates changed: new connections use the new ones",
+                ["file": role.certificateFile]
+            )
             return new
         } catch {
             let reason = "\(error)"
@@ -108,9 +108,9 @@ final class CredentialStore: Sendable {
         guard let days else { return }
         Self.log.warning(
             days == 0
-                ? "this node's certificate has expired: no other node will connect to it"
-                : "this node's certificate expires soon; put a new one in its place",
-            ["file": files.certificate, "days-left": "\(days)"]
+                ? "the certificate has expired, and new connections fail; put a new one in its place"
+                : "the certificate expires soon; put a new one in its place",
+            ["file": role.certificateFile, "days-left": "\(days)"]
         )
     }
 }

@@ -1,32 +1,48 @@
 internal import Bytes
 internal import COpenSSL
 internal import Platform
+internal import Security
 
-/// What a node shows of itself and whom it trusts, as one reading of the files found it.
+/// What a node or a listener shows of itself and whom it trusts, as one reading of the files found it.
 final class Credentials: @unchecked Sendable {
     // Unchecked: not changed once made; OpenSSL counts references to it atomically.
-    let context: OpaquePointer
-    /// Until when this node's certificate is valid, in seconds since 1970.
-    private(set) var validUntil: Int64 = 0
+    /// The longest certificate chain that a client may send, as in Java.
+    static let maxClientChainBytes = 32 << 10
+    /// The names of more authorities are not sent to clients: they might not fit into the message.
+    private static let maxNamedAuthorities = 64
 
-    private init(_ context: OpaquePointer) { self.context = context }
+    let context: OpaquePointer
+    let contents: Contents
+    /// The own certificate first.
+    let chain: [Certificate]
+    let authorities: [Certificate]
+
+    /// Until when the own certificate is valid, in seconds since 1970.
+    var validUntil: Int64 { chain[0].validUntil }
 
     deinit { SSL_CTX_free(context) }
 
-    convenience init(_ contents: Contents, _ files: CredentialFiles) throws(TLSError) {
+    init(_ contents: Contents, _ role: TLSRole) throws(TLSError) {
         ErrorQueue.clear()
-        guard let context = chronik_tls_context() else {
-            throw .handshake(reason: "no TLS 1.3: \(ErrorQueue.take().text)")
+        self.contents = contents
+        chain = try Self.certificates(contents.certificate, role.certificateFile)
+        if let file = role.authorityFile {
+            authorities = try Self.certificates(contents.authority, file)
+        } else {
+            authorities = []
         }
-        self.init(context)
-        try useCertificates(contents.certificate, files.certificate)
-        try useKey(contents.key, files.key)
-        try trust(contents.authority, files.authority)
+        guard let context = chronik_tls_context(role.versions.lowerBound, role.versions.upperBound)
+        else { throw .handshake(reason: "OpenSSL cannot be set up: \(ErrorQueue.take().text)") }
+        self.context = context
+        SSL_CTX_set_verify(context, role.verifyMode, nil)
+        try useCertificates(role.certificateFile)
+        try useKey(role)
+        if let file = role.authorityFile { try trustAuthorities(file) }
+        if case .listener = role { try serveClients(role) }
     }
 
-    private func useCertificates(_ pem: ByteSlice, _ file: String) throws(TLSError) {
-        for (place, certificate) in try Self.certificates(pem, file).enumerated() {
-            if place == 0 { validUntil = certificate.validUntil }
+    private func useCertificates(_ file: String) throws(TLSError) {
+        for (place, certificate) in chain.enumerated() {
             let taken =
                 place == 0
                 ? SSL_CTX_use_certificate(context, certificate.x509)
@@ -35,18 +51,52 @@ final class Credentials: @unchecked Sendable {
         }
     }
 
-    private func useKey(_ pem: ByteSlice, _ file: String) throws(TLSError) {
-        let source = PEMSource(pem)
-        guard let key = source.read(chronik_tls_read_key) else { throw Self.unusable(file) }
+    private func useKey(_ role: TLSRole) throws(TLSError) {
+        let source = PEMSource(contents.key)
+        guard let key = source.read({ chronik_tls_read_key($0, role.keyPassword?.text) }) else {
+            ErrorQueue.clear()
+            throw .unusable(file: role.keyFile, reason: whyKeyIsUnreadable(role))
+        }
         defer { EVP_PKEY_free(key) }
-        guard SSL_CTX_use_PrivateKey(context, key) == 1, SSL_CTX_check_private_key(context) == 1
-        else { throw Self.unusable(file) }
+        guard X509_check_private_key(chain[0].x509, key) == 1 else {
+            throw .unusable(
+                file: role.keyFile,
+                reason: "it is not the key of the first certificate in \(role.certificateFile) "
+                    + "(\(ErrorQueue.take().text))"
+            )
+        }
+        guard SSL_CTX_use_PrivateKey(context, key) == 1 else { throw Self.unusable(role.keyFile) }
     }
 
-    private func trust(_ pem: ByteSlice, _ file: String) throws(TLSError) {
+    private func whyKeyIsUnreadable(_ role: TLSRole) -> String {
+        let text = String(decoding: contents.key.array, as: UTF8.self)
+        guard text.contains("PRIVATE KEY-----") else {
+            return KeyStoreFormat(of: contents.key)?.remedy(for: role.keyFile)
+                ?? "no private key in it; expected PEM"
+        }
+        guard text.contains("ENCRYPTED") else { return "its private key is malformed" }
+        guard role.keyPassword == nil else { return "ssl.key.password does not decrypt it" }
+        return "its key is encrypted; decrypt it with `openssl pkey -in \(role.keyFile)`, or for a "
+            + "Kafka listener set ssl.key.password"
+    }
+
+    private func trustAuthorities(_ file: String) throws(TLSError) {
         let store = SSL_CTX_get_cert_store(context)
-        for certificate in try Self.certificates(pem, file) {
+        for certificate in authorities {
             guard X509_STORE_add_cert(store, certificate.x509) == 1 else {
+                throw Self.unusable(file)
+            }
+        }
+    }
+
+    private func serveClients(_ role: TLSRole) throws(TLSError) {
+        chronik_tls_serve_clients(context, Self.maxClientChainBytes)
+        // A client with several certificates chooses by these names.
+        guard let file = role.authorityFile, authorities.count <= Self.maxNamedAuthorities else {
+            return
+        }
+        for authority in authorities {
+            guard SSL_CTX_add_client_CA(context, authority.x509) == 1 else {
                 throw Self.unusable(file)
             }
         }
@@ -66,7 +116,10 @@ final class Credentials: @unchecked Sendable {
         guard chronik_tls_is_end_of_pem(code) == 1 else {
             throw .unusable(file: file, reason: reason)
         }
-        guard !found.isEmpty else { throw .unusable(file: file, reason: "no certificate in it") }
+        guard !found.isEmpty else {
+            let remedy = KeyStoreFormat(of: pem)?.remedy(for: file)
+            throw .unusable(file: file, reason: remedy ?? "no certificate in it")
+        }
         return found
     }
 
@@ -77,17 +130,22 @@ final class Credentials: @unchecked Sendable {
 
 extension Credentials {
     /// The files as they were read.
-    struct Contents {
+    struct Contents: Equatable {
         let certificate: ByteSlice
         let key: ByteSlice
+        /// Empty if the role has no such file.
         let authority: ByteSlice
 
         private static let maxBytes = 1 << 20
 
-        init(_ files: CredentialFiles, _ system: FileSystem) throws(TLSError) {
-            certificate = try Self.read(files.certificate, system)
-            key = try Self.read(files.key, system)
-            authority = try Self.read(files.authority, system)
+        init(_ role: TLSRole, _ system: FileSystem) throws(TLSError) {
+            certificate = try Self.read(role.certificateFile, system)
+            key = try Self.read(role.keyFile, system)
+            if let file = role.authorityFile {
+                authority = try Self.read(file, system)
+            } else {
+                authority = ByteSlice()
+            }
         }
 
         private static func read(
@@ -99,21 +157,6 @@ extension Credentials {
             } catch {
                 throw .unusable(file: path, reason: "\(error)")
             }
-        }
-
-        /// The same for the same bytes only; keeps the key itself out of memory.
-        var fingerprint: [UInt8] {
-            var digests: [UInt8] = []
-            for bytes in [certificate, key, authority] {
-                var digest = [UInt8](repeating: 0, count: Int(SHA256_DIGEST_LENGTH))
-                _ = SHA256(
-                    bytes.start?.assumingMemoryBound(to: UInt8.self),
-                    bytes.count,
-                    &digest
-                )
-                digests += digest
-            }
-            return digests
         }
     }
 }

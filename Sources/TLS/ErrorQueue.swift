@@ -2,7 +2,8 @@ import COpenSSL
 
 /// What OpenSSL says of its last failure on this thread.
 enum ErrorQueue {
-    static func clear() { ERR_clear_error() }
+    /// Called before every record, and clearing costs more than looking.
+    static func clear() { if ERR_peek_error() != 0 { ERR_clear_error() } }
 
     /// The first cause; the queue is empty afterwards.
     static func take() -> (code: UInt, text: String) {

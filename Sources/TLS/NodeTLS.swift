@@ -2,6 +2,7 @@ package import Bytes
 package import Platform
 package import Raft
 internal import RaftTransport
+internal import Synchronization
 
 /// TLS between the nodes of a cluster: each side shows a certificate and checks the other's.
 ///
@@ -11,19 +12,23 @@ internal import RaftTransport
 /// share an identity.
 package final class NodeTLS: StreamStage {
     private let store: CredentialStore
-    private let hosts: [ReplicaID: String]
+    private let hosts: Mutex<[ReplicaID: String]>
 
     /// Reads the files here and now; later changes are found by `worker`.
     package init(
         _ files: CredentialFiles,
         hosts: [ReplicaID: String],
+        checking check: NodeCertificateCheck,
         fileSystem: FileSystem,
         worker: Worker,
         clock: any Clock
     ) throws(TLSError) {
-        store = try CredentialStore(files, fileSystem, worker: worker, clock: clock)
-        self.hosts = hosts
+        store = try CredentialStore(.node(files, check), fileSystem, worker: worker, clock: clock)
+        self.hosts = Mutex(hosts)
     }
+
+    /// Replaces the hosts at which the nodes are reached.
+    func setHosts(_ hosts: [ReplicaID: String]) { self.hosts.withLock { $0 = hosts } }
 
     /// Until when this node's certificate is valid, in seconds since 1970; reads the files here and
     /// now.
@@ -57,7 +62,7 @@ package final class NodeTLS: StreamStage {
     }
 
     private func check(_ certificate: Certificate?, _ peer: ReplicaID) throws(TLSError) {
-        guard let host = hosts[peer] else { throw .unknownNode("\(peer)") }
+        guard let host = hosts.withLock({ $0[peer] }) else { throw .unknownNode("\(peer)") }
         guard let certificate else { throw .noCertificate }
         guard certificate.isOf(host) else {
             throw .wrongName(node: "\(peer)", expected: host, presented: certificate.hosts)
@@ -65,13 +70,16 @@ package final class NodeTLS: StreamStage {
     }
 
     private func secure(_ socket: Socket, _ side: TLSSocket.Side) async throws -> TLSSocket {
-        let secured = try TLSSocket(socket, side, await store.current())
+        let secured = try TLSSocket(socket, side, await store.current(), fileReader: store.worker)
         do {
             try await secured.handshake()
         } catch .ended {
             // Whoever comes and goes has said nothing wrong.
             throw NetworkError.closed
         } catch .network(let error) {
+            throw error
+        } catch {
+            if case .untrusted = error { await secured.drain() }
             throw error
         }
         return secured

@@ -4,9 +4,9 @@ internal import Platform
 
 /// A socket whose bytes are encrypted on the one behind it.
 ///
-/// Memory a connection takes: one block of arriving and two of leaving ciphertext, and what
-/// OpenSSL holds of a record each way. Nothing is decrypted before it is read, nothing read before
-/// it is asked for.
+/// Memory a connection takes: one block of arriving ciphertext, small until a read fills it; small
+/// blocks of leaving ciphertext, and a large one during a large write; and what OpenSSL holds of a
+/// record each way. Nothing is decrypted before it is read, nothing read before it is asked for.
 ///
 /// | call | suspends for |
 /// |---|---|
@@ -14,13 +14,22 @@ internal import Platform
 /// | ``write(_:)`` | the last byte to be taken by the socket behind |
 final class TLSSocket: Socket, @unchecked Sendable {
     // Unchecked: confined to the loop of the socket behind it.
-    enum Side { case client, server }
+    enum Side {
+        /// The ends of a connection between two nodes.
+        case client, server
+        /// The server of a client, which may be anybody.
+        case listener(EventLoop)
+    }
 
+    private static let smallBlockBytes = 4 << 10
     private static let arrivingBytes = 64 << 10
+    /// The plaintext that one system call sends at most.
     private static let leavingBytes = 128 << 10
-    /// What the longest record adds to its content, with something to spare.
-    private static let recordOverhead = 64
-    private static let maxRecordBytes = 16 << 10
+    /// What a record adds to its content, and space for a key update or an alert before it.
+    private static let recordOverhead = 128
+    private static let maxRecordBytes = RecordGatherer.maxRecordBytes
+    /// A client that always has more to read lets the others on its loop run after so many blocks.
+    private static let blocksPerTurn = 4
     /// What a refused peer may still send while it is told why.
     private static let refusedBytes = 64 << 10
 
@@ -32,20 +41,38 @@ final class TLSSocket: Socket, @unchecked Sendable {
     private static let method = Method(pointer: chronik_tls_bio_method())
 
     private let plain: Socket
+    private let side: Side
+    private let fileReader: Worker
     let ssl: OpaquePointer
     private let wire: UnsafeMutablePointer<chronik_tls_wire>
-    private let arriving = ByteStorage(capacity: TLSSocket.arrivingBytes)
-    private var leaving = ByteStorage(capacity: 4 << 10)
+    private var arriving: ByteStorage
+    /// How many reads in a row have filled `arriving`.
+    private var fullReads = 0
+    private var leaving = ByteStorage(capacity: TLSSocket.smallBlockBytes)
+    /// A small block that is not in use.
     private var spare: ByteStorage?
     private var isFlushing = false
     /// Whoever found a flush under way: a reader that has to answer, or a writer behind it.
     private var flushWaiters: [UnsafeContinuation<Void, Never>] = []
+    /// 1 while the first byte of the next write is encrypted already; see ``writeNow(_:)``.
+    private var encryptedAhead = 0
     private var hasSaidEnd = false
     private var isBroken = false
     private var isClosed = false
 
-    init(_ plain: Socket, _ side: Side, _ credentials: Credentials) throws(TLSError) {
+    /// `received` is what has been read from `plain` already; `fileReader` reads the file regions
+    /// that are written.
+    init(
+        _ plain: Socket,
+        _ side: Side,
+        _ credentials: Credentials,
+        fileReader: Worker,
+        received: ByteSlice = ByteSlice()
+    ) throws(TLSError) {
         self.plain = plain
+        self.side = side
+        self.fileReader = fileReader
+        arriving = ByteStorage(capacity: max(Self.smallBlockBytes, received.count))
         wire = .allocate(capacity: 1)
         wire.initialize(to: chronik_tls_wire())
         ErrorQueue.clear()
@@ -58,9 +85,11 @@ final class TLSSocket: Socket, @unchecked Sendable {
         self.ssl = ssl
         super.init()
         offer(leaving)
+        received.withUnsafeBytes { room.copyMemory(from: $0) }
+        arrived(received.count)
         switch side {
         case .client: SSL_set_connect_state(ssl)
-        case .server: SSL_set_accept_state(ssl)
+        case .server, .listener: SSL_set_accept_state(ssl)
         }
     }
 
@@ -84,14 +113,15 @@ final class TLSSocket: Socket, @unchecked Sendable {
                 let code = SSL_do_handshake(ssl)
                 let outcome = outcome(code)
                 let failure = outcome == .failed ? handshakeFailure() : nil
-                try await flush()
                 if let failure {
-                    if case .untrusted = failure { await hearOut() }
+                    // The reason counts, even if the peer has left before the alert.
+                    try? await flush()
                     throw failure
                 }
+                try await flush()
                 switch outcome {
                 case .done: return
-                case .wantsInput: try await fill()
+                case .wantsInput: guard try await fill() else { throw TLSError.ended }
                 case .wantsRoom: continue
                 case .ended, .failed: throw TLSError.ended
                 }
@@ -109,10 +139,6 @@ final class TLSSocket: Socket, @unchecked Sendable {
 
     private func handshakeFailure() -> TLSError {
         isBroken = true
-        if wire.pointee.ended != 0 {
-            ErrorQueue.clear()
-            return .ended
-        }
         let verdict = SSL_get_verify_result(ssl)
         let (code, reason) = ErrorQueue.take()
         if verdict != Int(X509_V_OK) {
@@ -125,7 +151,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
 
     /// Waits for a refused peer to leave: what it has sent meanwhile would otherwise make the
     /// kernel throw away the alert that says why.
-    private func hearOut() async {
+    func drain() async {
         var rest = Self.refusedBytes
         while rest > 0, let count = try? await plain.read(into: room), count > 0 { rest -= count }
     }
@@ -167,11 +193,12 @@ final class TLSSocket: Socket, @unchecked Sendable {
             filled += count
             switch outcome(code) {
             case .done:
-                if filled == buffer.count { return filled }
+                let hasMore = wire.pointee.in_count > 0 || SSL_pending(ssl) > 0
+                if filled == buffer.count || !hasMore { return filled }
             case .wantsInput:
                 if filled > 0 { return filled }
                 sendWhatIsLeft()
-                try await fill()
+                guard try await fill() else { return try endWithoutAlert() }
             case .wantsRoom:
                 if filled > 0 { return filled }
                 try await flush()
@@ -188,10 +215,18 @@ final class TLSSocket: Socket, @unchecked Sendable {
         throw .closed
     }
 
+    /// Many Kafka clients close without `close_notify`.
+    ///
+    /// A request that is cut short still shows, by its length.
+    private func endWithoutAlert() throws(NetworkError) -> Int {
+        if case .listener = side { return 0 }
+        isBroken = true
+        throw .closed
+    }
+
     private func readFailure() -> NetworkError {
         isBroken = true
         let reason = ErrorQueue.take().text
-        if wire.pointee.ended != 0 { return .closed }
         sendWhatIsLeft()
         return .refused(address: peer, reason: "TLS: \(reason)")
     }
@@ -200,88 +235,151 @@ final class TLSSocket: Socket, @unchecked Sendable {
         UnsafeMutableRawBufferPointer(start: arriving.start, count: arriving.capacity)
     }
 
-    /// Reads ciphertext; only when all that was read before is used up.
-    private func fill() async throws(NetworkError) {
+    /// Reads ciphertext, only when all that was read before is used up; false at the stream's end.
+    private func fill() async throws(NetworkError) -> Bool {
         precondition(
             wire.pointee.in_count == 0,
             "\(wire.pointee.in_count) bytes of ciphertext written over"
         )
+        if fullReads > 0, arriving.capacity < Self.arrivingBytes {
+            arriving = ByteStorage(capacity: Self.arrivingBytes)
+        }
+        // Tiny records and key updates take longer to process than to send.
+        if fullReads >= Self.blocksPerTurn, case .listener(let loop) = side {
+            fullReads = 0
+            await loop.sleep(nanoseconds: 0)
+        }
         let count = try await plain.read(into: room)
+        fullReads = count == arriving.capacity ? fullReads + 1 : 0
+        arrived(count)
+        return count > 0
+    }
+
+    private func arrived(_ count: Int) {
         wire.pointee.in = UnsafePointer(arriving.start.assumingMemoryBound(to: UInt8.self))
         wire.pointee.in_count = count
-        if count == 0 { wire.pointee.ended = 1 }
     }
 
     // MARK: Writing
 
+    private var isWritable: Bool { !isClosed && !isBroken && !hasSaidEnd }
+
     override func write(_ rope: ByteRope) async throws(NetworkError) {
-        if leaving.capacity < rope.count { grow(for: rope.count) }
+        var records = RecordGatherer(count: rope.count)
         for piece in rope.pieces {
             switch piece {
-            case .bytes(let bytes): try await encrypt(bytes)
-            case .file(let region): try await encrypt(region)
+            case .bytes(let bytes): try await encrypt(bytes, &records)
+            case .file(let region):
+                for start in stride(from: 0, to: region.count, by: Self.leavingBytes) {
+                    try await encrypt(try await read(region, from: start), &records)
+                }
             }
         }
         try await flush()
     }
 
-    private func encrypt(_ bytes: ByteSlice) async throws(NetworkError) {
+    private func encrypt(
+        _ bytes: ByteSlice,
+        _ records: inout RecordGatherer
+    ) async throws(NetworkError) {
+        var input = bytes
+        while let next = records.next(from: &input) {
+            var rest = next.dropFirst(encryptedAhead)
+            encryptedAhead = 0
+            while !rest.isEmpty {
+                guard isWritable else { throw .closed }
+                reserve(for: rest.count + records.remaining)
+                rest = rest.dropFirst(try encryptWhatFits(rest))
+                if !rest.isEmpty { try await flush() }
+            }
+        }
+    }
+
+    /// Encrypts records while `leaving` has space for them; returns the plaintext's length.
+    private func encryptWhatFits(_ bytes: ByteSlice) throws(NetworkError) -> Int {
         var done = 0
         while done < bytes.count {
-            guard !isClosed, !isBroken, !hasSaidEnd else { throw .closed }
             let free = wire.pointee.out_capacity - wire.pointee.out_count
             let count = min(bytes.count - done, Self.maxRecordBytes)
-            if free < count + Self.recordOverhead && wire.pointee.out_count > 0 {
-                try await flush()
-                continue
-            }
+            if free < count + Self.recordOverhead && wire.pointee.out_count > 0 { break }
             ErrorQueue.clear()
             var written = 0
             let code = SSL_write_ex(ssl, bytes.start.map { $0 + done }, count, &written)
             done += written
             switch outcome(code) {
             case .done: continue
-            case .wantsRoom: try await flush()
+            case .wantsRoom: return done
             // Between handshakes a writer waits for nothing.
             case .wantsInput, .ended, .failed: throw readFailure()
             }
         }
+        return done
     }
 
-    private func encrypt(_ region: ByteRope.FileRegion) async throws(NetworkError) {
+    /// The next block of a region, read off the loop: its pages may have left the page cache.
+    private func read(
+        _ region: ByteRope.FileRegion,
+        from start: Int
+    ) async throws(NetworkError) -> ByteSlice {
         guard let file = region.file as? File else {
             preconditionFailure("a file piece that is no File")
         }
-        let block = ByteStorage(capacity: min(region.count, Self.leavingBytes))
-        var done = 0
-        while done < region.count {
-            let wanted = min(region.count - done, block.capacity)
-            let space = UnsafeMutableRawBufferPointer(start: block.start, count: wanted)
-            let count = (try? file.read(into: space, at: region.offset + done)) ?? 0
-            guard count > 0 else { throw .closed }
-            try await encrypt(block.slice(0..<count))
-            done += count
+        guard isWritable else { throw .closed }
+        let block = ByteStorage(capacity: min(region.count - start, Self.leavingBytes))
+        let failure = await fileReader.run { () -> String? in
+            let space = UnsafeMutableRawBufferPointer(start: block.start, count: block.capacity)
+            do {
+                let count = try file.read(into: space, at: region.offset + start)
+                return count == block.capacity ? nil : "the file is shorter than expected"
+            } catch {
+                return "\(error)"
+            }
         }
+        guard let failure else { return block.slice(0..<block.capacity) }
+        isBroken = true
+        CredentialStore.log.error(
+            "closing a connection: a file cannot be read for it",
+            ["peer": peer, "file": file.path, "error": failure]
+        )
+        throw .refused(address: peer, reason: "\(file.path): \(failure)")
     }
 
-    /// Takes nothing: what is encrypted cannot be taken back, so all writes are whole ones.
-    override func writeNow(_ bytes: ByteSlice) -> Int { 0 }
-
-    /// Lets a large write leave in large pieces.
-    private func grow(for count: Int) {
-        guard leaving.capacity < Self.leavingBytes, !isFlushing, wire.pointee.out_count == 0 else {
-            return
+    /// What is encrypted cannot be taken back.
+    ///
+    /// So if the socket behind leaves some ciphertext, this reports one byte less than it
+    /// encrypted: the caller has to ``write(_:)`` that byte, which is skipped, and so waits for the
+    /// ciphertext to leave.
+    override func writeNow(_ bytes: ByteSlice) -> Int {
+        guard isWritable, !isFlushing, wire.pointee.out_count == 0, encryptedAhead == 0,
+            bytes.count > 1
+        else { return 0 }
+        reserve(for: bytes.count)
+        guard let count = try? encryptWhatFits(bytes), count > 0 else { return 0 }
+        sendWhatIsLeft()
+        if wire.pointee.out_count > 0 {
+            encryptedAhead = 1
+        } else if leaving.capacity > Self.smallBlockBytes {
+            offerSmallBlock()
         }
-        let records = count / Self.maxRecordBytes + 1
-        let wanted = min(count + records * Self.recordOverhead, Self.leavingBytes)
-        guard wanted > leaving.capacity else { return }
-        // Most connections only ever carry little; one that carries more soon carries much.
-        leaving = ByteStorage(capacity: wanted > 16 << 10 ? Self.leavingBytes : wanted)
+        return count - encryptedAhead
+    }
+
+    /// Lets so much plaintext leave in as few system calls as ``leavingBytes`` allows.
+    private func reserve(for count: Int) {
+        let content = min(count, Self.leavingBytes)
+        let wanted = content + (content / Self.maxRecordBytes + 1) * Self.recordOverhead
+        guard wanted > leaving.capacity, wire.pointee.out_count == 0 else { return }
+        if leaving.capacity == Self.smallBlockBytes { spare = leaving }
+        offer(ByteStorage(capacity: wanted))
+    }
+
+    private func offerSmallBlock() {
+        offer(spare ?? ByteStorage(capacity: Self.smallBlockBytes))
         spare = nil
-        offer(leaving)
     }
 
     private func offer(_ block: ByteStorage) {
+        leaving = block
         wire.pointee.out = block.start.assumingMemoryBound(to: UInt8.self)
         wire.pointee.out_count = 0
         wire.pointee.out_capacity = block.capacity
@@ -306,11 +404,9 @@ final class TLSSocket: Socket, @unchecked Sendable {
         while wire.pointee.out_count > 0 {
             let full = leaving
             let count = wire.pointee.out_count
-            let next = spare ?? ByteStorage(capacity: full.capacity)
-            (leaving, spare) = (next, nil)
-            offer(next)
+            offerSmallBlock()
             try await plain.write(ByteRope(full.slice(0..<count)))
-            spare = full
+            if full.capacity == Self.smallBlockBytes { spare = full }
         }
     }
 
@@ -325,6 +421,8 @@ final class TLSSocket: Socket, @unchecked Sendable {
         }
         wire.pointee.out_count = rest
     }
+
+    override func limitUnsentBytes(to count: Int) { plain.limitUnsentBytes(to: count) }
 
     // MARK: Closing
 
@@ -342,6 +440,11 @@ final class TLSSocket: Socket, @unchecked Sendable {
         if SSL_is_init_finished(ssl) == 1 { sayEnd() }
         isClosed = true
         plain.close()
+    }
+
+    override func abort() {
+        isClosed = true
+        plain.abort()
     }
 
     // MARK: What OpenSSL says

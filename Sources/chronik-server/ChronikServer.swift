@@ -89,6 +89,7 @@ enum ChronikServer {
         )
         let platform = RealPlatform(loopCount: loopCount)
         do {
+            try ListenerCertificates.load(into: &settings.broker.listeners, on: platform)
             settings.cluster?.stage = try security?.stage(on: platform)
             settings.bootstrapUser = try configuration.readBootstrapUser().map {
                 BootstrapUser(name: $0.name, password: $0.password, on: platform)

@@ -9,6 +9,7 @@ import TLS
 struct NodeSecurity {
     private let files: CredentialFiles
     private let hosts: [ReplicaID: String]
+    private let check: NodeCertificateCheck
 
     /// `nil` when the nodes are to speak in the clear.
     init?(_ configuration: ClusterConfiguration) {
@@ -19,12 +20,23 @@ struct NodeSecurity {
                 (ReplicaID(node: Int32($0.id)), $0.raftAddress.host)
             }
         )
+        let own = configuration.raftAdvertisedAddress.host
+        let peers = configuration.peers.map(\.raftAddress.host)
+        if configuration.server.origins["advertised.raft.addr"] != nil {
+            check = .chainAndHost(own, peers: peers)
+        } else if own == configuration.raftListenAddress.host {
+            check = .chainAndBoundHost(own, peers: peers)
+        } else {
+            // It listens on all interfaces, and its name is a guess.
+            check = .chainAndUnknownHost(peers: peers)
+        }
     }
 
     func stage(on platform: RealPlatform) throws(TLSError) -> any StreamStage {
         try NodeTLS(
             files,
             hosts: hosts,
+            checking: check,
             fileSystem: platform.files,
             worker: platform.makeWorker(name: "tls"),
             clock: platform.clock

@@ -54,7 +54,7 @@ import Testing
     @Test func `no setting takes nonsense`() {
         let anyText = [
             "object.store.access.key.id", "object.store.secret.access.key",
-            "object.store.session.token",
+            "object.store.session.token", "ssl.key.password", "ssl.principal.mapping.rules",
         ]
         for setting in ServerSettings.all
         where !anyText.contains(setting.key) && setting.form != .path {

@@ -8,28 +8,20 @@ import Testing
 final class CertificateAuthority: Sendable {
     let folder: String
 
-    init() throws {
+    /// A root, or an intermediate under `parent`.
+    init(under parent: CertificateAuthority? = nil) throws {
         folder = NSTemporaryDirectory() + "chronik-tls-" + UUID().uuidString
         try FileManager.default.createDirectory(
             atPath: folder,
             withIntermediateDirectories: true
         )
+        let issuer = parent.map { ["-CA", $0.path("ca.pem"), "-CAkey", $0.path("ca.key")] }
         try openssl(
-            "req",
-            "-x509",
-            "-newkey",
-            "ec",
-            "-pkeyopt",
-            "ec_paramgen_curve:P-256",
-            "-nodes",
-            "-keyout",
-            path("ca.key"),
-            "-out",
-            path("ca.pem"),
-            "-days",
-            "2",
-            "-subj",
-            "/CN=authority"
+            [
+                "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                "-keyout", path("ca.key"), "-out", path("ca.pem"), "-days", "2", "-subj",
+                parent == nil ? "/CN=authority" : "/CN=intermediate",
+            ] + (issuer ?? [])
         )
     }
 
@@ -41,6 +33,7 @@ final class CertificateAuthority: Sendable {
     func issue(
         _ name: String,
         for hosts: String = "IP:127.0.0.1",
+        subject: String? = nil,
         expired: Bool = false,
         usage: String = "serverAuth,clientAuth"
     ) throws -> CredentialFiles {
@@ -56,8 +49,9 @@ final class CertificateAuthority: Sendable {
             path(name + ".key"),
             "-out",
             path(name + ".csr"),
+            "-utf8",
             "-subj",
-            "/CN=\(name)"
+            subject ?? "/CN=\(name)"
         )
         let extensions =
             "extendedKeyUsage=\(usage)\n" + (hosts.isEmpty ? "" : "subjectAltName=\(hosts)\n")
@@ -99,7 +93,17 @@ final class CertificateAuthority: Sendable {
         }
     }
 
-    private func openssl(_ arguments: String...) throws {
+    /// Puts this authority's certificate after the one in `files`, as an intermediate's belongs.
+    func appendOwnCertificate(to files: CredentialFiles) throws {
+        let parts = try [files.certificate, path("ca.pem")].map {
+            try String(contentsOfFile: $0, encoding: .utf8)
+        }
+        try Data(parts.joined().utf8).write(to: URL(fileURLWithPath: files.certificate))
+    }
+
+    func openssl(_ arguments: String...) throws { try openssl(arguments) }
+
+    private func openssl(_ arguments: [String]) throws {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/openssl")
         process.arguments = arguments

@@ -20,11 +20,13 @@ enum Machine {
 
     static func stage(
         _ files: CredentialFiles,
-        hosts: [UInt64: String] = [1: "127.0.0.1", 2: "127.0.0.1"]
+        hosts: [UInt64: String] = [1: "127.0.0.1", 2: "127.0.0.1"],
+        checking check: NodeCertificateCheck = .none
     ) throws -> NodeTLS {
         try NodeTLS(
             files,
             hosts: Dictionary(uniqueKeysWithValues: hosts.map { (ReplicaID($0.key), $0.value) }),
+            checking: check,
             fileSystem: platform.files,
             worker: worker,
             clock: platform.clock

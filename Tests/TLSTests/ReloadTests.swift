@@ -54,7 +54,7 @@ import Testing
     @Test func `an expired one does not take the place of one that is valid`() async throws {
         let files = try authority.issue("node")
         let caller = try Machine.stage(try authority.issue("caller"))
-        let stage = try Machine.stage(files)
+        let stage = try Machine.stage(files, checking: .chainAndUnknownHost(peers: []))
         let end = stage.validUntil
         let left = end - Machine.platform.clock.wallMilliseconds / 1_000
         #expect((86_400...2 * 86_400).contains(left))
@@ -78,7 +78,7 @@ import Testing
             authority: authority.path("mine.pem")
         )
         try authority.copy(files, over: mine)
-        let stage = try Machine.stage(mine)
+        let stage = try Machine.stage(mine, checking: .chainAndUnknownHost(peers: []))
         #expect(try await shown(by: stage, to: caller) == ["127.0.0.1"])
         try authority.copy(
             CredentialFiles(

@@ -1,12 +1,18 @@
 import Platform
 import Security
 
-/// A listener whose address is taken. Its settings have the port that the system chose.
+/// A listener whose address is taken.
+///
+/// Its settings have the port that the system chose.
 struct BoundListener: Sendable {
     let settings: ListenerSettings
     let socket: Listener
+    /// Set before connections are accepted, if the protocol uses TLS.
+    var tls: ListenerTLS?
 
-    /// Takes the addresses of all listeners, or of none. Call it on `loop`.
+    /// Takes the addresses of all listeners, or of none.
+    ///
+    /// Call it on `loop`.
     static func bind(
         _ listeners: [ListenerSettings],
         on loop: EventLoop

@@ -49,6 +49,7 @@ actor KafkaServer: LoopActor {
     /// Stops listening and closes what is open.
     func stop() async {
         for listener in listeners { listener.socket.close() }
+        listeners = []
         for (_, entry) in connections.sorted(by: { $0.key < $1.key }) {
             await entry.connection.close()
         }
@@ -56,11 +57,13 @@ actor KafkaServer: LoopActor {
     }
 
     private func acceptConnections(_ listener: BoundListener) async {
-        await listener.socket.acceptAll(on: loop, log: log, limiter) { open($0, listener.settings) }
+        await listener.socket.acceptAll(on: loop, log: log, limiter) { open($0, listener) }
     }
 
-    private func open(_ accepted: AcceptedConnection, _ listener: ListenerSettings) {
-        guard openCount < settings.maxConnections else { return refuse(accepted, listener) }
+    private func open(_ accepted: AcceptedConnection, _ listener: BoundListener) {
+        guard openCount < settings.maxConnections else {
+            return refuse(accepted, listener.settings)
+        }
         openCount += 1
         let target = loops[nextLoop % loops.count]
         nextLoop += 1
@@ -73,8 +76,9 @@ actor KafkaServer: LoopActor {
                 await self?.unregister(number)
                 return
             }
-            guard let self else { return await opened.connection.close() }
-            await self.register(number, opened.connection, opened.client)
+            guard let self, await register(number, opened.connection, opened.client) else {
+                return await opened.connection.close()
+            }
             await opened.connection.serve()
             await self.unregister(number)
         }
@@ -93,9 +97,16 @@ actor KafkaServer: LoopActor {
         socket.close()
     }
 
-    private func register(_ number: Int, _ connection: Connection, _ client: ClientConnection) {
+    /// False if the server has stopped meanwhile, as it may during a TLS handshake.
+    private func register(
+        _ number: Int,
+        _ connection: Connection,
+        _ client: ClientConnection
+    ) -> Bool {
+        guard !listeners.isEmpty else { return false }
         connections[number] = (connection, client)
         connectionCount.set(connections.count)
+        return true
     }
 
     private func unregister(_ number: Int) {
@@ -131,20 +142,24 @@ private actor ConnectionDoor: LoopActor {
 
     func open(
         _ accepted: AcceptedConnection,
-        _ listener: ListenerSettings,
+        _ listener: BoundListener,
         _ router: RequestRouter,
         _ limits: ConnectionLimits,
         _ log: Logger,
         _ limiter: LogLimiter
-    ) -> (connection: Connection, client: ClientConnection)? {
-        guard let socket = try? loop.adopt(accepted) else { return nil }
+    ) async -> (connection: Connection, client: ClientConnection)? {
+        guard var socket = try? loop.adopt(accepted) else { return nil }
         let client = ClientConnection(
             peer: socket.peer,
-            listener: listener,
+            listener: listener.settings,
             loop: loop,
             log: log,
             limiter: limiter
         )
+        if let tls = listener.tls {
+            guard let secured = await tls.secure(socket, of: client) else { return nil }
+            socket = secured
+        }
         let connection = Connection(
             socket: socket,
             loop: loop,

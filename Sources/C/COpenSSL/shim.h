@@ -16,8 +16,6 @@ struct chronik_tls_wire {
     unsigned char *out;
     size_t out_count;
     size_t out_capacity;
-    /* No more will come: what is missing is missing for good. */
-    int ended;
 };
 
 static int chronik_tls_bio_read(BIO *bio, char *into, size_t wanted, size_t *done)
@@ -26,7 +24,7 @@ static int chronik_tls_bio_read(BIO *bio, char *into, size_t wanted, size_t *don
     BIO_clear_retry_flags(bio);
     *done = 0;
     if (wire->in_count == 0) {
-        if (!wire->ended) BIO_set_retry_read(bio);
+        BIO_set_retry_read(bio);
         return 0;
     }
     size_t count = wanted < wire->in_count ? wanted : wire->in_count;
@@ -98,9 +96,11 @@ static int chronik_tls_no_password(char *into, int size, int writing, void *data
     return -1;
 }
 
-static inline EVP_PKEY *chronik_tls_read_key(BIO *from)
+/* `password` may be NULL. */
+static inline EVP_PKEY *chronik_tls_read_key(BIO *from, const char *password)
 {
-    return PEM_read_bio_PrivateKey(from, NULL, chronik_tls_no_password, NULL);
+    pem_password_cb *callback = password == NULL ? chronik_tls_no_password : NULL;
+    return PEM_read_bio_PrivateKey(from, NULL, callback, (void *)password);
 }
 
 static inline X509 *chronik_tls_read_certificate(BIO *from)
@@ -108,14 +108,13 @@ static inline X509 *chronik_tls_read_certificate(BIO *from)
     return PEM_read_bio_X509(from, NULL, chronik_tls_no_password, NULL);
 }
 
-/* Until when the certificate is valid, in seconds since 1970; -1 if that cannot be told. */
-static inline long long chronik_tls_valid_until(const X509 *certificate)
+/* In seconds since 1970; -1 if the time is malformed. */
+static inline long long chronik_tls_seconds(const ASN1_TIME *time)
 {
     ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
     int days = 0;
     int seconds = 0;
-    int known = epoch != NULL
-        && ASN1_TIME_diff(&days, &seconds, epoch, X509_get0_notAfter(certificate)) == 1;
+    int known = epoch != NULL && ASN1_TIME_diff(&days, &seconds, epoch, time) == 1;
     ASN1_TIME_free(epoch);
     return known ? days * 86400LL + seconds : -1;
 }
@@ -125,28 +124,61 @@ static inline int chronik_tls_add_chain(SSL_CTX *context, X509 *certificate)
     return (int)SSL_CTX_add1_chain_cert(context, certificate);
 }
 
-/* TLS 1.3 alone, both sides show a certificate, and nothing of a session is kept: each connection
- * verifies anew. */
-static inline SSL_CTX *chronik_tls_context(void)
+/* Forward-secret AEAD ciphers only. Nothing of a session is kept, so each connection verifies
+ * anew. Every trusted certificate is an anchor, whether it is a root or an intermediate. */
+static inline SSL_CTX *chronik_tls_context(int oldest_version, int newest_version)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_method());
     if (context == NULL) return NULL;
-    if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1
-        || SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1
+    if (SSL_CTX_set_min_proto_version(context, oldest_version) != 1
+        || SSL_CTX_set_max_proto_version(context, newest_version) != 1
         || SSL_CTX_set_num_tickets(context, 0) != 1
+        || SSL_CTX_set_cipher_list(context, "ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20") != 1
         || SSL_CTX_set_ciphersuites(
                context,
                "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256")
-            != 1) {
+            != 1
+        || X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN) != 1) {
         SSL_CTX_free(context);
         return NULL;
     }
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
-    SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
+    SSL_CTX_set_options(
+        context, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
     SSL_CTX_set_mode(
         context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     return context;
+}
+
+/* For many connections, most of them idle: OpenSSL keeps no buffer between two records. The server
+ * chooses the cipher, but ChaCha20 for a client that prefers it, as one without AES hardware does. */
+static inline void chronik_tls_serve_clients(SSL_CTX *context, long max_chain_bytes)
+{
+    SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
+    SSL_CTX_set_options(context, SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+    SSL_CTX_set_max_cert_list(context, max_chain_bytes);
+}
+
+/* Verifies the context's own chain against its own authorities, as a peer would. Returns X509_V_OK
+ * or the error. */
+static inline int chronik_tls_verify_own_chain(SSL_CTX *context, int purpose, long long now)
+{
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(context, &chain);
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    int result = X509_V_ERR_OUT_OF_MEM;
+    if (check != NULL
+        && X509_STORE_CTX_init(
+               check, SSL_CTX_get_cert_store(context), SSL_CTX_get0_certificate(context), chain)
+            == 1) {
+        X509_STORE_CTX_set_purpose(check, purpose);
+        X509_STORE_CTX_set_time(check, 0, (time_t)now);
+        X509_VERIFY_PARAM_set_auth_level(
+            X509_STORE_CTX_get0_param(check), SSL_CTX_get_security_level(context));
+        result = X509_verify_cert(check) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(check);
+    }
+    X509_STORE_CTX_free(check);
+    return result;
 }
 
 static inline int chronik_tls_is_end_of_pem(unsigned long code)

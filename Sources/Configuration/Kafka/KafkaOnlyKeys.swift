@@ -65,6 +65,9 @@ struct KafkaOnlyKeys {
         if key.hasSuffix("sasl.jaas.config") {
             return "remove it; users come from bootstrap.user.file and AlterUserScramCredentials"
         }
+        if let known = TLSChecks.remedies.first(where: { key.hasSuffix($0.key) }) {
+            return known.remedy
+        }
         if let setting = ServerSettings.all.first(where: { key.hasSuffix("." + $0.key) }) {
             return
                 "set \(setting.isPerListener ? "[listener.name.NAME.]" : "")\(setting.key) instead"

@@ -1,0 +1,124 @@
+internal import COpenSSL
+internal import Glibc
+internal import Platform
+
+/// What a node verifies of its own certificate before it presents it.
+package enum NodeCertificateCheck: Sendable {
+    /// Nothing, so that tests can present what a peer must refuse.
+    case none
+    /// Validity, usage and chain; `peers` are the hosts of the other nodes.
+    case chainAndUnknownHost(peers: [String])
+    /// These, and that it names the host at which the other nodes are known to reach this one.
+    case chainAndHost(String, peers: [String])
+    /// As `chainAndHost`, where the host is only the one that the node listens on.
+    case chainAndBoundHost(String, peers: [String])
+}
+
+/// Refuses an own certificate that no peer would accept, with the reason that the peer would only
+/// send as an alert.
+struct CertificateCheck {
+    private let credentials: Credentials
+    private let role: TLSRole
+    private let now: Int64
+
+    init(_ credentials: Credentials, _ role: TLSRole, _ clock: any Clock) {
+        self.credentials = credentials
+        self.role = role
+        now = clock.wallMilliseconds / 1_000
+    }
+
+    private var own: Certificate { credentials.chain[0] }
+
+    func run() throws(TLSError) {
+        defer { ErrorQueue.clear() }
+        let error =
+            switch role {
+            case .listener: validityError(own, "it") ?? serverUsageError ?? issuerError
+            case .node(_, .none): String?.none
+            case .node(_, .chainAndUnknownHost(let peers)): nodeError(peers: peers)
+            case .node(_, .chainAndHost(let host, let peers)):
+                nodeError(peers: peers) ?? hostError(host)
+            case .node(_, .chainAndBoundHost(let host, let peers)):
+                nodeError(peers: peers) ?? boundHostError(host, peers: peers)
+            }
+        if let error { throw .unusable(file: role.certificateFile, reason: error) }
+    }
+
+    private func nodeError(peers: [String]) -> String? {
+        validityError(own, "it") ?? serverUsageError ?? clientUsageError ?? chainError(peers: peers)
+            ?? missingNamesError
+    }
+
+    private func validityError(_ certificate: Certificate, _ name: String) -> String? {
+        if certificate.validUntil <= now {
+            return "\(name) has expired, at \(Self.text(certificate.validUntil)); renew it"
+        }
+        guard certificate.validFrom > now else { return nil }
+        return "\(name) is not valid before \(Self.text(certificate.validFrom)); check the clock"
+    }
+
+    private var serverUsageError: String? {
+        guard !own.permits(X509_PURPOSE_SSL_SERVER) else { return nil }
+        return "its key usage does not permit a TLS server; issue one with the extended key usage "
+            + "serverAuth and the key usage digitalSignature"
+    }
+
+    private var clientUsageError: String? {
+        guard !own.permits(X509_PURPOSE_SSL_CLIENT) else { return nil }
+        return "its key usage does not permit a TLS client, and nodes connect to each other; issue "
+            + "one with the extended key usage serverAuth,clientAuth"
+    }
+
+    /// A listener does not know which authorities its clients trust, so it checks only the first link.
+    private var issuerError: String? {
+        guard credentials.chain.count > 1, !own.isIssued(by: own) else { return nil }
+        let issuers = credentials.chain.dropFirst().filter { own.isIssued(by: $0) }
+        guard let issuer = issuers.max(by: { $0.validUntil < $1.validUntil }) else {
+            return "none of the certificates after the first has issued it; put the intermediate "
+                + "authority's there"
+        }
+        return validityError(issuer, "the certificate of its issuer")
+    }
+
+    private func chainError(peers: [String]) -> String? {
+        // Nodes may trust each other's own certificates, and then need not trust theirs.
+        let arePinned = peers.allSatisfy { peer in
+            credentials.authorities.contains { $0.isOf(peer) }
+        }
+        guard peers.isEmpty || !arePinned else { return nil }
+        for purpose in [X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT] {
+            let result = chronik_tls_verify_own_chain(credentials.context, purpose, now)
+            guard result != X509_V_OK else { continue }
+            return "it fails verification against \(role.authorityFile ?? "the authorities") "
+                + "(\(String(cString: X509_verify_cert_error_string(Int(result))))); put its "
+                + "authority's certificate into that file, and those of intermediate authorities "
+                + "after its own"
+        }
+        return nil
+    }
+
+    private var missingNamesError: String? {
+        guard own.hosts.isEmpty else { return nil }
+        return "it has no subject alternative name; issue one that names this node's host"
+    }
+
+    private func hostError(_ host: String) -> String? {
+        guard !own.isOf(host) else { return nil }
+        return "it is for \(own.hosts.joined(separator: ", ")), but this node is reached at "
+            + "\(host); issue one with that subject alternative name, or set advertised.raft.addr"
+    }
+
+    /// Nodes that listen on addresses often reach each other by names, which this one cannot know.
+    private func boundHostError(_ host: String, peers: [String]) -> String? {
+        let isAddress = Certificate.isAddress(host)
+        return peers.allSatisfy { Certificate.isAddress($0) == isAddress } ? hostError(host) : nil
+    }
+
+    private static func text(_ seconds: Int64) -> String {
+        var (time, parts) = (time_t(seconds), tm())
+        var text = [CChar](repeating: 0, count: 40)
+        guard gmtime_r(&time, &parts) != nil else { return "\(seconds)" }
+        let count = strftime(&text, text.count, "%Y-%m-%dT%H:%M:%SZ", &parts)
+        return String(decoding: text[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    }
+}

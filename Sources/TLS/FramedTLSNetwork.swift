@@ -1,0 +1,94 @@
+internal import Platform
+internal import Raft
+public import RaftRuntime
+internal import RaftTransport
+internal import Synchronization
+
+/// `FramedNetwork` with mutual TLS 1.3.
+///
+/// A peer is accepted as a node if a trusted authority signed its certificate, and a subject
+/// alternative name is the host that `RaftHost.setPeers(_:)` gives for that node. The files are read
+/// again before each handshake; if they have become unusable, the old ones stay in use.
+public struct FramedTLSNetwork: RaftNetwork {
+    /// Reads the files of all hosts.
+    ///
+    /// Like their event loops, it lives as long as the process.
+    private static let worker = Mutex<Worker?>(nil)
+
+    private let network: FramedNetwork
+    private let files: CredentialFiles
+
+    /// A network of nodes that listen and dial.
+    ///
+    /// All files are PEM, and are checked when a host opens.
+    ///
+    /// - Parameters:
+    ///   - listenAddress: As for `FramedNetwork`.
+    ///   - certificateFile: This node's certificate, for servers and clients, followed by those of
+    ///     intermediate authorities.
+    ///   - keyFile: Its private key, not encrypted.
+    ///   - authorityFile: The certificates of the trusted authorities, roots or intermediates.
+    public init(
+        listen listenAddress: String,
+        certificateFile: String,
+        keyFile: String,
+        authorityFile: String
+    ) {
+        network = FramedNetwork(listen: listenAddress)
+        files = CredentialFiles(
+            certificate: certificateFile,
+            key: keyFile,
+            authority: authorityFile
+        )
+    }
+
+    /// Throws `RaftHostError.invalidConfiguration` with the reason if the files cannot be used.
+    public func makeTransport(for seat: HostSeat) throws(RaftHostError) -> any HostTransport {
+        let platform = seat.threads.platform
+        let worker = Self.worker.withLock { shared in
+            let worker = shared ?? platform.makeWorker(name: "tls")
+            shared = worker
+            return worker
+        }
+        let tls: NodeTLS
+        do {
+            tls = try NodeTLS(
+                files,
+                hosts: [:],
+                checking: .chainAndUnknownHost(peers: []),
+                fileSystem: platform.files,
+                worker: worker,
+                clock: platform.clock
+            )
+        } catch {
+            throw .invalidConfiguration("\(error)")
+        }
+        return TLSHostTransport(frames: try network.makeTransport(for: seat, stage: tls), tls: tls)
+    }
+}
+
+/// Keeps the hosts that certificates are checked against in step with the peers' addresses.
+private final class TLSHostTransport: HostTransport {
+    private let frames: any HostTransport
+    private let tls: NodeTLS
+
+    init(frames: any HostTransport, tls: NodeTLS) {
+        self.frames = frames
+        self.tls = tls
+    }
+
+    func start(delegate: any RaftTransportDelegate) async throws(RaftHostError) -> String {
+        try await frames.start(delegate: delegate)
+    }
+
+    func setPeers(_ addresses: [ReplicaID: String]) throws(RaftHostError) {
+        let hosts = addresses.compactMapValues { SocketAddress($0)?.host }
+        // Before the transport dials; it refuses a list with a malformed address as a whole.
+        if hosts.count == addresses.count { tls.setHosts(hosts) }
+        try frames.setPeers(addresses)
+    }
+
+    func send(_ frame: PeerFrame, to peer: ReplicaID) { frames.send(frame, to: peer) }
+
+    func stop() async { await frames.stop() }
+}

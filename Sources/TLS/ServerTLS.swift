@@ -1,0 +1,113 @@
+package import Bytes
+package import Platform
+package import Security
+
+/// TLS for the clients of one listener, from files that are read again every second.
+package final class ServerTLS: TLSAcceptor {
+    /// How long a refused client has to read its alert.
+    private static let lingerNanoseconds = Int64.seconds(1)
+
+    let store: CredentialStore
+    private let timeoutMilliseconds: Int
+
+    /// Reads and checks the files here and now.
+    ///
+    /// `worker` reads them later, and the file regions that connections send.
+    package init(
+        _ settings: ListenerTLSSettings,
+        fileSystem: FileSystem,
+        worker: Worker,
+        clock: any Clock
+    ) throws(TLSError) {
+        store = try CredentialStore(.listener(settings), fileSystem, worker: worker, clock: clock)
+        timeoutMilliseconds = settings.handshakeTimeoutMilliseconds
+    }
+
+    package var certificateExpiry: Int64 { store.latest.validUntil }
+
+    /// The checked files in use, for a server with a TLS library of its own.
+    package var pem: (certificates: ByteSlice, key: ByteSlice) {
+        let contents = store.latest.contents
+        return (contents.certificate, contents.key)
+    }
+
+    /// Warns if clients that verify host names will refuse the certificate at `host`.
+    ///
+    /// It is no error, since many deployments turn that verification off.
+    package func warnUnlessCertificateNames(_ host: String, listener: String) {
+        let own = store.latest.chain[0]
+        guard !own.isOf(host) else { return }
+        CredentialStore.log.warning(
+            "the certificate does not name the advertised host, so clients that verify host names "
+                + "refuse it; add the host as a subject alternative name",
+            ["listener": listener, "host": host, "names": own.hosts.joined(separator: ",")]
+        )
+    }
+
+    package func accept(
+        _ socket: Socket,
+        on loop: EventLoop
+    ) async throws(TLSRefusal) -> TLSConnection {
+        var hasTimedOut = false
+        let deadline = loop.schedule(after: .milliseconds(Int64(timeoutMilliseconds))) {
+            hasTimedOut = true
+            socket.close()
+        }
+        defer { deadline.cancel() }
+        do {
+            return try await handshake(socket, on: loop)
+        } catch {
+            guard error == .closed, hasTimedOut else { throw error }
+            throw .handshake(
+                "no TLS handshake within \(timeoutMilliseconds) ms (ssl.handshake.timeout.ms)"
+            )
+        }
+    }
+
+    private func handshake(
+        _ socket: Socket,
+        on loop: EventLoop
+    ) async throws(TLSRefusal) -> TLSConnection {
+        let hello = try await FirstRecord.read(from: socket)
+        let secured: TLSSocket
+        do {
+            secured = try TLSSocket(
+                socket,
+                .listener(loop),
+                store.latest,
+                fileReader: store.worker,
+                received: hello
+            )
+        } catch {
+            throw TLSRefusal(error)
+        }
+        do {
+            try await secured.handshake()
+        } catch {
+            let linger = loop.schedule(after: Self.lingerNanoseconds) { socket.close() }
+            await secured.drain()
+            linger.cancel()
+            throw TLSRefusal(error)
+        }
+        guard let certificate = secured.certificate else {
+            return TLSConnection(socket: secured, subject: nil)
+        }
+        guard let subject = certificate.subject else {
+            throw .certificate("the subject of the client's certificate is malformed")
+        }
+        return TLSConnection(socket: secured, subject: subject)
+    }
+}
+
+extension TLSRefusal {
+    fileprivate init(_ error: TLSError) {
+        switch error {
+        case .ended, .network: self = .closed
+        case .untrusted(let reason):
+            self = .certificate("the client's certificate is not trusted: \(reason)")
+        case .noCertificate:
+            self = .certificate("the client has no certificate, and ssl.client.auth is required")
+        case .handshake, .unusable, .wrongName, .unknownNode: self = .handshake("\(error)")
+        }
+    }
+}

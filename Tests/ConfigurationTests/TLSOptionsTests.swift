@@ -1,0 +1,100 @@
+import Security
+import Testing
+
+@testable import Configuration
+
+@Suite struct `The settings of TLS for clients` {
+    private static let listener = "listeners=SSL://127.0.0.1:9093\nssl.cert.file=/c.pem\n"
+
+    @Test func `Kafka's keys are read, and a listener may override them`() throws {
+        let parsed = try Parsed(
+            properties: #"""
+                listeners=SSL://127.0.0.1:1,OUT://127.0.0.1:2,PLAINTEXT://127.0.0.1:3
+                listener.security.protocol.map=OUT:SSL
+                ssl.keystore.type=PEM
+                ssl.keystore.location=/store.pem
+                ssl.truststore.location=/trust.pem
+                ssl.key.password=hunter2
+                ssl.client.auth=Required
+                ssl.principal.mapping.rules=RULE:^CN=(\\w+)$/$1/L,DEFAULT
+                listener.name.out.ssl.keystore.location=/out.pem
+                listener.name.out.ssl.key.file=/out.key
+                listener.name.out.ssl.client.auth=none
+                listener.name.out.ssl.enabled.protocols=TLSv1.3
+                """#
+        )
+        var inner = ListenerTLSSettings(certificateFile: "/store.pem", keyFile: "/store.pem")
+        inner.authorityFile = "/trust.pem"
+        inner.keyPassword = KeyPassword("hunter2")
+        inner.principalMappingRules = #"RULE:^CN=(\w+)$/$1/L,DEFAULT"#
+        var outer = inner
+        inner.clientAuthentication = .required
+        (outer.certificateFile, outer.keyFile, outer.versions) = ("/out.pem", "/out.key", [.tls13])
+        #expect(parsed.server.listeners.map(\.tls) == [inner, outer, nil])
+        #expect(parsed.warnings.isEmpty)
+    }
+
+    @Test(arguments: [("none", false, true), ("requested", true, true), ("required", true, false)])
+    func `certificates of clients are authentication`(
+        value: String,
+        isOn: Bool,
+        admits: Bool
+    ) throws {
+        let text = Self.listener + "ssl.ca.file=/a.pem\nssl.client.auth=\(value)"
+        let server = try Parsed(properties: text).server
+        #expect(server.authenticationIsOn == isOn && server.admitsAnonymousClients == admits)
+    }
+
+    @Test func `SASL_SSL asks for certificates only by its own key`() throws {
+        let text = "listeners=SASL_SSL://127.0.0.1:1\nssl.cert.file=/c\nssl.ca.file=/a\n"
+        let general = try Parsed(properties: text + "ssl.client.auth=required")
+        #expect(general.server.listeners[0].tls?.clientAuthentication == .some(.none))
+        #expect(general.warnings.contains { $0.contains("listener.name.sasl_ssl.ssl.client.auth") })
+        let own = try Parsed(properties: text + "listener.name.sasl_ssl.ssl.client.auth=required")
+        #expect(own.server.listeners[0].tls?.clientAuthentication == .required)
+    }
+
+    @Test(arguments: [
+        ("ssl.client.auth=true", "expected one of none"),
+        ("ssl.client.auth=requested", "needs ssl.ca.file"),
+        ("ssl.keystore.type=JKS", "keytool -importkeystore -srckeystore /c.pem"),
+        ("ssl.ca.file=/t\nssl.truststore.type=pkcs12", "with `openssl pkcs12 -in /t "),
+        ("ssl.enabled.protocols=TLSv1.1,TLSv1", "expected TLSv1.2"),
+        ("ssl.principal.mapping.rules=DEFAULT,RULE:(/x/", "rule 2: the pattern"),
+        ("ssl.cipher.suites=TLS_AES_256_GCM_SHA384", "ssl.cipher.suites is not supported"),
+        ("listener.name.ssl.ssl.keystore.key=hunter2", "set ssl.key.file"),
+    ])
+    func `what cannot be honoured is refused, but only where TLS is used`(
+        text: String,
+        reason: String
+    ) throws {
+        let message = Parsed.refusal { try Parsed(properties: Self.listener + text) }
+        #expect(message.contains(reason) && !message.contains("hunter2"), "\(message)")
+        let plain = try Parsed(properties: text)
+        #expect(plain.warnings.contains { $0.contains("ignored") })
+    }
+
+    @Test func `a listener needs a certificate`() {
+        let message = Parsed.refusal { try Parsed(properties: "listeners=SSL://127.0.0.1:1") }
+        #expect(message.contains("listener SSL uses SSL; that needs ssl.cert.file"))
+    }
+
+    @Test func `old versions are dropped with a warning`() throws {
+        let parsed = try Parsed(properties: Self.listener + "ssl.enabled.protocols=TLSv1.2,TLSv1.1")
+        #expect(parsed.server.listeners[0].tls?.versions == [.tls12])
+        #expect(parsed.warnings.contains { $0.hasSuffix("only TLSv1.2 can be used") })
+    }
+
+    @Test(arguments: ["ssl.key.password", "listener.name.ssl.ssl.key.password"])
+    func `the key's password is never shown`(key: String) throws {
+        let text = Self.listener + "\(key)=hunter2\n\(key)=hunter2 ü"
+        let parsed = try Parsed(properties: text)
+        #expect(parsed.server.listeners[0].tls?.keyPassword?.text == "hunter2 ü")
+        #expect(ServerSettings.named(key)?.isSecret == true)
+        let printed = Parsed.refusal { try Parsed("standalone --config-check", properties: text) }
+        #expect(printed.hasPrefix("printed"))
+        let shown =
+            "\(printed) \(parsed.warnings) \(parsed.server.given) \(parsed.server.listeners)"
+        #expect(!shown.contains("hunter2"))
+    }
+}
