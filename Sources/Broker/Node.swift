@@ -1,3 +1,4 @@
+package import Authentication
 import Bytes
 import ClusterMetadata
 package import Coordinators
@@ -21,6 +22,8 @@ package final class Node: Sendable {
         package var cluster: ClusterSettings?
         package var objectStorage: ObjectStorageSettings?
         package var bootstrapUser: BootstrapUser?
+        /// Needed by listeners that offer OAUTHBEARER.
+        package var tokenValidator: (any TokenValidator)?
         package var auditSink: any AuditSink = AuditLogger()
 
         package init(

@@ -321,6 +321,13 @@ struct NodeBoot {
             budget: environment.budget,
             gate: gate,
             quotas: ClientQuotas(published: published, clock: platform.clock, metrics: metrics),
+            authenticator: Authenticator(
+                settings,
+                users: StoredUsers(published),
+                audit: audit,
+                metrics: metrics,
+                on: platform
+            ),
             accessControl: AccessControl(settings.broker, published: published, audit: audit),
             metrics: metrics
         )

@@ -78,6 +78,8 @@ import Testing
             ConsumerGroupHeartbeatRequest(),
             ConsumerGroupDescribeRequest(),
             ListConfigResourcesRequest(),
+            SaslHandshakeRequest(),
+            SaslAuthenticateRequest(),
         ]
     }
 

@@ -82,9 +82,16 @@ actor Connection: LoopActor, ResponseOwner {
         socket.limitUnsentBytes(to: ConnectionLimits.socketQueueBytes)
         let writer = Task.immediate(executorPreference: loop) { await self.writeResponses() }
         var requestCount = 0
+        let session = SaslSession(socket, frames: frames, client: client, router: router)
+        let isAuthenticated = await session?.authenticate() ?? true
         do {
-            while let frame = try await frames.next(from: socket) {
+            while isAuthenticated, let frame = try await frames.next(from: socket) {
                 let api: Int16 = frame.loadBigEndian(at: 0)
+                if let session {
+                    let admission = session.admit(api)
+                    if admission == .renew, await renew(session, from: frame) { continue }
+                    guard admission == .serve else { break }
+                }
                 if !mayStart(api) { await waitForTurn(of: frame, api) }
                 var usage: RequestUsage?
                 if let quotas = router.quotas, quotas.isActive {
@@ -163,6 +170,16 @@ actor Connection: LoopActor, ResponseOwner {
             client.reportBadInput("\(error)", in: response.origin)
             return false
         }
+    }
+
+    /// Re-authenticates once all earlier responses are sent; false if the connection must be closed.
+    private func renew(_ session: SaslSession, from handshake: ByteSlice) async -> Bool {
+        // The handshake is not counted as memory, so one that the login would refuse does not wait.
+        let waits = handshake.count <= SaslLogin.maxSmallFrameBytes
+        while waits && (firstSlot < slots.count || output.bytes > 0) && !isEnding {
+            await withUnsafeContinuation { waitingReader = ($0, nil) }
+        }
+        return isEnding ? false : await session.authenticate(from: handshake)
     }
 
     /// A decoded request takes more memory than its bytes for as long as it is in progress.

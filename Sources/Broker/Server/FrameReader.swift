@@ -45,6 +45,18 @@ final class FrameReader {
         return try await large(length, from: socket)
     }
 
+    /// Reads the stream's next bytes unframed, and none beyond `target`; 0 once the peer has closed.
+    func read(
+        into target: UnsafeMutableRawBufferPointer,
+        from socket: Socket
+    ) async throws(NetworkError) -> Int {
+        guard let buffer, start < end else { return try await socket.read(into: target) }
+        let count = min(target.count, end - start)
+        target.copyMemory(from: UnsafeRawBufferPointer(start: buffer.start + start, count: count))
+        consume(count)
+        return count
+    }
+
     /// Reads a frame of which the buffer holds only the beginning.
     private func large(_ length: Int, from socket: Socket) async throws -> ByteSlice {
         guard let buffer else { preconditionFailure("bytes without a buffer") }

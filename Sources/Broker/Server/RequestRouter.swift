@@ -10,6 +10,8 @@ final class RequestRouter: Sendable {
     let traffic: TrafficMetrics
     let stalledReaders: Counter
     let quotas: ClientQuotas?
+    /// `nil` on a node without a SASL listener.
+    let authenticator: Authenticator?
     private let accessControl: AccessControl?
     private let gate: ProduceGate?
     private let latencies: [LatencyHistogram?]
@@ -19,6 +21,7 @@ final class RequestRouter: Sendable {
         budget: MemoryBudget,
         gate: ProduceGate? = nil,
         quotas: ClientQuotas? = nil,
+        authenticator: Authenticator? = nil,
         accessControl: AccessControl? = nil,
         metrics: MetricsRegistry
     ) {
@@ -52,6 +55,7 @@ final class RequestRouter: Sendable {
         ) { Double(budget.responses.bytes) }
         self.gate = gate
         self.quotas = quotas
+        self.authenticator = authenticator
         self.accessControl = accessControl
     }
 

@@ -1,0 +1,44 @@
+import KafkaMessages
+import KafkaProtocol
+import Security
+
+/// SaslHandshake where no login can begin; a ``SaslLogin`` reads its own requests.
+struct SaslHandshakeHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...1
+
+    func handle(
+        _ request: SaslHandshakeRequest,
+        _ context: RequestContext
+    ) async -> SaslHandshakeResponse? {
+        let listener = context.client.listener
+        if !listener.securityProtocol.usesSASL {
+            context.client.report(
+                "a SASL handshake reached listener \(listener.name), which has no SASL; connect with"
+                    + " security.protocol=\(listener.securityProtocol.rawValue)",
+                in: RequestOrigin(
+                    apiKey: APIKey.saslHandshake.rawValue,
+                    version: context.apiVersion,
+                    clientID: context.clientID
+                )
+            )
+        }
+        var response = SaslHandshakeResponse()
+        response.errorCode = ErrorCode.illegalSaslState.rawValue
+        return response
+    }
+}
+
+/// SaslAuthenticate outside a login.
+struct SaslAuthenticateHandler: RequestHandler {
+    static let versions: ClosedRange<Int16> = 0...2
+
+    func handle(
+        _ request: SaslAuthenticateRequest,
+        _ context: RequestContext
+    ) async -> SaslAuthenticateResponse? {
+        var response = SaslAuthenticateResponse()
+        response.errorCode = ErrorCode.illegalSaslState.rawValue
+        response.errorMessage = "SaslAuthenticate is valid only after a successful SaslHandshake"
+        return response
+    }
+}

@@ -1,0 +1,43 @@
+import Authentication
+import Platform
+import Security
+
+/// What the SASL listeners of a node share.
+final class Authenticator: Sendable {
+    let audit: AuditLog
+    let metrics: LoginMetrics
+    let memory = LoginMemory()
+    private let users: any CredentialSource
+    private let random: SecureRandom
+    private let passwords: PasswordVerifier
+    private let tokens: (any TokenValidator)?
+
+    /// `nil` for a node without a SASL listener, which so starts no thread and draws no random number.
+    init?(
+        _ settings: Node.Settings,
+        users: any CredentialSource,
+        audit: AuditLog,
+        metrics registry: MetricsRegistry,
+        on platform: any HostPlatform
+    ) {
+        guard settings.broker.listeners.contains(where: \.securityProtocol.usesSASL) else {
+            return nil
+        }
+        self.users = users
+        self.audit = audit
+        metrics = LoginMetrics(in: registry)
+        random = SecureRandom(platform)
+        passwords = PasswordVerifier(users: users, worker: platform.makeWorker(name: "passwords"))
+        tokens = settings.tokenValidator
+    }
+
+    /// `nil` for OAUTHBEARER on a node that cannot validate tokens.
+    func exchange(for mechanism: SaslMechanism, host: String) -> (any SaslExchange)? {
+        switch mechanism {
+        case .scramSHA256: ScramServer(.sha256, users: users, nonce: Scram.nonce(from: random))
+        case .scramSHA512: ScramServer(.sha512, users: users, nonce: Scram.nonce(from: random))
+        case .plain: PlainServer(verifier: passwords, host: host)
+        case .oauthBearer: tokens.map { OAuthBearerServer(validator: $0) }
+        }
+    }
+}

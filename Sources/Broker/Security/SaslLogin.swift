@@ -1,0 +1,200 @@
+import Authentication
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+
+/// One authentication of a connection: ApiVersions, SaslHandshake, then the mechanism's messages.
+///
+/// Each step is answered before the next frame is read, and any other request ends the connection.
+struct SaslLogin {
+    struct Success {
+        let mechanism: SaslMechanism
+        let principal: Principal
+        /// When the session ends, on the monotonic clock.
+        let expiresAt: Int64?
+    }
+
+    /// The longest frame of a login, unless it carries a bearer token.
+    static let maxSmallFrameBytes = 8 << 10
+    /// A client repeats ApiVersions once, in a version that the broker knows (KIP-511).
+    private static let maxApiVersionsRequests = 4
+    /// Ten years: a token's expiry may be any number, and clients convert this one to nanoseconds.
+    private static let maxSessionMilliseconds: Int64 = 10 * 365 * 86_400_000
+
+    let channel: LoginChannel
+    let client: ClientConnection
+    let router: RequestRouter
+    let authenticator: Authenticator
+    /// The session that this login renews (KIP-368).
+    let previous: Success?
+
+    private var settings: SaslSettings { client.listener.sasl }
+    private var smallFrameLimit: Int { min(Self.maxSmallFrameBytes, settings.maxReceiveBytes) }
+
+    /// `first` is the frame with which the login begins, if that is read already.
+    func run(from first: ByteSlice?) async throws(LoginError) -> Success {
+        let frame = if let first { first } else { try await readUpToHandshake() }
+        guard frame.count <= smallFrameLimit else {
+            throw LoginChannel.tooLong(frame.count, limit: smallFrameLimit)
+        }
+        let (request, header): (SaslHandshakeRequest, RequestHeader) = try LoginChannel.decode(
+            frame,
+            versions: SaslHandshakeHandler.versions
+        )
+        var response = SaslHandshakeResponse()
+        response.mechanisms = settings.mechanisms.map(\.rawValue)
+        guard
+            let mechanism = settings.mechanisms.first(where: { $0.rawValue == request.mechanism }),
+            let exchange = authenticator.exchange(for: mechanism, host: client.identity.host)
+        else {
+            let enabled = response.mechanisms.joined(separator: ", ")
+            let failure = SaslFailure(reason: "the listener's mechanisms are \(enabled)")
+            await report(failure, nil, named: request.mechanism.wireText)
+            response.errorCode = ErrorCode.unsupportedSaslMechanism.rawValue
+            try await channel.write(response, to: header)
+            throw .failed
+        }
+        try await channel.write(response, to: header)
+        let tokens = TokenFraming(
+            channel: channel,
+            isBare: header.requestApiVersion == 0,
+            limit: mechanism == .oauthBearer ? settings.maxReceiveBytes : smallFrameLimit
+        )
+        return try await authenticate(with: exchange, mechanism, over: tokens)
+    }
+
+    // MARK: Before the handshake
+
+    private func readUpToHandshake() async throws(LoginError) -> ByteSlice {
+        for answered in 0...Self.maxApiVersionsRequests {
+            let frame = try await channel.readRequest(limit: smallFrameLimit)
+            switch APIKey(rawValue: frame.loadBigEndian(at: 0)) {
+            case .saslHandshake: return frame
+            case .apiVersions:
+                if answered < Self.maxApiVersionsRequests { try await answerApiVersions(frame) }
+            default:
+                let listener = client.listener
+                throw .refused(
+                    "a request before authentication on listener \(listener.name); connect with"
+                        + " security.protocol=\(listener.securityProtocol.rawValue)",
+                    LoginChannel.origin(of: frame)
+                )
+            }
+        }
+        throw .refused(
+            "more than \(Self.maxApiVersionsRequests) ApiVersions requests before authentication"
+        )
+    }
+
+    private final class AwaitedResponse: ResponseOwner {
+        let signal = FetchSignal()
+
+        func ended(_: PendingResponse) { signal.fire() }
+    }
+
+    private func answerApiVersions(_ frame: ByteSlice) async throws(LoginError) {
+        let owner = AwaitedResponse()
+        let pending = PendingResponse(
+            requestBytes: frame.count,
+            arrived: client.loop.clock.monotonicNanoseconds,
+            owner: owner
+        )
+        do {
+            try router.begin(frame, from: client, pending)
+        } catch {
+            throw .refused("\(error)", pending.origin)
+        }
+        await owner.signal.wait()
+        try await channel.write(pending.outcome ?? .silence)
+    }
+
+    // MARK: The mechanism's messages
+
+    private func authenticate(
+        with exchange: any SaslExchange,
+        _ mechanism: SaslMechanism,
+        over tokens: TokenFraming
+    ) async throws(LoginError) -> Success {
+        var exchange = exchange
+        while true {
+            let (token, request) = try await tokens.read()
+            switch checkRenewal(await exchange.respond(to: token), mechanism) {
+            case .challenge(let message): try await tokens.write(message, to: request)
+            case .authenticated(let user, let message, let expiresAt):
+                let lifetime = sessionMilliseconds(credentialExpiresAt: expiresAt)
+                let end = lifetime.map {
+                    client.loop.clock.monotonicNanoseconds + .milliseconds($0)
+                }
+                try await tokens.write(message, sessionMilliseconds: lifetime ?? 0, to: request)
+                return Success(
+                    mechanism: mechanism,
+                    principal: Principal(user: user),
+                    expiresAt: end
+                )
+            case .failed(let failure):
+                await report(failure, mechanism, named: mechanism.rawValue)
+                var request = request
+                if let challenge = failure.challenge {
+                    try await tokens.write(challenge, to: request)
+                    request = try await tokens.read().request
+                }
+                try await tokens.writeError(failure.message ?? generalError(mechanism), to: request)
+                throw .failed
+            case .unavailable(let reason):
+                authenticator.metrics.count(.unavailable, mechanism)
+                throw .refused("cannot check a login with \(mechanism.rawValue) now: \(reason)")
+            }
+        }
+    }
+
+    /// A renewal keeps the session's mechanism and principal.
+    private func checkRenewal(_ step: SaslStep, _ mechanism: SaslMechanism) -> SaslStep {
+        guard let previous else { return step }
+        func failure(changing part: String, user: String? = nil) -> SaslStep {
+            let reason = "the \(part) cannot change during re-authentication"
+            return .failed(
+                SaslFailure(user: user, reason: reason, message: "Authentication failed: \(reason)")
+            )
+        }
+        guard mechanism == previous.mechanism else { return failure(changing: "mechanism") }
+        if case .authenticated(let user, _, _) = step, Principal(user: user) != previous.principal {
+            return failure(changing: "principal", user: user)
+        }
+        return step
+    }
+
+    /// `nil` for a session without an end; never 0, which tells a client just that.
+    private func sessionMilliseconds(credentialExpiresAt: Int64?) -> Int64? {
+        let now = client.loop.clock.wallMilliseconds
+        let ofCredential = credentialExpiresAt.map { max($0, now) - max(now, 0) }
+        let ofListener = Int64(settings.maxSessionMilliseconds)
+        let limits = [ofCredential, ofListener > 0 ? ofListener : nil].compactMap { $0 }
+        return limits.min().map { min(max($0, 1), Self.maxSessionMilliseconds) }
+    }
+
+    /// Kafka's text, which applications match; it does not say whether the user exists.
+    private func generalError(_ mechanism: SaslMechanism) -> String {
+        "Authentication failed during \(previous == nil ? "" : "re-")authentication due to invalid"
+            + " credentials with SASL mechanism \(mechanism.rawValue)"
+    }
+
+    /// Records a failure, and returns once the client may learn of it.
+    private func report(
+        _ failure: SaslFailure,
+        _ mechanism: SaslMechanism?,
+        named name: String
+    ) async {
+        authenticator.metrics.count(.failed, mechanism)
+        authenticator.audit.loginFailed(
+            client.identity,
+            user: failure.user,
+            mechanism: name,
+            reason: failure.reason
+        )
+        await client.loop.sleep(
+            nanoseconds: .milliseconds(Int64(settings.failureDelayMilliseconds))
+        )
+    }
+}

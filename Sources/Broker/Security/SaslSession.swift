@@ -1,0 +1,111 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+
+/// The SASL state of one connection, confined to its loop.
+///
+/// While a login runs it alone reads and writes the socket, so no request of the connection may be
+/// in progress, and no response unsent.
+final class SaslSession {
+    /// What becomes of an authenticated client's request.
+    enum Admission {
+        case serve
+        /// It is a handshake that renews the session (KIP-368).
+        case renew
+        case close
+    }
+
+    /// As in Kafka; a handshake that comes sooner gets ILLEGAL_SASL_STATE.
+    private static let minRenewalInterval = Int64.seconds(1)
+
+    private let socket: Socket
+    private let frames: FrameReader
+    private let client: ClientConnection
+    private let router: RequestRouter
+    private let authenticator: Authenticator
+    private var login: SaslLogin.Success?
+    private var nextRenewal = Int64.min
+
+    /// `nil` on a listener without SASL.
+    init?(_ socket: Socket, frames: FrameReader, client: ClientConnection, router: RequestRouter) {
+        guard client.listener.securityProtocol.usesSASL else { return nil }
+        guard let authenticator = router.authenticator else {
+            preconditionFailure(
+                "listener \(client.listener.name) uses SASL without an authenticator"
+            )
+        }
+        self.socket = socket
+        self.frames = frames
+        self.client = client
+        self.router = router
+        self.authenticator = authenticator
+    }
+
+    /// Runs a login, or from `handshake` a renewal; false if the connection must be closed.
+    func authenticate(from handshake: ByteSlice? = nil) async -> Bool {
+        let metrics = authenticator.metrics
+        metrics.inProgress.add(1)
+        let deadline = scheduleTimeout()
+        defer {
+            deadline.cancel()
+            metrics.inProgress.add(-1)
+        }
+        let channel = LoginChannel(
+            socket,
+            frames: frames,
+            traffic: router.traffic,
+            memory: authenticator.memory
+        )
+        let attempt = SaslLogin(
+            channel: channel,
+            client: client,
+            router: router,
+            authenticator: authenticator,
+            previous: login
+        )
+        do {
+            begin(try await attempt.run(from: handshake))
+            return true
+        } catch {
+            if case .refused(let reason, let origin) = error {
+                client.reportBadInput(reason, in: origin)
+            }
+            return false
+        }
+    }
+
+    /// Decides on a request as it arrives; an expired session can only be renewed.
+    func admit(_ api: Int16) -> Admission {
+        guard let login else { return .close }
+        guard let expiresAt = login.expiresAt else { return .serve }
+        let now = client.loop.clock.monotonicNanoseconds
+        if api == APIKey.saslHandshake.rawValue, now >= nextRenewal {
+            nextRenewal = now + Self.minRenewalInterval
+            return .renew
+        }
+        guard now > expiresAt else { return .serve }
+        authenticator.metrics.expiredSessions.increment()
+        client.reportBadInput("the SASL session has expired, and the client did not renew it")
+        return .close
+    }
+
+    private func begin(_ new: SaslLogin.Success) {
+        authenticator.metrics.count(login == nil ? .authenticated : .reauthenticated, new.mechanism)
+        login = new
+        client.authenticate(as: new.principal)
+        client.touch(at: client.loop.clock.monotonicNanoseconds)
+        authenticator.audit.login(client.identity, mechanism: new.mechanism.rawValue)
+    }
+
+    private func scheduleTimeout() -> LoopTimer {
+        let milliseconds = Int64(client.listener.sasl.timeoutMilliseconds)
+        let timeouts = authenticator.metrics.timeouts
+        return client.loop.schedule(after: .milliseconds(milliseconds)) { [client, socket] in
+            timeouts.increment()
+            client.reportBadInput("the client did not authenticate within \(milliseconds) ms")
+            socket.close()
+        }
+    }
+}

@@ -1,0 +1,78 @@
+import Authentication
+import KafkaMessages
+import Platform
+import Security
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// Simulated nodes with one SASL listener each that offers every mechanism, and the user `alice`.
+final class SaslCluster: Sendable {
+    /// Takes `subject.expiry` as valid, with the expiry in wall milliseconds; the rest is padding.
+    private struct Tokens: TokenValidator {
+        func validate(_ token: [UInt8]) async -> TokenVerdict {
+            let parts = String(decoding: token, as: UTF8.self).split(separator: ".")
+            guard parts != ["early"] else { return .unavailable(reason: "no keys yet") }
+            guard parts.count >= 2, let expiresAt = Int64(parts[1]) else {
+                return .invalid(reason: "wrong signature")
+            }
+            return .valid(subject: String(parts[0]), expiresAt: expiresAt)
+        }
+    }
+
+    static let password = "alice's secret"
+
+    let nodes: NodeCluster
+    let audit = RecordedAudit()
+
+    init(_ count: Int = 1, change: (inout SaslSettings) -> Void = { _ in }) throws {
+        nodes = try NodeCluster(count, seed: 55) { [audit] settings in
+            var listener = ListenerSettings(.saslPlaintext, address: settings.broker.listen)
+            listener.sasl.mechanisms = SaslMechanism.allCases
+            change(&listener.sasl)
+            settings.broker.listeners = [listener]
+            settings.tokenValidator = Tokens()
+            settings.auditSink = audit
+        }
+        try nodes.setUser("alice", password: Self.password)
+    }
+
+    /// What `alice` logs in with; a token expires so many milliseconds from now.
+    func secret(for mechanism: SaslMechanism, lifetime: Int64 = 3_600_000) -> String {
+        guard mechanism == .oauthBearer else { return Self.password }
+        return "alice.\(nodes.clients.clock.wallMilliseconds + lifetime)"
+    }
+
+    /// Runs `body` with a new connection that has not logged in.
+    func connect<T: Sendable>(
+        to node: Int32 = 1,
+        _ body: @escaping @Sendable (TestClient, EventLoop) async throws -> T
+    ) throws -> T {
+        let address = nodes.machine(node).address
+        return try nodes.perform(seconds: 120) { loop in
+            let client = try await TestClient.open(address, on: loop)
+            defer { client.socket.close() }
+            return try await body(client, loop)
+        }
+    }
+
+    /// The value of the first node's metric `chronik_sasl_` and `name`.
+    func metric(_ name: String) -> Int? {
+        let lines = nodes.machine(1).node?.metrics.prometheusText().split(separator: "\n") ?? []
+        let prefix = "chronik_sasl_\(name) "
+        return lines.first { $0.hasPrefix(prefix) }.flatMap { Int($0.dropFirst(prefix.count)) }
+    }
+
+    func logins(_ mechanism: String, _ outcome: String) -> Int? {
+        metric(#"logins_total{mechanism="\#(mechanism)",outcome="\#(outcome)"}"#)
+    }
+}
+
+extension TestClient {
+    /// Whether a request is answered; false if the broker closes the connection instead.
+    func isServed() async -> Bool { (try? await call(MetadataRequest(), version: 12)) != nil }
+
+    /// Waits for the next response; true if the connection ends instead.
+    func isClosed() async -> Bool { (try? await receive()) == nil }
+}

@@ -1,0 +1,199 @@
+import Authentication
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+import Simulator
+import Testing
+
+@testable import Broker
+
+@Suite struct SaslLoginTests {
+    private static let failed = ErrorCode.saslAuthenticationFailed.rawValue
+
+    @Test func `every mechanism logs in with every framing, as its user`() throws {
+        let cluster = try SaslCluster()
+        for mechanism in SaslMechanism.allCases {
+            for version in [nil, 0, 1, 2] as [Int16?] {
+                try cluster.connect { client, _ in
+                    let offered = try await client.call(ApiVersionsRequest(), version: 2).apiKeys
+                    #expect(offered.contains { $0.apiKey == APIKey.saslAuthenticate.rawValue })
+                    let secret = cluster.secret(for: mechanism)
+                    let last = try await client.logIn(mechanism, "alice", secret, version: version)
+                    #expect(last.errorCode == 0, "\(mechanism) \(last)")
+                    #expect(await client.isServed(), "\(mechanism)")
+                }
+                let event = try #require(cluster.audit.events.last)
+                #expect(event.details == .login(mechanism: mechanism.rawValue))
+                #expect(event.client.principal == Principal(user: "alice"))
+            }
+            #expect(cluster.logins(mechanism.rawValue, "authenticated") == 4)
+        }
+        #expect(cluster.metric("logins_in_progress") == 0)
+    }
+
+    @Test(arguments: [
+        (
+            SaslMechanism.scramSHA512,
+            "Authentication failed during authentication due to invalid credentials with SASL"
+                + " mechanism SCRAM-SHA-512"
+        ),
+        (.plain, "Authentication failed: Invalid username or password"),
+        (.oauthBearer, #"{"status":"invalid_token"}"#),
+    ])
+    func `wrong credentials get Kafka's error late, and then nothing`(
+        _ mechanism: SaslMechanism,
+        _ message: String
+    ) throws {
+        let cluster = try SaslCluster { $0.failureDelayMilliseconds = 2_000 }
+        for user in ["alice", "nobody"] {
+            try cluster.connect { client, loop in
+                let began = loop.clock.monotonicNanoseconds
+                let last = try await client.logIn(mechanism, user, "hunter2")
+                #expect(last.errorCode == Self.failed && last.errorMessage == message)
+                #expect(loop.clock.monotonicNanoseconds - began >= .seconds(2))
+                #expect(await client.isClosed())
+            }
+        }
+        try cluster.connect { client, loop in
+            let began = loop.clock.monotonicNanoseconds
+            await #expect(throws: NetworkError.self) {
+                try await client.logIn(mechanism, "alice", "hunter2", version: nil)
+            }
+            #expect(loop.clock.monotonicNanoseconds - began >= .seconds(2))
+        }
+        #expect(cluster.logins(mechanism.rawValue, "failed") == 3)
+        let events = cluster.audit.events
+        #expect(events.count == 3 && events.allSatisfy { $0.client.principal == .anonymous })
+        #expect(!"\(events)".contains("hunter2"))
+    }
+
+    @Test func `a mechanism that the listener lacks is answered with those it has`() throws {
+        let cluster = try SaslCluster { $0.mechanisms = [.scramSHA512] }
+        for name in ["PLAIN", "GSSAPI", "scram-sha-512", ""] {
+            try cluster.connect { client, _ in
+                let response = try await client.handshake(name)
+                #expect(response.errorCode == ErrorCode.unsupportedSaslMechanism.rawValue)
+                #expect(response.mechanisms == ["SCRAM-SHA-512"])
+                #expect(await client.isClosed())
+            }
+        }
+        #expect(cluster.logins("other", "failed") == 4)
+    }
+
+    @Test func `no other API is served at any step of a login`() throws {
+        let cluster = try SaslCluster()
+        let first = ScramClient(.sha256, user: "alice", password: [1], nonce: [65]).firstMessage
+        for (api, versions) in SupportedAPIs.versions {
+            for steps in 0...2 {
+                let allowed: [APIKey] =
+                    steps == 0 ? [.apiVersions, .saslHandshake] : [.saslAuthenticate]
+                guard !allowed.contains(api) else { continue }
+                try cluster.connect { client, loop in
+                    if steps >= 1 { _ = try await client.handshake("SCRAM-SHA-256") }
+                    if steps >= 2 { _ = try await client.authenticate(first) }
+                    // Zeros are a valid body of many requests.
+                    var writer = ByteWriter(capacity: 8)
+                    writer.write(api.rawValue)
+                    writer.write(versions.lowerBound)
+                    let header = writer.finishContiguous().array
+                    let began = loop.clock.monotonicNanoseconds
+                    try await client.send(ByteSlice(header + [UInt8](repeating: 0, count: 64)))
+                    #expect(await client.isClosed(), "\(api) after \(steps) steps")
+                    #expect(loop.clock.monotonicNanoseconds - began < .seconds(1))
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a request sent behind a login waits for its outcome`(_ isRight: Bool) throws {
+        let cluster = try SaslCluster()
+        cluster.nodes.machine(1).platform?.holdUp(workers: "passwords", for: .seconds(3))
+        try cluster.connect { client, _ in
+            var handshake = SaslHandshakeRequest()
+            handshake.mechanism = "PLAIN"
+            var login = SaslAuthenticateRequest()
+            let password = Array((isRight ? SaslCluster.password : "wrong").utf8)
+            login.authBytes = ByteSlice(PlainMessage(user: "alice", password: password).bytes)
+            var topic = CreateTopicsRequest.CreatableTopic()
+            (topic.name, topic.numPartitions, topic.replicationFactor) = ("t", 1, 1)
+            var create = CreateTopicsRequest()
+            create.topics = [topic]
+            try await client.post(handshake, version: 1)
+            try await client.post(login, version: 2)
+            try await client.post(create, version: 5)
+            var responses = 0
+            while responses < 3, await !client.isClosed() { responses += 1 }
+            #expect((responses == 3) == isRight)
+        }
+        #expect((cluster.nodes.machine(1).topic("t") != nil) == isRight)
+    }
+
+    @Test func `ApiVersions may be repeated in an older version, but not without end`() throws {
+        try SaslCluster().connect { client, _ in
+            try await client.send(ByteSlice([0, 18, 0, 99, 0, 0, 0, 1, 0xff, 0xff]))
+            let refusal = try await client.receive()
+            #expect(refusal?.loadBigEndian(at: 4) == ErrorCode.unsupportedVersion.rawValue)
+            var answered = 1
+            while answered < 9, (try? await client.call(ApiVersionsRequest(), version: 0)) != nil {
+                answered += 1
+            }
+            #expect(answered == 4)
+        }
+    }
+
+    @Test func `SASL requests outside a login are in an illegal state`() throws {
+        let check: @Sendable (TestClient) async throws -> Void = { client throws in
+            let illegal = ErrorCode.illegalSaslState.rawValue
+            #expect(try await client.handshake("PLAIN").errorCode == illegal)
+            #expect(try await client.authenticate([1]).errorCode == illegal)
+            #expect(await client.isServed())
+        }
+        try SaslCluster().connect { client, _ in
+            try await client.logIn(.plain, "alice", SaslCluster.password)
+            try await check(client)
+        }
+        let open = try NodeCluster(1, seed: 55)
+        let address = open.machine(1).address
+        try open.perform { loop in try await check(TestClient.open(address, on: loop)) }
+    }
+
+    @Test func `a token that cannot be checked yet ends the connection without an error`() throws {
+        let cluster = try SaslCluster()
+        try cluster.connect { client, _ in
+            _ = await #expect(throws: NetworkError.self) {
+                try await client.logIn(.oauthBearer, "", "early")
+            }
+        }
+        #expect(cluster.logins("OAUTHBEARER", "unavailable") == 1 && cluster.audit.events.isEmpty)
+    }
+
+    @Test func `every node knows a new password, and gives an unknown user the same salt`() throws {
+        let cluster = try SaslCluster(3)
+        try cluster.nodes.setUser("alice", password: "new")
+        func salt(on node: Int32) throws -> [UInt8] {
+            try cluster.connect(to: node) { client, _ in
+                _ = try await client.handshake("SCRAM-SHA-256")
+                let challenge = try await client.authenticate(Array("n,,n=nobody,r=x".utf8))
+                return try ScramServerFirst(challenge.authBytes.array).salt
+            }
+        }
+        let first = try salt(on: 1)
+        #expect(first.count == "salt of alice".utf8.count)
+        try cluster.nodes.machine(1).stop()
+        cluster.nodes.machine(1).start()
+        try cluster.nodes.machine(1).waitReady()
+        for node: Int32 in 1...3 {
+            #expect(try salt(on: node) == first)
+            let codes = try ["new", SaslCluster.password].map { password in
+                try cluster.connect(to: node) { client, _ in
+                    try await client.logIn(.scramSHA256, "alice", password).errorCode
+                }
+            }
+            #expect(codes == [0, Self.failed])
+        }
+    }
+}
