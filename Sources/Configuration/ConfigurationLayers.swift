@@ -194,6 +194,7 @@ struct ConfigurationLayers {
     var warnings: [String] {
         var found = notes + configuration.objectStoreWarnings + configuration.saslWarnings
         found += TLSChecks(configuration).warnings
+        found += configuration.authorization.warnings
         if let limit = machine.memoryLimit, configuration.memoryBytes > limit / 2 {
             found.append(
                 "memory.bytes is \(ByteSize.text(configuration.memoryBytes)) and the cgroup allows "

@@ -85,7 +85,8 @@ extension ServerConfiguration {
 
     /// Whether clients are told apart anywhere, so that no other port may let strangers past.
     package var authenticationIsOn: Bool {
-        listeners.contains { $0.securityProtocol.usesSASL || $0.asksForCertificates }
+        authorization.isEnabled
+            || listeners.contains { $0.securityProtocol.usesSASL || $0.asksForCertificates }
     }
 
     /// Whether some listener serves a client that does not say who it is.

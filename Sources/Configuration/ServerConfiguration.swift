@@ -81,6 +81,7 @@ package struct ServerConfiguration: Sendable {
     package var groupMinSessionTimeoutMilliseconds = 6_000
     package var groupMaxSessionTimeoutMilliseconds = 1_800_000
     package var groupMaxSize = Int(Int32.max)
+    package var authorization = AuthorizationOptions()
     package var consumerGroups = ConsumerGroupOptions()
     package var producerIDExpirationMilliseconds = 86_400_000
 

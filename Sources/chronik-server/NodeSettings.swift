@@ -128,6 +128,10 @@ enum NodeSettings {
         broker.fetchMaxBytes = configuration.fetchMaxBytes
         broker.connection.maxRequestBytes = configuration.requestMaxBytes
         broker.connection.maxInFlightRequests = configuration.connectionMaxInFlightRequests
+        broker.authorization.isEnabled = configuration.authorization.isEnabled
+        broker.authorization.superUsers = configuration.authorization.superUsers ?? []
+        broker.authorization.allowsEveryoneWithoutAcls =
+            configuration.authorization.allowsEveryoneWithoutAcls
         broker.brokerConfigs = givenDefaults(configuration)
         broker.reported = ReportedSettings.make(configuration, scopes: [.server])
         return broker

@@ -1,0 +1,62 @@
+package import Security
+
+/// The settings of ACLs.
+package struct AuthorizationOptions: Sendable {
+    package var isEnabled = false
+    package var superUsers: [Principal]?
+    package var allowsEveryoneWithoutAcls = false
+
+    static let settings = SettingGroup(
+        heading: "Authorization",
+        settings: [
+            Setting(
+                "authorization.enable",
+                \.authorization.isEnabled,
+                .flag,
+                "Check every request against the ACLs. Set it alike on all nodes."
+            ),
+            Setting(
+                "super.users",
+                optional: \.authorization.superUsers,
+                principals,
+                "Principals that may do everything, whatever the ACLs say."
+            ),
+            Setting(
+                "allow.everyone.if.no.acl.found",
+                \.authorization.allowsEveryoneWithoutAcls,
+                .flag,
+                "Open a resource to every client while no ACL matches it."
+            ),
+        ]
+    )
+
+    /// Semicolons separate them, as in Kafka, because a certificate's name has commas.
+    private static let principals = ValueType<[Principal]>(
+        placeholder: "User:NAME;…",
+        allowed: "principals such as User:admin, with semicolons between",
+        parse: { text in
+            let items = text.split(separator: ";").map(\.trimmed).filter { !$0.isEmpty }
+            let principals = items.compactMap(Principal.init(_:))
+            return principals.count == items.count ? principals : nil
+        },
+        text: { $0.map(\.description).joined(separator: ";") },
+        plain: { $0.map(\.description).joined(separator: ";") }
+    )
+
+    /// Settings that have no effect, or another than they seem to.
+    var warnings: [String] {
+        let superUsers = superUsers ?? []
+        guard isEnabled else {
+            return superUsers.isEmpty
+                ? []
+                : [
+                    "super.users is set, but every client may do everything; set "
+                        + "authorization.enable=true to enforce ACLs"
+                ]
+        }
+        return superUsers.filter { $0.type != "User" || $0.name.contains(",User:") }.map {
+            "super.users has '\($0)', which no client logs in as; write User:NAME, with "
+                + "semicolons between several"
+        }
+    }
+}
