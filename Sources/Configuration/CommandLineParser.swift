@@ -336,6 +336,8 @@ package struct CommandLineParser {
             ("raft.tls.cert.file", configuration.cluster.tlsCertificateFile),
             ("raft.tls.key.file", configuration.cluster.tlsKeyFile),
             ("raft.tls.ca.file", configuration.cluster.tlsAuthorityFile),
+            ("admin.tls.cert.file", configuration.adminTLSOptions.certificateFile),
+            ("admin.tls.key.file", configuration.adminTLSOptions.keyFile),
         ]
         for case (let key, let path?) in files {
             do {

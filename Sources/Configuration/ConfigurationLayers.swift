@@ -156,7 +156,7 @@ struct ConfigurationLayers {
         configuration.listenerOptions.completeAdvertisedPorts()
         let it = configuration
         problems += ListenerChecks(configuration: it, kafka: listeners).problems
-        problems += PortExposure(configuration: it).problems
+        problems += PortExposure(configuration: it).problems + it.adminTLSOptions.contradictions
         if it.walFileBytes > it.walTotalBytes / 2 {
             problems.append(
                 "wal.file.bytes is \(ByteSize.text(it.walFileBytes)); expected at most half of "

@@ -90,11 +90,7 @@ extension ServerConfiguration {
     }
 
     /// Whether some listener serves a client that does not say who it is.
-    package var admitsAnonymousClients: Bool {
-        listeners.contains {
-            !$0.securityProtocol.usesSASL && $0.tls?.clientAuthentication != .required
-        }
-    }
+    package var admitsAnonymousClients: Bool { listeners.contains(where: \.admitsAnonymousClients) }
 
     /// The address of the first listener.
     package var listenAddress: SocketAddress { listenerOptions.addresses[0].address }
@@ -102,5 +98,11 @@ extension ServerConfiguration {
     /// The advertised address of the first listener, if one was given.
     var advertisedAddress: SocketAddress? {
         listenerOptions.givenAdvertised(for: listenerOptions.addresses[0].effectiveName)
+    }
+}
+
+extension ListenerSettings {
+    var admitsAnonymousClients: Bool {
+        !securityProtocol.usesSASL && tls?.clientAuthentication != .required
     }
 }

@@ -18,21 +18,24 @@ struct PortExposure {
                     + "authentication and the ACLs of clients; \(remedy)"
             )
         }
-        if let admin = reachableAdminAddress, configuration.adminTokenFile == nil {
+        if let admin = reachableAdminAddress, configuration.adminTokenFile == nil,
+            !configuration.authenticationIsOn
+        {
             found.append(
                 "admin.addr is \(admin), which other machines can reach; that needs "
-                    + "admin.token.file, a file with a token that they must send"
+                    + "admin.token.file, a file with a token that they must send, or a listener "
+                    + "that authenticates clients"
             )
         }
         return found
     }
 
-    var warnings: [String] { [openPortsWarning].compactMap(\.self) }
+    var warnings: [String] { [openPortsWarning, passwordsWarning].compactMap(\.self) }
 
     /// One line for all ports, with a remedy per kind.
     private var openPortsWarning: String? {
         var ports = configuration.listeners
-            .filter { !$0.securityProtocol.usesSASL && Self.isReachable($0.address) }
+            .filter { $0.admitsAnonymousClients && Self.isReachable($0.address) }
             .map { "the listener \($0.name) on \($0.address)" }
         var remedies =
             ports.isEmpty ? [] : ["use SASL or required client certificates in listeners"]
@@ -47,6 +50,14 @@ struct PortExposure {
         guard !ports.isEmpty else { return nil }
         return "open to other machines without authentication: \(ports.joined(separator: ", ")); "
             + "unless the network is private, \(remedies.joined(separator: ", and "))"
+    }
+
+    private var passwordsWarning: String? {
+        guard let admin = reachableAdminAddress, configuration.authenticationIsOn,
+            configuration.adminTLSOptions.certificateFile == nil
+        else { return nil }
+        return "admin.addr is \(admin) without TLS, so passwords sent to it cross the network in "
+            + "the clear; set admin.tls.cert.file and admin.tls.key.file"
     }
 
     /// The bound address counts, not the advertised one; a standalone node has none.
@@ -68,4 +79,9 @@ struct PortExposure {
     private static func isReachable(_ address: SocketAddress) -> Bool {
         !AdminAddress.at(address).isLoopback
     }
+}
+
+extension ServerConfiguration {
+    /// Whether the admin server may serve a request without credentials, given that it has no token.
+    package var adminAdmitsAnonymous: Bool { adminAddress.isLoopback && admitsAnonymousClients }
 }

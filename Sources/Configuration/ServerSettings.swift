@@ -447,21 +447,21 @@ package enum ServerSettings {
                 "admin.addr",
                 \.adminAddress,
                 .adminAddress,
-                "Address of the admin and metrics server; beyond this machine only with admin.token.file."
+                "Address of the admin and metrics server; beyond this machine only with admin.token.file, or while clients authenticate."
             ),
             Setting(
                 "admin.token.file",
                 optional: \.adminTokenFile,
                 .path("FILE", "a file"),
-                "File whose first line /admin and /metrics requests must carry as 'Authorization: Bearer'."
+                "File whose first line is a token for /admin and /metrics, sent as 'Authorization: Bearer'; no ACL applies to it."
             ),
             Setting(
                 "admin.allowed.hosts",
                 optional: \.adminAllowedHosts,
                 .hostNames,
-                "Without a token: names that a request's Host header may have, besides IP addresses, localhost, the machine's name and the node's configured addresses."
+                "Where no credentials are needed: names that a request's Host header may have, besides IP addresses, localhost, the machine's name and the node's configured addresses."
             ),
-        ]
+        ] + AdminTLSOptions.settings
     )
 
     private static let kafka = SettingGroup(

@@ -1,37 +1,97 @@
 import Admin
 import AdminHTTP
+import Broker
 import Configuration
 import Platform
+import Security
+import TLS
 
 /// The admin server of the process: it listens before the node starts, and says that it is not
 /// ready until it is.
 struct AdminDoor: Sendable {
     let routes: AdminRoutes
     let server: AdminServer
+    private let tls: (any TLSAcceptor)?
+    private let passwordWorker: Worker?
 
     /// `nil` when none is wanted.
     static func open(
         _ configuration: ServerConfiguration,
         on platform: RealPlatform
-    ) throws(ConfigurationError) -> AdminDoor? {
+    ) async throws(ConfigurationError) -> AdminDoor? {
         guard case .at(let address) = configuration.adminAddress else { return nil }
         let routes = AdminRoutes(
             token: try configuration.readAdminToken().flatMap(AdminToken.init),
+            users: users(configuration),
             hosts: AllowedHosts(configuration.adminHostNames)
         )
+        let tls = try makeTLS(configuration, on: platform)
+        let loop = platform.loops[0]
         do {
-            let server = try AdminServer.start(
-                routes,
-                on: address,
-                loop: platform.loops[0],
-                platform: platform
-            )
-            return AdminDoor(routes: routes, server: server)
+            let server =
+                if let tls {
+                    try await AdminServer.start(
+                        routes,
+                        on: address,
+                        tls: tls,
+                        tlsLoop: RealPlatform(loopCount: 1).loops[0],
+                        loop: loop,
+                        platform: platform
+                    )
+                } else {
+                    try AdminServer.start(routes, on: address, loop: loop, platform: platform)
+                }
+            let worker =
+                configuration.authenticationIsOn
+                ? platform.makeWorker(name: "admin-passwords") : nil
+            return AdminDoor(routes: routes, server: server, tls: tls, passwordWorker: worker)
         } catch {
             throw ConfigurationError(
                 "the admin server cannot listen on \(error); set admin.addr to another address, "
                     + "to port 0 for any free one, or to none"
             )
+        }
+    }
+
+    /// From now on requests reach `node`.
+    func publish(_ node: Node, authorization: AuthorizationSettings, loop: EventLoop) {
+        if let tls { Self.registerExpiry(of: tls, in: node.metrics) }
+        let access = NodeAdminAccess(
+            node,
+            authorization: authorization,
+            passwordWorker: passwordWorker,
+            loop: loop
+        )
+        routes.publish(node.admin, access: access)
+    }
+
+    private static func registerExpiry(of tls: any TLSAcceptor, in metrics: MetricsRegistry) {
+        metrics.sampled(
+            "chronik_admin_tls_certificate_expiry_timestamp_seconds",
+            "When the admin port's certificate expires, in seconds since 1970.",
+            kind: .gauge
+        ) { Double(tls.certificateExpiry) }
+    }
+
+    private static func users(_ configuration: ServerConfiguration) -> AdminUsers {
+        guard configuration.authenticationIsOn else { return .none }
+        return configuration.adminAdmitsAnonymous ? .optional : .required
+    }
+
+    private static func makeTLS(
+        _ configuration: ServerConfiguration,
+        on platform: RealPlatform
+    ) throws(ConfigurationError) -> (any TLSAcceptor)? {
+        guard let settings = configuration.adminTLSOptions.tls else { return nil }
+        do {
+            return try ServerTLS(
+                settings,
+                fileSystem: platform.files,
+                worker: platform.makeWorker(name: "admin-tls"),
+                clock: platform.clock
+            )
+        } catch {
+            throw ConfigurationError("admin.tls: \(error)")
         }
     }
 }

@@ -102,8 +102,8 @@ enum ChronikServer {
         let life = NodeLife(platform: platform, settings: settings)
         // Before anything answers: who hears that the process lives may ask it to end.
         platform.onTermination { life.end() }
-        life.begin { () throws(ConfigurationError) in
-            try AdminDoor.open(configuration, on: platform)
+        life.begin { () async throws(ConfigurationError) in
+            try await AdminDoor.open(configuration, on: platform)
         }
         while true { pause() }
     }

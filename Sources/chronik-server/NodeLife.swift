@@ -26,7 +26,7 @@ actor NodeLife: LoopActor {
 
     /// Opens the door, then starts the node.
     nonisolated func begin(
-        opening open: @escaping @Sendable () throws(ConfigurationError) -> AdminDoor?
+        opening open: @escaping @Sendable () async throws(ConfigurationError) -> AdminDoor?
     ) {
         Task(executorPreference: loop) { await self.start(open) }
     }
@@ -34,11 +34,11 @@ actor NodeLife: LoopActor {
     nonisolated func end() { Task(executorPreference: loop) { await self.stop() } }
 
     private func start(
-        _ openDoor: @Sendable () throws(ConfigurationError) -> AdminDoor?
+        _ openDoor: @Sendable () async throws(ConfigurationError) -> AdminDoor?
     ) async {
         let began = loop.clock.monotonicNanoseconds
         do {
-            admin = try openDoor()
+            admin = try await openDoor()
         } catch {
             ChronikServer.printError(error.message)
             end(ConfigurationError.exitCode)
@@ -47,7 +47,7 @@ actor NodeLife: LoopActor {
             let node = try await Node.start(settings, on: platform)
             self.node = node
             ProcessMetrics.register(in: node.metrics, version: ChronikServer.version)
-            admin?.routes.publish(node.admin)
+            admin?.publish(node, authorization: settings.broker.authorization, loop: loop)
             let took = (loop.clock.monotonicNanoseconds - began) / 1_000_000
             Self.log.info(
                 "ready for Kafka clients",

@@ -47,6 +47,37 @@ private func parse(_ parts: String...) throws -> Parsed {
         #expect(try parse("standalone").warnings.isEmpty)
     }
 
+    @Test(arguments: [
+        "--listen-addr=a:1 --authorization-enable",
+        "--listeners=SSL://a:1 --ssl-cert-file=c --ssl-key-file=k --ssl-ca-file=a --ssl-client-auth=requested",
+    ])
+    func `ACLs and client certificates count as authentication`(_ options: String) {
+        #expect(Parsed.refusal { try parse(node, options) }.hasPrefix("raft.addr is a:5001"))
+    }
+
+    // CVE-2026-82266
+    @Test func `an admin port for other machines serves nobody without credentials`() throws {
+        let reachable = "standalone --admin-addr=0.0.0.0:9644"
+        #expect(Parsed.refusal { try parse(reachable) }.contains("needs admin.token.file"))
+        let both = "--listeners=PLAINTEXT://127.0.0.1:1,SASL_PLAINTEXT://127.0.0.1:2"
+        let parsed = try parse(reachable, both)
+        #expect(!parsed.server.adminAdmitsAnonymous)
+        #expect(parsed.warnings.count == 1 && parsed.warnings[0].contains("admin.tls.cert.file"))
+        #expect(try parse("standalone", both).server.adminAdmitsAnonymous)
+        #expect(try !parse("standalone", sasl).server.adminAdmitsAnonymous)
+        let tls = "--admin-tls-cert-file=c --admin-tls-key-file=k"
+        #expect(try parse(reachable, both, tls).warnings.isEmpty)
+    }
+
+    @Test func `TLS on the admin port needs both files`() {
+        let half = Parsed.refusal { try parse("standalone --admin-tls-cert-file=c") }
+        #expect(half.hasSuffix("admin.tls.key.file is not set"))
+        let absent = Parsed.refusal {
+            try parse("standalone --admin-tls-cert-file=c --admin-tls-key-file=x")
+        }
+        #expect(absent == "admin.tls.key.file: x: missing")
+    }
+
     @Test func `the warning names only what is open`() throws {
         let listeners = "--listeners=PLAINTEXT://a:1,SASL_PLAINTEXT://a:2"
         let warning = try #require(try parse(node, listeners, nodeTLS).warnings.first)

@@ -1,0 +1,67 @@
+package import Admin
+import Authentication
+import ClusterMetadata
+import KafkaMessages
+package import Platform
+package import Security
+
+/// Gives the admin API the users, the ACLs and the audit log that Kafka clients have.
+package final class NodeAdminAccess: AdminAccess {
+    /// How long the response to a wrong password is held back.
+    static let failureDelayNanoseconds = Int64.milliseconds(250)
+
+    package let audit: AuditLog
+    private let authorizer: Authorizer
+    private let passwords: PasswordVerifier?
+    private let loop: EventLoop
+
+    /// `passwordWorker` hashes passwords; without one, no user can log in.
+    package init(
+        _ node: Node,
+        authorization: AuthorizationSettings,
+        passwordWorker: Worker?,
+        loop: EventLoop
+    ) {
+        let published = node.admin.published
+        audit = node.audit
+        authorizer = Authorizer(authorization, published: published)
+        passwords = passwordWorker.map {
+            PasswordVerifier(users: StoredUsers(published), worker: $0)
+        }
+        self.loop = loop
+    }
+
+    package func logIn(
+        user bytes: [UInt8],
+        password: [UInt8],
+        from client: ClientIdentity
+    ) async -> AdminLogin {
+        let user = String(wireBytes: bytes)
+        let verdict = await passwords?.verify(user: user, password: password, from: client.host)
+        switch verdict ?? .rejected(reason: "the node does not authenticate clients") {
+        case .accepted: return .accepted(Principal(user: user))
+        case .busy: return .busy
+        case .rejected(let reason):
+            audit.loginFailed(client, user: user, mechanism: "Basic", reason: reason)
+            await loop.sleep(nanoseconds: Self.failureDelayNanoseconds)
+            return .rejected
+        }
+    }
+
+    package func allows(
+        _ client: ClientIdentity,
+        _ operation: AclOperation,
+        on type: ResourceType,
+        _ name: String
+    ) -> Bool {
+        authorizer.permissions(of: client).operations(on: type, name).contains(operation)
+    }
+
+    package func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool {
+        let permissions = authorizer.permissions(of: client)
+        if case .everything = permissions { return true }
+        return authorizer.published.current.topicNames.values.allSatisfy {
+            permissions.operations(on: .topic, $0).contains(.describe)
+        }
+    }
+}
