@@ -18,6 +18,14 @@ extension ClusterMembers.Member {
             "raft_address": .optional(raftAddress), "rack": .optional(rack),
             "registered": .bool(isRegistered), "fenced": .bool(isFenced),
             "stopping": .bool(isStopping), "voter": .bool(isVoter), "alive": .bool(isAlive),
+            "listeners": .array(
+                listeners.map {
+                    .object([
+                        "name": .string($0.name), "protocol": .string($0.securityProtocol),
+                        "address": .string($0.address),
+                    ])
+                }
+            ),
         ])
     }
 }

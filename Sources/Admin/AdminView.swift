@@ -50,10 +50,24 @@ package enum Readiness: Sendable, Equatable {
 
 /// The nodes of a cluster, as one of them sees them.
 package struct ClusterMembers: Sendable, Equatable {
+    /// Where the clients of one listener are told to connect.
+    package struct Listener: Sendable, Equatable {
+        package var name: String
+        package var securityProtocol: String
+        package var address: String
+
+        package init(name: String, securityProtocol: String, address: String) {
+            self.name = name
+            self.securityProtocol = securityProtocol
+            self.address = address
+        }
+    }
+
     package struct Member: Sendable, Equatable {
         package var id: Int32
-        /// Where Kafka clients are told to connect; known once it has registered.
+        /// That of the listener PLAINTEXT, or else of the first; known once it has registered.
         package var kafkaAddress: String?
+        package var listeners: [Listener]
         /// Where other nodes connect; a standalone node has none.
         package var raftAddress: String?
         package var rack: String?
@@ -70,6 +84,7 @@ package struct ClusterMembers: Sendable, Equatable {
         package init(
             id: Int32,
             kafkaAddress: String?,
+            listeners: [Listener] = [],
             raftAddress: String? = nil,
             rack: String? = nil,
             isRegistered: Bool = true,
@@ -80,6 +95,7 @@ package struct ClusterMembers: Sendable, Equatable {
         ) {
             self.id = id
             self.kafkaAddress = kafkaAddress
+            self.listeners = listeners
             self.raftAddress = raftAddress
             self.rack = rack
             self.isRegistered = isRegistered

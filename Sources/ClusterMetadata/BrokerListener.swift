@@ -31,7 +31,7 @@ extension [BrokerListener] {
 }
 
 extension MetadataImage.Broker {
-    /// All that are known. Until the broker has registered them, at most PLAINTEXT is.
+    /// Until the broker has registered its listeners, at most PLAINTEXT is known.
     package var listeners: [BrokerListener] {
         if let registeredListeners { return registeredListeners }
         let plain = BrokerListener(

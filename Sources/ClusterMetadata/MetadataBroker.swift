@@ -20,7 +20,7 @@ package struct BrokerRegistration: Sendable, Equatable {
     package var directoryID: KafkaUUID
     /// The run of the process.
     package var incarnation: KafkaUUID
-    /// Of the listener PLAINTEXT; port 0 if there is none. ``BrokerListeners`` has the others.
+    /// Of the listener PLAINTEXT; port 0 if there is none.
     package var kafka: BrokerEndpoint
     package var raft: BrokerEndpoint
     package var rack: String?

@@ -113,6 +113,10 @@ enum NodeSettings {
         broker.transactionPartitions = Int32(configuration.transactionTopicPartitions)
         broker.memoryBytes = configuration.memoryBytes
         broker.maxConnections = configuration.maxConnections
+        broker.addressLimits.connections = configuration.listenerOptions.maxConnectionsPerAddress
+        for limit in configuration.listenerOptions.addressLimits ?? [] {
+            broker.addressLimits.overrides[limit.host] = limit.connections
+        }
         broker.maxIdleMilliseconds = Int64(configuration.connectionsMaxIdleMilliseconds)
         broker.retentionCheckMilliseconds = Int64(configuration.logRetentionCheckMilliseconds)
         broker.scrubIntervalMilliseconds = Int64(configuration.logScrubIntervalMilliseconds)

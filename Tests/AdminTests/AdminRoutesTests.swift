@@ -37,9 +37,11 @@ import Testing
         #expect(
             response.body == #"{"cluster_id":"c\"1","node_id":1,"metadata_leader":2,"members":["#
                 + #"{"id":1,"kafka_address":"a:1","raft_address":"a:2","rack":"r","#
-                + #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":true},"#
+                + #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":true,"#
+                + #""listeners":[]},"#
                 + #"{"id":2,"kafka_address":"b:1","raft_address":null,"rack":null,"#
-                + #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":false}]}"#
+                + #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":false,"#
+                + #""listeners":[]}]}"#
                 + "\n"
         )
     }

@@ -94,6 +94,9 @@ def test_the_node_is_the_only_member(broker):
             "stopping": False,
             "voter": True,
             "alive": True,
+            "listeners": [
+                {"name": "PLAINTEXT", "protocol": "PLAINTEXT", "address": broker.address}
+            ],
         }
     ]
 

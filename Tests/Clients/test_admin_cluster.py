@@ -203,6 +203,9 @@ def test_every_node_names_all_members_and_one_metadata_leader(cluster):
                 "stopping": False,
                 "voter": True,
                 "alive": True,
+                "listeners": [
+                    {"name": "PLAINTEXT", "protocol": "PLAINTEXT", "address": one.address}
+                ],
             }
             for one in cluster.nodes
         ]

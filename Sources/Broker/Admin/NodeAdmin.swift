@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 package import Platform
 import RaftRuntime
+import Security
 import Synchronization
 import WriteAheadLog
 
@@ -136,7 +137,14 @@ package final class NodeAdmin: AdminView {
                 let broker = image.broker(id)
                 return ClusterMembers.Member(
                     id: id,
-                    kafkaAddress: broker.map { "\(SocketAddress(host: $0.host, port: $0.port))" },
+                    kafkaAddress: broker?.mainAddress.map(Self.text),
+                    listeners: (broker?.listeners ?? []).map {
+                        .init(
+                            name: $0.name,
+                            securityProtocol: $0.securityProtocol.rawValue,
+                            address: Self.text($0.address)
+                        )
+                    },
                     raftAddress: raftAddress(of: id, broker),
                     rack: broker?.rack,
                     isRegistered: broker != nil,
@@ -149,11 +157,13 @@ package final class NodeAdmin: AdminView {
         )
     }
 
+    private static func text(_ address: BrokerEndpoint) -> String {
+        "\(SocketAddress(host: address.host, port: address.port))"
+    }
+
     private func raftAddress(of id: Int32, _ broker: MetadataImage.Broker?) -> String? {
         guard let link else { return nil }
-        if let raft = broker?.registration.raft {
-            return "\(SocketAddress(host: raft.host, port: raft.port))"
-        }
+        if let raft = broker?.registration.raft { return Self.text(raft) }
         return link.settings.nodes.first { $0.id == id }.map { "\($0.raft)" }
     }
 

@@ -221,6 +221,7 @@ package struct BrokerSettings: Sendable {
     /// Memory for the small entries that a start finds in the log; `nil` for half of all there is.
     package var recoveryBytes: Int?
     package var maxConnections = 10_000
+    package var addressLimits = AddressLimits()
     /// Segment files that stay open for reading; as many again may be held by responses.
     package var maxOpenSegmentFiles = 4_096
     /// For repairs, compaction and scrubbing together.

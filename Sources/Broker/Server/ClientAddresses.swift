@@ -29,7 +29,7 @@ struct ClientAddresses {
             : image.broker(id)?.address(ofListener: listener.name)
     }
 
-    /// The broker for administrative requests. Every node forwards those to the metadata's leader.
+    /// The broker for administrative requests; every node forwards those to the metadata's leader.
     func controller(whenLedBy leader: Int32?) -> Int32? {
         leader.map { unreachable.contains($0) ? nodeID : $0 }
     }

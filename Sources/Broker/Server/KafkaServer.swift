@@ -14,6 +14,8 @@ actor KafkaServer: LoopActor {
     private let log: Logger
     private let limiter: LogLimiter
     private let connectionCount: Gauge
+    private let refusals: Counter
+    private let perAddress: ConnectionsPerAddress
     private var listeners: [BoundListener] = []
     /// By the number of their arrival, so that their order is not a dictionary's.
     private var connections: [Int: (connection: Connection, client: ClientConnection)] = [:]
@@ -35,6 +37,11 @@ actor KafkaServer: LoopActor {
         self.log = log
         limiter = LogLimiter(every: .seconds(1), clock: loops[0].clock)
         connectionCount = metrics.gauge("chronik_connections", "Open client connections.")
+        refusals = metrics.counter(
+            "chronik_connections_refused_total",
+            "Connections closed at once because of max.connections or max.connections.per.ip."
+        )
+        perAddress = ConnectionsPerAddress(settings.addressLimits, refusals: refusals)
     }
 
     /// Starts to accept connections of listeners that take them.
@@ -69,10 +76,11 @@ actor KafkaServer: LoopActor {
         nextLoop += 1
         let number = nextLoop
         let (router, limits, log, limiter) = (router, settings.connection, log, limiter)
+        let door = ConnectionDoor(loop: target, perAddress: perAddress)
         Task.immediate(executorPreference: target) { [weak self] in
-            let door = ConnectionDoor(loop: target)
             guard let opened = await door.open(accepted, listener, router, limits, log, limiter)
             else {
+                await door.release()
                 await self?.unregister(number)
                 return
             }
@@ -80,11 +88,13 @@ actor KafkaServer: LoopActor {
                 return await opened.connection.close()
             }
             await opened.connection.serve()
+            await door.release()
             await self.unregister(number)
         }
     }
 
     private func refuse(_ accepted: AcceptedConnection, _ listener: ListenerSettings) {
+        refusals.increment()
         guard let socket = try? loop.adopt(accepted) else { return }
         ClientConnection(
             peer: socket.peer,
@@ -138,7 +148,18 @@ actor KafkaServer: LoopActor {
 private actor ConnectionDoor: LoopActor {
     nonisolated let loop: EventLoop
 
-    init(loop: EventLoop) { self.loop = loop }
+    private let perAddress: ConnectionsPerAddress
+    private var counted: ClientConnection?
+
+    init(loop: EventLoop, perAddress: ConnectionsPerAddress) {
+        self.loop = loop
+        self.perAddress = perAddress
+    }
+
+    /// The socket is closed, and no longer counts against its address.
+    func release() {
+        if let client = counted.take() { perAddress.remove(client) }
+    }
 
     func open(
         _ accepted: AcceptedConnection,
@@ -156,6 +177,11 @@ private actor ConnectionDoor: LoopActor {
             log: log,
             limiter: limiter
         )
+        guard perAddress.admit(client) else {
+            socket.close()
+            return nil
+        }
+        counted = client
         if let tls = listener.tls {
             guard let secured = await tls.secure(socket, of: client) else { return nil }
             socket = secured

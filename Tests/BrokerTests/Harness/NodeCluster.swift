@@ -7,6 +7,7 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
+import Security
 import Simulator
 import Testing
 import WriteAheadLog
@@ -376,6 +377,9 @@ final class Machine: @unchecked Sendable {
 
     /// From its next start on it is configured with so many nodes.
     func configure(nodes count: Int) { settings.cluster?.nodes = Self.nodes(count) }
+
+    /// From its next start on it has these listeners.
+    func listen(on listeners: [ListenerSettings]) { settings.broker.listeners = listeners }
 
     /// From its next start on it has no object store.
     func removeObjectStore() { settings.objectStorage = nil }
