@@ -1,3 +1,4 @@
+import Platform
 package import Security
 
 /// The settings of ACLs.

@@ -14,7 +14,7 @@ enum S3Documents {
         after previousToken: String?
     ) -> ObjectPage? {
         guard let document, document.name == "ListBucketResult",
-            let isTruncated = document["IsTruncated"].flatMap({ Bool($0.text.stripped) })
+            let isTruncated = document["IsTruncated"].flatMap({ Bool($0.text.trimmed) })
         else { return nil }
         let token = isTruncated ? document["NextContinuationToken"]?.text ?? "" : nil
         guard token != "", token == nil || token != previousToken else { return nil }
@@ -25,7 +25,7 @@ enum S3Documents {
             guard let text = object["Key"]?.text,
                 let key = isEncoded ? text.percentDecoded(plusIsSpace: true) : text,
                 key.utf8.starts(with: (root + prefix).utf8),
-                let size = object["Size"].flatMap({ Int($0.text.stripped) }), size >= 0
+                let size = object["Size"].flatMap({ Int($0.text.trimmed) }), size >= 0
             else { return nil }
             // Consoles make empty objects that stand for folders.
             if key.hasSuffix("/") { continue }

@@ -29,7 +29,7 @@ struct ServiceError: CustomStringConvertible {
     /// Only the code and the message are kept: other elements repeat the request's headers.
     init(status: Int, _ document: XMLElement?, hiding secrets: [Secret]) {
         self.status = status
-        code = document?["Code"]?.text.stripped ?? ""
+        code = document?["Code"]?.text.trimmed ?? ""
         let parts = [code, document?["Message"]?.text ?? ""].filter { !$0.isEmpty }
         let text = Self.printable(parts.joined(separator: ": "), hiding: secrets)
         description = "HTTP \(status)" + (text.isEmpty ? "" : " \(text)")

@@ -1,11 +1,4 @@
 extension StringProtocol {
-    /// Without white space at its ends.
-    var stripped: String {
-        var rest = drop(while: \.isWhitespace)
-        while rest.last?.isWhitespace == true { rest = rest.dropLast() }
-        return String(rest)
-    }
-
     /// Whether it is not empty and has only ASCII letters, digits and the bytes of `punctuation`.
     package func isAlphanumeric(or punctuation: String) -> Bool {
         !isEmpty && utf8.allSatisfy { $0.isAlphanumeric || punctuation.utf8.contains($0) }

@@ -1,14 +1,11 @@
 import Glibc
+import Platform
 
 /// The forms of ISO 8601 that AWS uses.
 enum Timestamp {
     /// As in `20150830T123600Z`.
     static func basic(milliseconds: Int64) -> String {
-        var (seconds, parts) = (time_t(milliseconds / 1000), tm())
-        gmtime_r(&seconds, &parts)
-        let fields = [parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec]
-            .map { $0 < 10 ? "0\($0)" : "\($0)" }
-        return "\(parts.tm_year + 1900)\(fields[..<2].joined())T\(fields[2...].joined())Z"
+        UTCText.iso8601(milliseconds: milliseconds).filter { $0 != "-" && $0 != ":" }
     }
 
     /// Milliseconds since 1970 of `2015-08-30T12:36:00Z`, also with a fraction or an offset.

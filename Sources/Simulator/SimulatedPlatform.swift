@@ -38,6 +38,22 @@ package final class SimulatedPlatform: HostPlatform, @unchecked Sendable {
 
     package var isOn: Bool { life.isOn }
 
+    /// Runs the simulation until a task on the first loop ends; `nil` if it takes longer.
+    package func run<T: Sendable>(
+        for nanoseconds: Int64,
+        _ body: @escaping @Sendable () async throws -> T
+    ) -> Result<T, any Error>? {
+        nonisolated(unsafe) var result: Result<T, any Error>?
+        let loop = loops[0]
+        loop.execute {
+            Task.immediate(executorPreference: loop) {
+                do { result = .success(try await body()) } catch { result = .failure(error) }
+            }
+        }
+        _ = simulation.run(for: nanoseconds) { result != nil }
+        return result
+    }
+
     /// The process stands still for so long, and then goes on with what has gathered.
     package func pause(for nanoseconds: Int64) {
         life.pausedUntil = max(life.pausedUntil, simulation.clock.now + nanoseconds)

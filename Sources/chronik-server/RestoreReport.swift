@@ -1,5 +1,4 @@
 import Broker
-import Glibc
 import ObjectStorage
 import Platform
 
@@ -12,7 +11,8 @@ enum RestoreReport {
             switch listed.root {
             case .success(let point):
                 [
-                    "\(point.id)", utc(point.time), "\(point.nodeCount)", "\(point.topics.count)",
+                    "\(point.id)", UTCText.iso8601(milliseconds: point.time), "\(point.nodeCount)",
+                    "\(point.topics.count)",
                     "\(point.topics.reduce(0) { $0 &+ $1.byteCount })",
                 ]
             case .failure(let error): ["\(listed.id)", "-", "-", "-", "-", "\(error)"]
@@ -32,8 +32,9 @@ enum RestoreReport {
                 + (topic.isTiered ? [] : [remark])
         }
         let nodes = point.nodeCount == 1 ? "1 node" : "\(point.nodeCount) nodes"
+        let time = UTCText.iso8601(milliseconds: point.time)
         return [
-            "recovery point \(point.id) of \(utc(point.time)), cluster \(point.clusterID), \(nodes)",
+            "recovery point \(point.id) of \(time), cluster \(point.clusterID), \(nodes)",
             "",
         ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows) + security(of: plan)
             + defaults(of: point)
@@ -97,13 +98,5 @@ enum RestoreReport {
                 return cell + String(repeating: " ", count: padding)
             }.joined(separator: "  ")
         }
-    }
-
-    private static func utc(_ milliseconds: Int64) -> String {
-        var (seconds, parts) = (time_t(milliseconds / 1_000), tm())
-        guard gmtime_r(&seconds, &parts) != nil else { return "\(milliseconds)" }
-        var text = [CChar](repeating: 0, count: 64)
-        let count = strftime(&text, text.count, "%Y-%m-%dT%H:%M:%SZ", &parts)
-        return String(decoding: text.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 }

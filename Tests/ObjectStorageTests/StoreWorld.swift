@@ -34,14 +34,6 @@ final class StoreWorld: @unchecked Sendable {
 
     /// Runs a task on the machine's loop to its end.
     func run<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
-        nonisolated(unsafe) var result: Result<T, any Error>?
-        let loop = platform.loops[0]
-        loop.execute {
-            Task.immediate(executorPreference: loop) {
-                do { result = .success(try await body()) } catch { result = .failure(error) }
-            }
-        }
-        _ = simulation.run(for: .seconds(3600)) { result != nil }
-        return try #require(result).get()
+        try #require(platform.run(for: .seconds(3600), body)).get()
     }
 }

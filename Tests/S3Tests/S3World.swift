@@ -37,15 +37,7 @@ final class S3World: HTTPClient, @unchecked Sendable {
     }
 
     func run<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
-        nonisolated(unsafe) var result: Result<T, any Error>?
-        let loop = platform.loops[0]
-        loop.execute {
-            Task.immediate(executorPreference: loop) {
-                do { result = .success(try await body()) } catch { result = .failure(error) }
-            }
-        }
-        _ = simulation.run(for: .seconds(100_000)) { result != nil }
-        return try #require(result).get()
+        try #require(platform.run(for: .seconds(100_000), body)).get()
     }
 
     /// The error of a call that gets `response`; `nil` if it succeeds.

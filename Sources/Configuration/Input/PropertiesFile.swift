@@ -1,3 +1,5 @@
+import Platform
+
 /// Reads the syntax of `java.util.Properties`, which Kafka's `server.properties` has.
 ///
 /// A key ends at `=`, `:` or white space. `#` and `!` begin a comment at the start of a line only.

@@ -1,4 +1,5 @@
 import CTOML
+import Platform
 
 /// Reads TOML; elements of arrays are numbered, as in `nodes[0].id`.
 enum TOMLFile {

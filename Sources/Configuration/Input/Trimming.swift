@@ -1,11 +1,6 @@
-extension StringProtocol {
-    /// Without white space at its ends, carriage returns and no-break spaces included.
-    var trimmed: String {
-        var rest = drop(while: \.isWhitespace)
-        while rest.last?.isWhitespace == true { rest = rest.dropLast() }
-        return String(rest)
-    }
+import Platform
 
+extension StringProtocol {
     /// Trimmed, and without the quotes that a shell would have removed: `docker run --env-file`
     /// and Java's properties keep them.
     var unquoted: String {

@@ -1,3 +1,5 @@
+import Platform
+
 /// A profile's name, and the two files of AWS's tools that may have it.
 struct ProfileLocation: Sendable, Equatable {
     let name: String
@@ -44,7 +46,7 @@ struct Profile {
         var isInside = false
         var keyIndent: Int?
         for rawLine in text.trimmingPrefix("\u{feff}").split(whereSeparator: \.isNewline) {
-            let (line, indent) = (rawLine.stripped, rawLine.prefix(while: \.isWhitespace).count)
+            let (line, indent) = (rawLine.trimmed, rawLine.prefix(while: \.isWhitespace).count)
             guard let first = line.first, first != "#", first != ";" else { continue }
             // Lines that are indented below a key are its nested values.
             if let keyIndent, indent > keyIndent { continue }
@@ -58,8 +60,8 @@ struct Profile {
             } else if let separator = line.firstIndex(where: { $0 == "=" || $0 == ":" }) {
                 keyIndent = indent
                 guard isInside else { continue }
-                found?[line[..<separator].stripped.lowercased()] =
-                    line[separator...].dropFirst().stripped
+                found?[line[..<separator].trimmed.lowercased()] =
+                    line[separator...].dropFirst().trimmed
             }
         }
         return found

@@ -49,7 +49,7 @@ struct SourceLoader: CredentialLoader {
             remedy: "check the token's file and the role's trust policy"
         )
         let found = XMLElement.parse(body)?["AssumeRoleWithWebIdentityResult"]?["Credentials"]
-        return try temporary(tokenName: "SessionToken") { found?[$0]?.text.stripped }
+        return try temporary(tokenName: "SessionToken") { found?[$0]?.text.trimmed }
     }
 
     private func container(
@@ -160,7 +160,7 @@ struct SourceLoader: CredentialLoader {
     }
 
     private static func text(_ bytes: ByteSlice) -> String {
-        String(decoding: bytes.array, as: UTF8.self).stripped
+        String(decoding: bytes.array, as: UTF8.self).trimmed
     }
 
     private func failure(_ detail: String, isTransient: Bool = false) -> CredentialError {

@@ -1,5 +1,6 @@
 import Bytes
 import CCurl
+import Platform
 
 /// One request on an easy handle of libcurl; confined to the client's thread.
 final class CurlTransfer {
@@ -121,7 +122,7 @@ final class CurlTransfer {
         {
             return .success(response)
         }
-        var text = String(cString: errorText).stripped
+        var text = String(cString: errorText).trimmed
         // libcurl quotes the URL of a proxy with its password.
         if text.isEmpty || text.contains("@") { text = String(cString: ccurl_easy_strerror(code)) }
         let isUntrusted = [CURLE_PEER_FAILED_VERIFICATION, CURLE_SSL_CACERT_BADFILE].contains(code)

@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 
 /// Gathers a response from its header lines and pieces of its body, within limits.
 struct ResponseBuffer {
@@ -24,14 +25,14 @@ struct ResponseBuffer {
     mutating func addHeader(_ bytes: UnsafeRawBufferPointer) -> Bool {
         headerBytes += bytes.count
         guard headerBytes <= Self.maxHeaderBytes else { return false }
-        let line = String(decoding: bytes, as: UTF8.self).stripped
+        let line = String(decoding: bytes, as: UTF8.self).trimmed
         if line.hasPrefix("HTTP/") {
             // The final response may follow an interim one, but no status follows a body.
             let status = line.split(separator: " ").dropFirst().first.flatMap { Int($0) }
             guard let status, storage == nil else { return false }
             head = HTTPResponse(status: status)
         } else if let colon = line.firstIndex(of: ":") {
-            head?.headers[line[..<colon].lowercased()] = line[colon...].dropFirst().stripped
+            head?.headers[line[..<colon].lowercased()] = line[colon...].dropFirst().trimmed
         }
         return true
     }

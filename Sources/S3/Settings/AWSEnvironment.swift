@@ -1,3 +1,5 @@
+import Platform
+
 /// What the `AWS_*` variables and the selected profile say.
 struct AWSEnvironment {
     let profileLocation: ProfileLocation
@@ -11,7 +13,7 @@ struct AWSEnvironment {
         _ options: S3Options,
         readFile: (String) -> String?
     ) throws(S3SetupError) {
-        let variables = environment.mapValues(\.stripped).filter { !$0.value.isEmpty }
+        let variables = environment.mapValues(\.trimmed).filter { !$0.value.isEmpty }
         func path(_ variable: String, _ name: String) -> String? {
             let path = variables[variable] ?? "~/.aws/" + name
             return path.hasPrefix("~/") ? variables["HOME"].map { $0 + path.dropFirst() } : path
