@@ -37,7 +37,7 @@ import Testing
             var writer = PartWriter(to: bucket, on: world.platform.makeWorker(name: "points"))
             writer.partBytes = partBytes
             return try world.run { [writer, plan] in
-                let metadata = try await writer.write(MetadataImage())
+                let metadata = try await writer.write(MetadataImage(), key: nil)
                 var point = RecoveryPoint(
                     id: plan.id,
                     time: 5,
