@@ -13,7 +13,7 @@ SOURCES := Package.swift Sources Tests Examples
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
 # The integration tests that play many seeds, which `make check` leaves to `make test`.
 MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
-FUZZ_TARGETS := requests batches groups log segments frames sasl
+FUZZ_TARGETS := requests batches groups log segments frames sasl tokens
 FUZZ_SECONDS ?= 30
 SIMULATION_SEEDS ?= 100
 

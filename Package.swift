@@ -61,6 +61,7 @@ let package = Package(
         systemLibrary("CMicroHTTPD", apt: "libmicrohttpd-dev"),
         .target(name: "CGRPC", path: "Sources/C/CGRPC"),
         .target(name: "CCurl", path: "Sources/C/CCurl"),
+        systemLibrary("CJOSE", apt: "libcjose-dev"),
         systemLibrary("CExpat", apt: "libexpat1-dev"),
         systemLibrary("COpenSSL", apt: "libssl-dev"),
         .systemLibrary(
@@ -92,7 +93,9 @@ let package = Package(
             "TLS",
             ["Bytes", "Platform", "Security", "Raft", "RaftRuntime", "RaftTransport", "COpenSSL"]
         ),
-        module("S3", ["Bytes", "Platform", "CCurl", "CExpat", "COpenSSL"]),
+        module("HTTP", ["Bytes", "Platform", "CCurl"]),
+        module("S3", ["Bytes", "Platform", "HTTP", "CExpat", "COpenSSL"]),
+        module("OIDC", ["Bytes", "Platform", "Authentication", "HTTP", "CJOSE"]),
         module("LogStorage", ["Bytes", "Platform", "KafkaProtocol"]),
         module(
             "ClusterMetadata",
@@ -143,7 +146,10 @@ let package = Package(
                 "KafkaHistory", "Inspection", "LogStorage", "ObjectStorage",
             ]
         ),
-        module("Configuration", ["Platform", "S3", "Security", "PrincipalMapping", "CTOML"]),
+        module(
+            "Configuration",
+            ["Platform", "HTTP", "S3", "Security", "PrincipalMapping", "CTOML"]
+        ),
 
         program(
             "chronik-server",
@@ -151,7 +157,7 @@ let package = Package(
                 "Bytes", "Platform", "Admin", "AdminHTTP", "Broker", "ClusterMetadata",
                 "Configuration", "Coordinators", "KafkaMessages", "KafkaProtocol", "Raft",
                 "RaftGRPC", "RaftRuntime", "RaftTransport", "TLS", "WriteAheadLog", "Inspection",
-                "ObjectStorage", "S3", "Security",
+                "ObjectStorage", "Authentication", "HTTP", "OIDC", "S3", "Security",
             ]
         ),
         program(
@@ -281,8 +287,12 @@ let package = Package(
                 "ClusterSimulation",
             ]
         ),
-        tests("S3Tests", ["Bytes", "Platform", "S3", "Simulator"]),
-        tests("ConfigurationTests", ["Platform", "Configuration", "S3", "Security"]),
+        tests(
+            "OIDCTests",
+            ["Bytes", "Platform", "Authentication", "HTTP", "OIDC", "Simulator", "CJOSE"]
+        ),
+        tests("S3Tests", ["Bytes", "Platform", "HTTP", "S3", "Simulator"]),
+        tests("ConfigurationTests", ["Platform", "Configuration", "HTTP", "S3", "Security"]),
         tests(
             "AdminTests",
             ["Bytes", "Platform", "Security", "Authentication", "Admin", "AdminHTTP"]
@@ -329,6 +339,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
             path: "Frames",
             ["Bytes", "Raft", "RaftRuntime", "RaftTransport", "FuzzDriver"]
         ),
+        fuzzer("fuzz-tokens", path: "Tokens", ["Bytes", "OIDC", "FuzzDriver"]),
         fuzzer("fuzz-sasl", path: "Sasl", ["Bytes", "Security", "Authentication", "FuzzDriver"]),
         fuzzer("fuzz-log", path: "Log", ["Bytes", "Platform", "WriteAheadLog", "FuzzDriver"]),
         fuzzer(

@@ -339,7 +339,7 @@ package struct CommandLineParser {
             ("admin.tls.cert.file", configuration.adminTLSOptions.certificateFile),
             ("admin.tls.key.file", configuration.adminTLSOptions.keyFile),
         ]
-        for case (let key, let path?) in files {
+        for case (let key, let path?) in files + configuration.oidcFiles {
             do {
                 _ = try machine.readFile(path)
             } catch {

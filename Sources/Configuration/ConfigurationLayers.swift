@@ -171,7 +171,7 @@ struct ConfigurationLayers {
             )
         }
         problems += TLSChecks(it).errors
-        problems += it.saslErrors + kafkaOnly.securityErrors(with: it.listeners)
+        problems += it.saslErrors + it.oidcErrors + kafkaOnly.securityErrors(with: it.listeners)
         problems += it.consumerGroups.contradictions + it.objectStoreContradictions
         if let maxLag = it.cleanerMaxLagMilliseconds, it.cleanerMinLagMilliseconds > maxLag {
             problems.append(
@@ -193,6 +193,7 @@ struct ConfigurationLayers {
     /// What works, and will surprise.
     var warnings: [String] {
         var found = notes + configuration.objectStoreWarnings + configuration.saslWarnings
+        found += configuration.oidcWarnings
         found += TLSChecks(configuration).warnings
         found += configuration.authorization.warnings
         if let limit = machine.memoryLimit, configuration.memoryBytes > limit / 2 {

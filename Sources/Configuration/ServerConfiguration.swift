@@ -9,6 +9,7 @@ package struct ServerConfiguration: Sendable {
     package var listenerOptions = ListenerOptions()
     var tls = TLSOptions()
     var sasl = SaslOptions()
+    var oidc = OIDCOptions()
     package var dataDirectory = "./data"
     package var nodeID = 1
     package var maxFeatureLevel: Int?

@@ -7,6 +7,7 @@ package enum ServerSettings {
     package static let groups =
         [place] + clusterGroups + [
             log, machine, connections, TLSOptions.settings, SaslOptions.settings,
+            OIDCOptions.settings,
             AuthorizationOptions.settings,
             topics, retention, compaction, objectStore,
             objectStoreCredentials, tiering, groupsAndProducers, ConsumerGroupOptions.settings,

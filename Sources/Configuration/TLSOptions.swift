@@ -1,3 +1,4 @@
+import HTTP
 import Platform
 import S3
 import Security

@@ -1,4 +1,5 @@
 import Bytes
+import HTTP
 
 /// AWS Signature Version 4, in the Authorization header.
 struct RequestSigner: Sendable {

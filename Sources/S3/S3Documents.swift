@@ -1,4 +1,5 @@
 import Bytes
+import HTTP
 import Platform
 
 /// The XML bodies of ListObjectsV2 and DeleteObjects.

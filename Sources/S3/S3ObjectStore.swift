@@ -1,4 +1,5 @@
 package import Bytes
+import HTTP
 package import Platform
 
 /// A prefix in a bucket of S3, or of a server that speaks its protocol.
@@ -27,10 +28,18 @@ package final class S3ObjectStore: ObjectStore {
         on platform: any HostPlatform
     ) throws(S3SetupError) {
         let options = CurlClient.Options(
+            name: "s3",
             timeoutMilliseconds: settings.timeoutMilliseconds,
-            authorityFile: settings.authorityFile
+            authorityFile: settings.authorityFile,
+            authoritySetting: "object.store.ca.file"
         )
-        self.init(settings, http: try CurlClient(options, on: platform), on: platform)
+        let http: CurlClient
+        do {
+            http = try CurlClient(options, on: platform)
+        } catch {
+            throw S3SetupError("an s3:// store cannot be used: \(error.detail)")
+        }
+        self.init(settings, http: http, on: platform)
     }
 
     init(_ settings: S3Settings, http: any HTTPClient, on platform: any HostPlatform) {

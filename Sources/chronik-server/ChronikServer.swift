@@ -94,6 +94,7 @@ enum ChronikServer {
             settings.bootstrapUser = try configuration.readBootstrapUser().map {
                 BootstrapUser(name: $0.name, password: $0.password, on: platform)
             }
+            settings.tokenValidator = try TokenValidators.make(configuration, on: platform)
             settings.objectStorage = try ObjectStores.nodeSettings(configuration, on: platform)
         } catch {
             printError("\(error)")

@@ -3,6 +3,7 @@ import Platform
 import Simulator
 import Testing
 
+@testable import HTTP
 @testable import S3
 
 enum Samples {

@@ -1,8 +1,6 @@
 /// A value that holds for one listener only: `listener.name.<name>.<key>`.
 struct ListenerOverride: Sendable {
     private static let prefix = "listener.name."
-    /// Kafka's documents put the mechanism's name before these keys.
-    private static let mechanism = "oauthbearer."
 
     /// In upper case.
     let listener: String
@@ -51,8 +49,7 @@ struct ListenerOverride: Sendable {
     private static let spellings: [(name: String, base: Setting)] = ServerSettings.all
         .filter(\.isPerListener)
         .flatMap { base in
-            let prefixed = base.key.hasPrefix("sasl." + mechanism) ? [mechanism + base.key] : []
-            return ([base.key] + base.aliases + prefixed).map { (name: $0, base: base) }
+            ([base.key] + base.aliases).map { (name: $0, base: base) }
         }
         .sorted { $0.name.count > $1.name.count }
 }

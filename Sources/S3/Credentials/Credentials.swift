@@ -1,3 +1,5 @@
+import HTTP
+
 /// A text that interpolation and reflection do not show.
 package struct Secret: Sendable, Equatable, CustomStringConvertible, CustomReflectable {
     package static let placeholder = "[hidden]"

@@ -1,4 +1,5 @@
 import Bytes
+import HTTP
 import Platform
 
 /// Gets credentials from their source; files are read for each load, since tokens are rotated.

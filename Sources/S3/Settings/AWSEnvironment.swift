@@ -1,3 +1,4 @@
+import HTTP
 import Platform
 
 /// What the `AWS_*` variables and the selected profile say.

@@ -1,3 +1,5 @@
+import HTTP
+
 /// Chooses the source of credentials: what a setting names, else the environment, else the profile.
 ///
 /// The service of a container or an instance is chosen by its setting alone.

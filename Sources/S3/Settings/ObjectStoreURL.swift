@@ -1,3 +1,5 @@
+import HTTP
+
 /// `object.store.url`; its description has no slash at the end.
 package enum ObjectStoreURL: Sendable, Equatable, CustomStringConvertible {
     case s3(S3Location)

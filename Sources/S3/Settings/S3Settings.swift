@@ -1,3 +1,5 @@
+package import HTTP
+
 /// The `object.store.*` settings that concern S3, as they were given.
 package struct S3Options: Sendable {
     package enum CredentialService: String, Sendable, CaseIterable {

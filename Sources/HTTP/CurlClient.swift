@@ -1,15 +1,31 @@
 import CCurl
-import Platform
+package import Platform
 import Synchronization
 
 /// HTTP by libcurl's multi interface: all transfers share one thread and its pool of connections.
-final class CurlClient: HTTPClient, @unchecked Sendable {
+package final class CurlClient: HTTPClient, @unchecked Sendable {
     // Unchecked: `multi` is used by the worker alone, but for `wakeup`, which libcurl allows.
 
-    struct Options {
+    package struct Options {
+        /// What its thread is named after.
+        let name: String
         let timeoutMilliseconds: Int
         /// Trusted in place of the system's authorities.
         let authorityFile: String?
+        /// The setting that names that file, for errors.
+        let authoritySetting: String
+
+        package init(
+            name: String,
+            timeoutMilliseconds: Int,
+            authorityFile: String?,
+            authoritySetting: String
+        ) {
+            self.name = name
+            self.timeoutMilliseconds = timeoutMilliseconds
+            self.authorityFile = authorityFile
+            self.authoritySetting = authoritySetting
+        }
     }
 
     private struct Submission {
@@ -30,25 +46,29 @@ final class CurlClient: HTTPClient, @unchecked Sendable {
     private let multi: UnsafeMutableRawPointer
     private let intake = Mutex(Intake())
 
-    init(_ options: Options, on platform: any HostPlatform) throws(S3SetupError) {
+    package init(_ options: Options, on platform: any HostPlatform) throws(HTTPError) {
         if let reason = ccurl_load() {
-            throw S3SetupError(
-                "an s3:// store needs libcurl 7.68 or newer (\(String(cString: reason))); "
+            throw HTTPError(
+                isTransient: false,
+                detail: "libcurl 7.68 or newer is needed (\(String(cString: reason))); "
                     + "install the package libcurl4"
             )
         }
         guard let multi = ccurl_multi_init(Self.maxConnections) else {
-            throw S3SetupError("libcurl cannot start: no memory or file descriptors")
+            throw HTTPError(
+                isTransient: false,
+                detail: "libcurl cannot start: no memory or file descriptors"
+            )
         }
         self.options = options
         self.multi = multi
-        worker = platform.makeWorker(name: "s3-http")
+        worker = platform.makeWorker(name: "\(options.name)-http")
         worker.execute { ccurl_reuse_large_buffers() }
     }
 
     deinit { ccurl_multi_cleanup(multi) }
 
-    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
+    package func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
         let result = await withUnsafeContinuation { continuation in
             let wasRunning = intake.withLock { intake in
                 intake.submissions.append(Submission(request: request, continuation: continuation))

@@ -5,10 +5,10 @@ extension StringProtocol {
     }
 
     /// Whether it is not empty and can be a header's value: printable ASCII.
-    var isHeaderValue: Bool { !isEmpty && utf8.allSatisfy { (0x20..<0x7f).contains($0) } }
+    package var isHeaderValue: Bool { !isEmpty && utf8.allSatisfy { (0x20..<0x7f).contains($0) } }
 
     /// With every byte but RFC 3986's unreserved ones as `%XX`, which is what SigV4 signs.
-    func percentEncoded(keepingSlashes: Bool = false) -> String {
+    package func percentEncoded(keepingSlashes: Bool = false) -> String {
         let kept = (keepingSlashes ? "-._~/" : "-._~").utf8
         var encoded: [UInt8] = []
         for byte in utf8 {
@@ -22,7 +22,7 @@ extension StringProtocol {
     }
 
     /// `nil` for a malformed escape, or bytes that are not UTF-8.
-    func percentDecoded(plusIsSpace: Bool = false) -> String? {
+    package func percentDecoded(plusIsSpace: Bool = false) -> String? {
         var decoded: [UInt8] = []
         var bytes = utf8.makeIterator()
         let digit = { (byte: UInt8?) in byte.flatMap { Character(Unicode.Scalar($0)).hexDigitValue }
@@ -49,7 +49,7 @@ extension UInt8 {
 
 extension [UInt8] {
     /// In lower case.
-    var hexadecimal: String {
+    package var hexadecimal: String {
         let digit = { (value: UInt8) in value + (value < 10 ? 0x30 : 0x57) }
         return String(decoding: flatMap { [digit($0 >> 4), digit($0 & 15)] }, as: UTF8.self)
     }

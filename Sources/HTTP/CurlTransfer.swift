@@ -14,6 +14,7 @@ final class CurlTransfer {
     /// libcurl reads the body in place, so it must live as long as the handle.
     private let request: HTTPRequest
     private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
+    private let authoritySetting: String
     private var headers: UnsafeMutablePointer<curl_slist>?
     private var buffer: ResponseBuffer
 
@@ -25,6 +26,7 @@ final class CurlTransfer {
         }
         self.handle = handle
         self.request = request
+        authoritySetting = options.authoritySetting
         buffer = ResponseBuffer(limit: request.maxResponseBytes)
         guard gatherHeaders() else { return nil }
         let results = setRequest() + setConnection(options) + setCallbacks()
@@ -129,7 +131,7 @@ final class CurlTransfer {
         let remedy =
             switch code {
             case _ where isUntrusted:
-                "; use the host name of the server's certificate, and set object.store.ca.file to "
+                "; use the host name of the server's certificate, and set \(authoritySetting) to "
                     + "the PEM file of its authority"
             case CURLE_UNSUPPORTED_PROTOCOL, CURLE_SSL_CONNECT_ERROR:
                 "; check the endpoint's port, and http or https"

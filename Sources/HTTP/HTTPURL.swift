@@ -5,17 +5,17 @@ package struct HTTPURL: Sendable, Equatable, CustomStringConvertible {
     package static let expected =
         "http://HOST[:PORT] or https://HOST[:PORT], without a user or query"
 
-    let isSecure: Bool
+    package let isSecure: Bool
     /// In lower case; an IPv6 address has its brackets.
-    var host: String
+    package var host: String
     /// `nil` for the scheme's default, which a Host header leaves out.
-    let port: UInt16?
+    package let port: UInt16?
     /// Percent-encoded; empty, or beginning with a slash.
-    var path = ""
+    package var path = ""
     /// Percent-encoded, without the question mark.
-    var query = ""
+    package var query = ""
 
-    init(isSecure: Bool, host: String, port: UInt16? = nil) {
+    package init(isSecure: Bool, host: String, port: UInt16? = nil) {
         self.isSecure = isSecure
         self.host = host
         self.port = port == (isSecure ? 443 : 80) ? nil : port
@@ -47,22 +47,22 @@ package struct HTTPURL: Sendable, Equatable, CustomStringConvertible {
     /// Without the query, which may hold a token.
     package var description: String { "\(isSecure ? "https" : "http")://\(authority)\(path)" }
 
-    var text: String { description + (query.isEmpty ? "" : "?" + query) }
-    var authority: String { host + (port.map { ":\($0)" } ?? "") }
-    var requestPath: String { path.isEmpty ? "/" : path }
+    package var text: String { description + (query.isEmpty ? "" : "?" + query) }
+    package var authority: String { host + (port.map { ":\($0)" } ?? "") }
+    package var requestPath: String { path.isEmpty ? "/" : path }
 
-    var isLoopback: Bool {
+    package var isLoopback: Bool {
         host == "localhost" || host == "[::1]" || host.hasPrefix("127.") && hasAddress
     }
 
     /// Whether the host is an IP address.
-    var hasAddress: Bool {
+    package var hasAddress: Bool {
         var address = in_addr()
         return host.hasPrefix("[") || inet_pton(AF_INET, host, &address) == 1
     }
 
     /// With a slash and `relativePath`, which is encoded here.
-    func appending(_ relativePath: String) -> HTTPURL {
+    package func appending(_ relativePath: String) -> HTTPURL {
         var url = self
         if !path.hasSuffix("/") { url.path += "/" }
         url.path += relativePath.percentEncoded(keepingSlashes: true)
@@ -70,7 +70,7 @@ package struct HTTPURL: Sendable, Equatable, CustomStringConvertible {
     }
 
     /// Parameters in the canonical form of SigV4, which also serves as a form's body.
-    static func encode(_ parameters: [String: String]) -> String {
+    package static func encode(_ parameters: [String: String]) -> String {
         parameters.map { ($0.percentEncoded(), $1.percentEncoded()) }.sorted(by: <)
             .map { "\($0)=\($1)" }.joined(separator: "&")
     }

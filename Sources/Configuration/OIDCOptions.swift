@@ -1,0 +1,169 @@
+package import HTTP
+import Platform
+import Security
+
+/// How the tokens of OAUTHBEARER are validated, on every listener of a node.
+package struct OIDCOptions: Sendable {
+    /// Where the provider's JWK Set is.
+    package enum KeySetURL: Sendable, Equatable {
+        case endpoint(HTTPURL)
+        case file(String)
+    }
+
+    package internal(set) var keySet: KeySetURL?
+    package internal(set) var authorityFile: String?
+    package internal(set) var refreshMilliseconds = 3_600_000
+    package internal(set) var issuer: String?
+    package internal(set) var audiences: [String]?
+    package internal(set) var subjectClaim = "sub"
+    package internal(set) var skewMilliseconds = 30_000
+
+    private static let urlKey = "sasl.oauthbearer.jwks.endpoint.url"
+    private static let authorityKey = "sasl.oauthbearer.jwks.ca.file"
+
+    static let settings = SettingGroup(
+        heading: "OpenID Connect",
+        settings: [
+            Setting(
+                urlKey,
+                optional: \.oidc.keySet,
+                keySetURL,
+                "Where the provider publishes its keys: the jwks_uri of its configuration, or a file."
+            ),
+            Setting(
+                authorityKey,
+                optional: \.oidc.authorityFile,
+                .path("FILE", "a file"),
+                "PEM file of the authorities to trust for that URL; else the system's."
+            ),
+            Setting(
+                "sasl.oauthbearer.jwks.endpoint.refresh.ms",
+                \.oidc.refreshMilliseconds,
+                .duration(.milliseconds, 1_000...Int(Int32.max)),
+                "Time between fetches of the keys; a key that the provider withdraws counts until the next."
+            ),
+            Setting(
+                "sasl.oauthbearer.expected.issuer",
+                optional: \.oidc.issuer,
+                name(
+                    "ISSUER",
+                    "the iss of the provider's tokens, such as https://login.example.com"
+                ),
+                "The issuer that a token must name, exactly; required with the URL."
+            ),
+            Setting(
+                "sasl.oauthbearer.expected.audience",
+                optional: \.oidc.audiences,
+                audienceNames,
+                "Audiences of which a token must name one; required with the URL."
+            ),
+            Setting(
+                "sasl.oauthbearer.sub.claim.name",
+                \.oidc.subjectClaim,
+                name("NAME", "the name of a claim"),
+                "The claim that holds the user's name."
+            ),
+            Setting(
+                "sasl.oauthbearer.clock.skew.seconds",
+                \.oidc.skewMilliseconds,
+                .duration(.seconds, 0...86_400),
+                "By how much the provider's clock may differ when a token's exp and nbf are checked."
+            ),
+        ]
+    )
+
+    private static let keySetURL = ValueType<KeySetURL>(
+        placeholder: "URL",
+        allowed: "https://HOST[:PORT]/PATH, the same with http, or file:///PATH",
+        parse: { text in
+            guard text.hasPrefix("file:") else {
+                return HTTPURL(text, allowsQuery: true).map { .endpoint($0) }
+            }
+            // Java also writes file:/PATH.
+            let path = text.dropFirst(text.hasPrefix("file://") ? "file://".count : "file:".count)
+            return path.hasPrefix("/") ? path.percentDecoded().map { .file($0) } : nil
+        },
+        text: text(of:),
+        plain: text(of:)
+    )
+
+    private static func text(of url: KeySetURL) -> String {
+        switch url {
+        case .endpoint(let url): url.text
+        case .file(let path): "file://" + path.percentEncoded(keepingSlashes: true)
+        }
+    }
+
+    private static func isName(_ text: String) -> Bool {
+        text.contains { $0.isLetter || $0.isNumber }
+    }
+
+    private static func name(_ placeholder: String, _ allowed: String) -> ValueType<String> {
+        ValueType(
+            placeholder: placeholder,
+            allowed: allowed,
+            parse: { isName($0) ? $0 : nil },
+            text: { $0 },
+            plain: { $0 }
+        )
+    }
+
+    private static let audienceNames = ValueType<[String]>(
+        placeholder: "NAME,…",
+        allowed: "audiences with commas between",
+        parse: { text in
+            let names = text.listItems
+            return !names.isEmpty && names.allSatisfy(isName) ? names : nil
+        },
+        text: { $0.joined(separator: ",") },
+        plain: { $0.joined(separator: ",") },
+        form: .list
+    )
+
+    /// Without both, the provider's tokens for any other service would be accepted.
+    fileprivate var errors: [String] {
+        guard keySet != nil else { return [] }
+        let missing = [("issuer", issuer == nil), ("audience", audiences == nil)].filter(\.1)
+        return missing.map {
+            "\(Self.urlKey) needs sasl.oauthbearer.expected.\($0.0); without it, tokens that are "
+                + "meant for other services would be accepted"
+        }
+    }
+
+    fileprivate var warnings: [String] {
+        guard case .endpoint(let url) = keySet, !url.isSecure, !url.isLoopback else { return [] }
+        return [
+            "\(Self.urlKey) uses http, so whoever can change that traffic can log in as any user; "
+                + "use https"
+        ]
+    }
+
+    /// The files that a start would read, by their settings.
+    fileprivate var files: [(String, String?)] {
+        if case .file(let path) = keySet { return [(Self.urlKey, path)] }
+        return [(Self.authorityKey, authorityFile)]
+    }
+}
+
+extension ServerConfiguration {
+    /// `nil` unless a listener offers OAUTHBEARER.
+    package var oidcInUse: OIDCOptions? {
+        let isOffered = listeners.contains {
+            $0.securityProtocol.usesSASL && $0.sasl.mechanisms.contains(.oauthBearer)
+        }
+        return isOffered ? oidc : nil
+    }
+
+    var oidcErrors: [String] { oidcInUse?.errors ?? [] }
+
+    var oidcFiles: [(String, String?)] { oidcInUse?.files ?? [] }
+
+    var oidcWarnings: [String] {
+        if let used = oidcInUse { return used.warnings }
+        guard oidc.keySet != nil else { return [] }
+        return [
+            "the sasl.oauthbearer settings have no effect; add OAUTHBEARER to "
+                + "sasl.enabled.mechanisms of a SASL listener"
+        ]
+    }
+}

@@ -1,0 +1,60 @@
+package import Bytes
+
+/// Sends a request once, and follows no redirect.
+package protocol HTTPClient: Sendable {
+    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse
+}
+
+package struct HTTPRequest: Sendable {
+    package enum Method: String, Sendable {
+        case get = "GET"
+        case put = "PUT"
+        case post = "POST"
+    }
+
+    /// Every response may be this large, so that an error document fits.
+    package static let smallResponseBytes = 64 << 10
+
+    package let method: Method
+    package var url: HTTPURL
+    /// By name in lower case.
+    package var headers: [String: String] = [:]
+    package var body = ByteSlice()
+    /// Of a successful response.
+    package var maxResponseBytes = HTTPRequest.smallResponseBytes
+    /// Whether the proxy of `https_proxy` or `http_proxy` may carry it; for loopback it never does.
+    package var allowsProxy = true
+
+    package init(_ method: Method, _ url: HTTPURL) {
+        self.method = method
+        self.url = url
+    }
+}
+
+package struct HTTPResponse: Sendable {
+    package var status: Int
+    /// By name in lower case.
+    package var headers: [String: String] = [:]
+    /// `nil` if it exceeds the request's limit.
+    package var body: ByteSlice?
+
+    package init(status: Int, headers: [String: String] = [:], body: ByteSlice? = nil) {
+        self.status = status
+        self.headers = headers
+        self.body = body
+    }
+
+    package var isSuccess: Bool { (200..<300).contains(status) }
+}
+
+/// Why there is no complete response.
+package struct HTTPError: Error {
+    /// Whether another attempt may succeed without an operator.
+    package let isTransient: Bool
+    package let detail: String
+
+    package init(isTransient: Bool, detail: String) {
+        self.isTransient = isTransient
+        self.detail = detail
+    }
+}

@@ -1,0 +1,46 @@
+/// What the claims of a token must say (RFC 7519).
+package struct ClaimRules: Sendable {
+    /// That of a user's name in ACLs and quotas.
+    static let maxSubjectBytes = 1_024
+    /// The year 9999, which keeps all sums of milliseconds in range.
+    private static let maxSeconds = 253_402_300_799.0
+
+    let issuer: String
+    /// A token needs one of them.
+    let audiences: [String]
+    let subjectClaim: String
+    let skewMilliseconds: Int64
+
+    package init(issuer: String, audiences: [String], subjectClaim: String, skewMilliseconds: Int64)
+    {
+        self.issuer = issuer
+        self.audiences = audiences
+        self.subjectClaim = subjectClaim
+        self.skewMilliseconds = skewMilliseconds
+    }
+
+    /// The subject, and the end of its session, which is after `now`; both in wall milliseconds.
+    func check(_ claims: JSON, now: Int64) throws(TokenError) -> (subject: String, end: Int64) {
+        guard claims["iss"]?.equals(issuer) == true else { throw .issuer }
+        let named = claims["aud"].map { $0.array ?? [$0] } ?? []
+        guard named.contains(where: { audiences.contains(where: $0.equals) }) else {
+            throw .audience
+        }
+        guard let expiry = try Self.time("exp", in: claims) else { throw .malformed("its exp") }
+        guard now < expiry + skewMilliseconds else { throw .expired }
+        if let start = try Self.time("nbf", in: claims), now < start - skewMilliseconds {
+            throw .notYetValid
+        }
+        guard let subject = claims[subjectClaim]?.string, !subject.allSatisfy(\.isWhitespace),
+            subject.utf8.count <= Self.maxSubjectBytes
+        else { throw .subject }
+        // A token that is accepted only thanks to the skew still gets a session.
+        return (subject, now < expiry ? expiry : expiry + skewMilliseconds)
+    }
+
+    private static func time(_ name: String, in claims: JSON) throws(TokenError) -> Int64? {
+        guard let claim = claims[name] else { return nil }
+        guard let seconds = claim.number else { throw .malformed("its \(name)") }
+        return Int64(min(max(0, seconds), maxSeconds) * 1_000)
+    }
+}

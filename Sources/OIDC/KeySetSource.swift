@@ -1,0 +1,79 @@
+import Bytes
+package import HTTP
+package import Platform
+
+/// Where a provider's JWK Set is read; a read blocks no loop, and ends within some seconds.
+package protocol KeySetSource: Sendable, CustomStringConvertible {
+    func read() async throws(KeySetError) -> [UInt8]
+}
+
+package struct KeySetFile: KeySetSource {
+    private let path: String
+    private let files: FileSystem
+    private let worker: Worker
+
+    package init(path: String, on platform: any HostPlatform) {
+        self.path = path
+        files = platform.files
+        worker = platform.makeWorker(name: "oidc-keys")
+    }
+
+    package var description: String { path }
+
+    package func read() async throws(KeySetError) -> [UInt8] {
+        let result = await worker.run { [files, path] in
+            Result { () throws(FileError) in try files.readAll(path, limit: KeySet.maxBytes).array }
+        }
+        return try result.mapError { KeySetError("\($0)") }.get()
+    }
+}
+
+package struct KeySetEndpoint: KeySetSource {
+    private static let timeoutMilliseconds = 5_000
+
+    private let url: HTTPURL
+    private let http: any HTTPClient
+
+    /// Loads libcurl, and sends nothing yet.
+    package init(
+        _ url: HTTPURL,
+        authorityFile: String?,
+        on platform: any HostPlatform
+    ) throws(HTTPError) {
+        let options = CurlClient.Options(
+            name: "oidc",
+            timeoutMilliseconds: Self.timeoutMilliseconds,
+            authorityFile: authorityFile,
+            authoritySetting: "sasl.oauthbearer.jwks.ca.file"
+        )
+        self.init(url, http: try CurlClient(options, on: platform))
+    }
+
+    init(_ url: HTTPURL, http: any HTTPClient) {
+        self.url = url
+        self.http = http
+    }
+
+    package var description: String { "\(url)" }
+
+    package func read() async throws(KeySetError) -> [UInt8] {
+        var request = HTTPRequest(.get, url)
+        request.headers["accept"] = "application/jwk-set+json, application/json"
+        request.maxResponseBytes = KeySet.maxBytes
+        let response: HTTPResponse
+        do {
+            response = try await http.send(request)
+        } catch {
+            throw KeySetError(error.detail)
+        }
+        guard response.status == 200 else {
+            let isRedirect = (300..<400).contains(response.status)
+            let remedy = isRedirect ? "; redirects are not followed, so set the final URL" : ""
+            throw KeySetError("HTTP status \(response.status)\(remedy)")
+        }
+        guard let body = response.body else {
+            throw KeySetError("it has more than \(KeySet.maxBytes) bytes")
+        }
+        return body.array
+    }
+}

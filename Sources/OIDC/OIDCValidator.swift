@@ -1,0 +1,66 @@
+package import Authentication
+package import Platform
+import Synchronization
+
+/// Validates the access tokens of one OpenID Connect provider by its published keys.
+///
+/// Parsing and signatures run on a worker, never on a loop.
+package final class OIDCValidator: TokenValidator {
+    /// Tokens that may wait for the worker.
+    static let maxQueued = 1_024
+
+    private let rules: ClaimRules
+    private let cache: KeyCache
+    private let worker: Worker
+    private let clock: any Clock
+    private let queued = Atomic(0)
+
+    /// Starts the first fetch, and does not wait for it.
+    package init(
+        _ rules: ClaimRules,
+        keys source: any KeySetSource,
+        refreshMilliseconds: Int64,
+        on platform: any HostPlatform
+    ) {
+        let loop = platform.loops[0]
+        self.rules = rules
+        clock = platform.clock
+        worker = platform.makeWorker(name: "oidc-tokens")
+        cache = KeyCache(
+            source,
+            refreshInterval: .milliseconds(refreshMilliseconds),
+            loop: loop,
+            worker: worker
+        )
+        loop.execute { [cache] in cache.onLoop { $0.startFetch() } }
+    }
+
+    package func validate(_ token: [UInt8]) async -> TokenVerdict {
+        if let verdict = await check(token, with: cache.state.keys) { return verdict }
+        let state = await cache.refreshed()
+        if let verdict = await check(token, with: state.keys) { return verdict }
+        return state.hasFailed || state.keys == nil
+            ? .unavailable(
+                reason: "the token's key is unknown, and the provider's keys cannot be fetched"
+            )
+            : .invalid(reason: "\(TokenError.unknownKey)")
+    }
+
+    /// `nil` if newer keys could make the token valid.
+    private func check(_ bytes: [UInt8], with keys: KeySet?) async -> TokenVerdict? {
+        defer { queued.subtract(1, ordering: .relaxed) }
+        guard queued.add(1, ordering: .relaxed).newValue <= Self.maxQueued else {
+            return .unavailable(reason: "more than \(Self.maxQueued) tokens wait to be checked")
+        }
+        return await worker.run { [rules, clock] in
+            do throws(TokenError) {
+                let token = try SignedToken(bytes)
+                guard let claims = try keys?.claims(of: token) else { return nil }
+                let (subject, end) = try rules.check(claims, now: clock.wallMilliseconds)
+                return .valid(subject: subject, expiresAt: end)
+            } catch {
+                return error == .unknownKey ? nil : .invalid(reason: "\(error)")
+            }
+        }
+    }
+}

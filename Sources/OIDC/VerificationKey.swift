@@ -1,0 +1,101 @@
+import CJOSE
+
+/// One public key of a provider (RFC 7517).
+final class VerificationKey: @unchecked Sendable {
+    // Unchecked: the key is immutable, and only the validator's worker verifies with it.
+
+    /// RFC 7518 demands 2,048 bits; the upper bounds limit the work that a signature costs.
+    private static let modulusBytes = 256...1_024
+    private static let maxExponentBytes = 8
+
+    let id: String?
+    private let type: KeyType
+    /// The only algorithm that it is for, if the provider says so.
+    private let algorithm: SignatureAlgorithm?
+    private let signatureBytes: Int
+    private let key: OpaquePointer
+
+    /// `nil` for a key that is not for signatures, of another type, too weak or malformed.
+    init?(_ json: JSON) {
+        guard json["use"]?.equals("sig") ?? true,
+            json["key_ops"].map({ $0.array?.contains { $0.equals("verify") } == true }) ?? true
+        else { return nil }
+        algorithm = json["alg"]?.string.flatMap(SignatureAlgorithm.init)
+        guard algorithm != nil || json["alg"] == nil else { return nil }
+        id = json["kid"]?.string
+        let made =
+            switch json["kty"]?.string {
+            case "RSA": Self.rsaKey(json)
+            case "EC": Self.curveKey(json)
+            default: Made?.none
+            }
+        guard let made else { return nil }
+        (key, type, signatureBytes) = made
+    }
+
+    deinit { cjose_jwk_release(key) }
+
+    func isFor(_ asked: SignatureAlgorithm) -> Bool {
+        asked.keyType == type && algorithm ?? asked == asked
+    }
+
+    func hasSigned(_ token: SignedToken) -> Bool {
+        // cjose takes the algorithm from the token, and a curve's signature of any length.
+        guard isFor(token.algorithm), token.signatureBytes == signatureBytes else { return false }
+        let imported = token.bytes.withUnsafeBytes {
+            cjose_jws_import($0.bindMemory(to: CChar.self).baseAddress, $0.count, nil)
+        }
+        guard let imported else { return false }
+        defer { cjose_jws_release(imported) }
+        return cjose_jws_verify(imported, key, nil)
+    }
+
+    private typealias Made = (key: OpaquePointer, type: KeyType, signatureBytes: Int)
+
+    private static func bytes(_ json: JSON?) -> [UInt8]? {
+        json?.string.flatMap { Base64URL.decode($0.utf8) }
+    }
+
+    /// Only the public numbers reach cjose, whatever else the provider has published.
+    private static func rsaKey(_ json: JSON) -> Made? {
+        // Some providers write Java's sign byte before the modulus.
+        guard var modulus = bytes(json["n"]).map({ Array($0.drop { $0 == 0 }) }),
+            var exponent = bytes(json["e"]).map({ Array($0.drop { $0 == 0 }) }),
+            modulusBytes.contains(modulus.count),
+            modulus.count > modulusBytes.lowerBound || modulus[0] >= 0x80,
+            exponent.count <= maxExponentBytes, exponent != [1], (exponent.last ?? 0) & 1 == 1
+        else { return nil }
+        let key = modulus.withUnsafeMutableBufferPointer { modulus in
+            exponent.withUnsafeMutableBufferPointer { exponent in
+                var spec = cjose_jwk_rsa_keyspec()
+                (spec.n, spec.nlen) = (modulus.baseAddress, modulus.count)
+                (spec.e, spec.elen) = (exponent.baseAddress, exponent.count)
+                return cjose_jwk_create_RSA_spec(&spec, nil)
+            }
+        }
+        return key.map { ($0, .rsa, modulus.count) }
+    }
+
+    private static func curveKey(_ json: JSON) -> Made? {
+        guard let curve = json["crv"]?.string.flatMap(Curve.init),
+            var x = bytes(json["x"]), var y = bytes(json["y"]),
+            [x, y].allSatisfy({ (1...curve.coordinateBytes).contains($0.count) })
+        else { return nil }
+        let key = x.withUnsafeMutableBufferPointer { x in
+            y.withUnsafeMutableBufferPointer { y in
+                var spec = cjose_jwk_ec_keyspec()
+                spec.crv =
+                    switch curve {
+                    case .p256: CJOSE_JWK_EC_P_256
+                    case .p384: CJOSE_JWK_EC_P_384
+                    case .p521: CJOSE_JWK_EC_P_521
+                    }
+                (spec.x, spec.xlen) = (x.baseAddress, x.count)
+                (spec.y, spec.ylen) = (y.baseAddress, y.count)
+                // It refuses a point that is not on the curve.
+                return cjose_jwk_create_EC_spec(&spec, nil)
+            }
+        }
+        return key.map { ($0, .curve(curve), 2 * curve.coordinateBytes) }
+    }
+}
