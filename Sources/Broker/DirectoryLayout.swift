@@ -19,6 +19,12 @@ package enum DirectoryLayout {
     package static var metadataPartition: TopicPartition { MetadataService.partitionID }
     package static var metadataGroup: UInt64 { MetadataService.groupID }
 
+    /// The directories that can hold records of the metadata, and so credentials.
+    package static var credentialDirectories: [String] {
+        let metadata = "topics/\(metadataPartition.topic)-\(metadataPartition.partition)"
+        return ["wal", metadata, Quarantine.directoryName]
+    }
+
     package static func isOfKafka(_ path: String, _ files: FileSystem) -> Bool {
         (try? DataDirectory.expectNoneOfKafkas(path, files)) == nil
     }

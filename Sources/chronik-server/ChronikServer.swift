@@ -10,6 +10,7 @@ enum ChronikServer {
     private static let log = Logger("server")
 
     static func main() {
+        DataPrivacy.restrictNewFiles()
         let invocation: CommandLineParser.Invocation
         do {
             invocation = try CommandLineParser.parse(
@@ -100,6 +101,7 @@ enum ChronikServer {
             printError("\(error)")
             exit(ConfigurationError.exitCode)
         }
+        DataPrivacy.restrictDirectories(in: configuration.dataDirectory)
         let life = NodeLife(platform: platform, settings: settings)
         // Before anything answers: who hears that the process lives may ask it to end.
         platform.onTermination { life.end() }
