@@ -90,7 +90,7 @@ import Testing
     }
 
     @Test func `a type or version this broker does not know is refused`() {
-        for head: [UInt8] in [[0, 0], [23, 0], [255, 0], [1, 1]] {
+        for head: [UInt8] in [[0, 0], [25, 0], [255, 0], [1, 1]] {
             let bytes = ByteSlice(head + [UInt8](repeating: 0, count: 40))
             #expect(
                 throws: MalformedBytes.unsupportedVersion(

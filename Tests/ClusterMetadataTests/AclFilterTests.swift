@@ -1,0 +1,76 @@
+import ClusterMetadata
+import KafkaMessages
+import Security
+import Testing
+
+@Suite struct AclFilterTests {
+    private static let (any, match, literal, prefixed): (Int8, Int8, Int8, Int8) = (1, 2, 3, 4)
+    private static let alice = Principal(user: "alice")
+    private static let acls = [
+        AclBinding(.allow, alice, .read, on: .topic, "orders"),
+        AclBinding(.allow, alice, .all, on: .topic, "orders", pattern: .prefixed),
+        AclBinding(.deny, alice, host: "10.0.0.1", .read, on: .topic, "o", pattern: .prefixed),
+        AclBinding(.allow, Principal(user: "*"), .read, on: .topic, "*"),
+        AclBinding(.allow, alice, .read, on: .topic, "*", pattern: .prefixed),
+        AclBinding(.allow, alice, .read, on: .group, "orders"),
+    ]
+
+    /// The places of the ACLs that match.
+    private func found(
+        type: Int8 = any,
+        _ name: String? = nil,
+        _ pattern: Int8 = any,
+        principal: String? = nil,
+        host: String? = nil,
+        operation: Int8 = any,
+        permission: Int8 = any,
+        in acls: [AclBinding] = acls
+    ) throws -> [Int] {
+        let filter = try AclFilter(
+            resourceType: type,
+            resourceName: name,
+            pattern: pattern,
+            principal: principal,
+            host: host,
+            operation: operation,
+            permission: permission
+        )
+        return acls.indices.filter { filter.matches(acls[$0]) }
+    }
+
+    @Test func `only MATCH follows wildcards and prefixes`() throws {
+        #expect(try found() == [0, 1, 2, 3, 4, 5])
+        #expect(try found(nil, Self.match) == [0, 1, 2, 3, 4, 5])
+        #expect(try found(nil, Self.prefixed) == [1, 2, 4])
+        #expect(try found("orders") == [0, 1, 5])
+        #expect(try found("orders", Self.literal) == [0, 5])
+        #expect(try found("orders-eu", Self.prefixed) == [])
+        #expect(try found(type: 2, "orders", Self.match) == [0, 1, 2, 3])
+        #expect(try found("order", Self.match) == [2, 3])
+        #expect(try found("") == [])
+    }
+
+    @Test func `principals, hosts and operations match only themselves`() throws {
+        #expect(try found(principal: "User:*") == [3])
+        #expect(try found(principal: "User:bob") == [])
+        #expect(try found(principal: "alice") == [])
+        #expect(try found(host: "10.0.0.1") == [2])
+        #expect(try found(operation: AclOperation.all.rawValue) == [1])
+        #expect(try found(permission: AclBinding.Permission.deny.rawValue) == [2])
+    }
+
+    @Test func `a prefix matches by bytes`() throws {
+        let acls = ["e", "\u{e9}"].map {
+            AclBinding(.allow, Self.alice, .read, on: .group, $0, pattern: .prefixed)
+        }
+        #expect(try found(String(wireBytes: "e\u{301}x".utf8), Self.match, in: acls) == [0])
+    }
+
+    @Test(arguments: [0, -1, 99] as [Int8])
+    func `an unknown code is an error, not a wildcard`(code: Int8) {
+        #expect(throws: MetadataProblem.self) { try found(type: code) }
+        #expect(throws: MetadataProblem.self) { try found(nil, code) }
+        #expect(throws: MetadataProblem.self) { try found(operation: code) }
+        #expect(throws: MetadataProblem.self) { try found(permission: code) }
+    }
+}
