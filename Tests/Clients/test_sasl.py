@@ -1,0 +1,127 @@
+"""SASL against one real broker: sessions, wrong protocols, and what reaches its log."""
+
+import subprocess
+import time
+import urllib.request
+
+import confluent_kafka
+import kafka
+import pytest
+
+from broker import Broker
+
+PASSWORD = "s3cret:of,the=admin"
+TOKEN = "a-token-for-the-metrics-0123456789"
+SECONDS = 60
+
+
+@pytest.fixture
+def secured(tmp_path):
+    users = tmp_path / "user"
+    users.write_text(f"admin:{PASSWORD}\n")
+    users.chmod(0o600)
+    properties = tmp_path / "server.properties"
+    properties.write_text(
+        "listeners=SASL_PLAINTEXT://127.0.0.1:0\n"
+        "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,PLAIN\n"
+        "connections.max.reauth.ms=2000\n"
+        f"bootstrap.user.file={users}\n"
+    )
+    token = tmp_path / "token"
+    token.write_text(TOKEN)
+    token.chmod(0o600)
+    broker = Broker(tmp_path / "data", "--config", properties, "--admin-token-file", token)
+    yield broker.start()
+    assert broker.stop() == 0, broker.log
+    assert "s3cret" not in broker.log
+
+
+def until(condition, step):
+    deadline = time.monotonic() + SECONDS
+    while not condition():
+        assert time.monotonic() < deadline
+        step()
+
+
+def renewals(broker):
+    url, headers = f"http://{broker.admin_address}/metrics", {"Authorization": f"Bearer {TOKEN}"}
+    with urllib.request.urlopen(urllib.request.Request(url, headers=headers)) as response:
+        lines = response.read().decode().splitlines()
+    return sum(int(line.split()[-1]) for line in lines if 'outcome="reauthenticated"' in line)
+
+
+def kcat(address, mechanism, password=PASSWORD):
+    settings = {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": mechanism,
+        "sasl.username": "admin",
+        "sasl.password": password,
+    }
+    options = [f"-X{key}={value}" for key, value in settings.items()] if mechanism else []
+    return ["kcat", "-b", address, "-L", "-m", str(SECONDS), *options]
+
+
+# Scenario 46: the librdkafka of Debian's kcat repeats its nonce (librdkafka #4895, kcat #462).
+def test_kcat_logs_in_with_scram(secured):
+    for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
+        listed = subprocess.run(kcat(secured.address, mechanism), capture_output=True, text=True)
+        assert f"broker 1 at {secured.address}" in listed.stdout, listed.stderr
+
+
+def test_librdkafka_renews_its_session_while_it_produces(secured):
+    producer = confluent_kafka.Producer(
+        {
+            "bootstrap.servers": secured.address,
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "SCRAM-SHA-512",
+            "sasl.username": "admin",
+            "sasl.password": PASSWORD,
+        }
+    )
+    errors = []
+
+    def produce():
+        producer.produce("t", b"v", on_delivery=lambda error, _: errors.append(error))
+        assert producer.flush(SECONDS) == 0
+
+    until(lambda: renewals(secured) > 0, produce)
+    produce()
+    assert set(errors) == {None}
+
+
+def test_kafka_python_renews_its_session_while_it_produces(secured):
+    producer = kafka.KafkaProducer(
+        bootstrap_servers=secured.address,
+        security_protocol="SASL_PLAINTEXT",
+        sasl_mechanism="PLAIN",
+        sasl_plain_username="admin",
+        sasl_plain_password=PASSWORD,
+    )
+    offsets = []
+
+    def produce():
+        offsets.append(producer.send("t", b"v").get(SECONDS).offset)
+
+    until(lambda: renewals(secured) > 0, produce)
+    produce()
+    producer.close()
+    assert offsets == list(range(len(offsets)))
+
+
+@pytest.mark.parametrize(
+    ("fixture", "mechanism", "line"),
+    [
+        ("secured", None, "connect with security.protocol=SASL_PLAINTEXT"),
+        ("own_broker", "PLAIN", "has no SASL; connect with security.protocol=PLAINTEXT"),
+        ("secured", "PLAIN", "wrong password"),
+    ],
+)
+def test_the_log_says_why_a_client_gets_nothing(request, fixture, mechanism, line):
+    broker = request.getfixturevalue(fixture)
+    command = kcat(broker.address, mechanism, "s3cret, but wrong")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as client:
+        try:
+            until(lambda: line in broker.log, lambda: broker.read_log(1))
+        finally:
+            client.kill()
+        assert b"broker 1 at" not in client.stdout.read()
