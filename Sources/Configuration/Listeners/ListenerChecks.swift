@@ -13,7 +13,7 @@ struct ListenerChecks {
 
     var problems: [String] {
         var found = kafka.problems(with: options.protocols ?? []) + advertisedProblems
-        if asksForSecurity {
+        if !unmapped.isEmpty, asksForSecurity {
             found += unmapped.map {
                 "the protocol of listener \($0) is unknown; add it to "
                     + "listener.security.protocol.map, as \($0):SASL_SSL or \($0):PLAINTEXT"
@@ -97,7 +97,11 @@ struct ListenerChecks {
 
     /// Where nothing does, a listener that has no protocol is a plain one, as in Docker's usual setup.
     private var asksForSecurity: Bool {
-        (names + configuration.origins.keys).contains { text in
+        // The file that --config-check prints repeats every default.
+        let changed = (ServerSettings.all + configuration.overridingSettings).filter {
+            $0.text(configuration) != $0.defaultText
+        }
+        return (names + changed.map(\.key)).contains { text in
             Self.securityWords.contains { text.lowercased().contains($0) }
         }
     }
