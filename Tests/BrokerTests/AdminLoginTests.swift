@@ -1,0 +1,60 @@
+import Admin
+import Authentication
+import ClusterMetadata
+import Platform
+import Security
+import Simulator
+import Testing
+
+@testable import Broker
+
+@Suite struct `A login on the admin port` {
+    @Test func `a wrong password is audited and answered late, whether or not its user exists`()
+        throws
+    {
+        let audit = RecordedAudit()
+        let cluster = try NodeCluster(1, seed: 1) { $0.auditSink = audit }
+        let node = try #require(cluster.machine(1).node)
+        let platform = try #require(cluster.machine(1).platform)
+        let credential = Scram.credential(
+            password: Array("right".utf8),
+            salt: [UInt8](repeating: 1, count: 16),
+            iterations: 4096,
+            mechanism: .sha256
+        )
+        let change = MetadataCommand(
+            .security(
+                .alter(changes: [[.credential(user: "ada", credential)]], validateOnly: false)
+            )
+        )
+        try cluster.perform { _ in _ = try await node.admin.metadata.write(change) }
+        let access = NodeAdminAccess(
+            node,
+            authorization: AuthorizationSettings(),
+            passwordWorker: platform.makeWorker(name: "admin-passwords"),
+            loop: platform.loops[0]
+        )
+        let client = ClientIdentity(principal: .anonymous, host: "192.0.2.1", listener: "admin")
+        func logIn(_ user: String, _ password: String) throws -> (AdminLogin, isLate: Bool) {
+            let began = platform.clock.monotonicNanoseconds
+            let login = try cluster.perform { _ in
+                await access.logIn(
+                    user: Array(user.utf8),
+                    password: Array(password.utf8),
+                    from: client
+                )
+            }
+            let took = platform.clock.monotonicNanoseconds - began
+            return (login, took >= NodeAdminAccess.failureDelayNanoseconds)
+        }
+        #expect(try logIn("ada", "right") == (.accepted(Principal(user: "ada")), false))
+        #expect(try logIn("ada", "wrong") == (.rejected, true))
+        #expect(try logIn("eve", "right") == (.rejected, true))
+        #expect(
+            audit.events.map(\.details) == [
+                .loginFailed(user: "ada", mechanism: "Basic", reason: "wrong password"),
+                .loginFailed(user: "eve", mechanism: "Basic", reason: "unknown user"),
+            ]
+        )
+    }
+}
