@@ -1,0 +1,153 @@
+import KafkaMessages
+import Platform
+import Security
+import Testing
+
+@testable import ClusterMetadata
+
+@Suite struct AclSetTests {
+    private let alice = Principal(user: "alice")
+    private let everyone = Principal(user: "*")
+
+    private func client(_ name: String = "alice", from host: String = "10.0.0.1") -> ClientIdentity
+    {
+        ClientIdentity(principal: Principal(user: name), host: host, listener: "test")
+    }
+
+    private func allowed(
+        _ acls: AclSet,
+        _ topic: String,
+        to who: ClientIdentity? = nil
+    ) -> [AclOperation] {
+        let effective = acls.grants(to: who ?? client(), on: .topic, topic)?.effective
+        return AclOperation.allCases.filter { effective?.contains($0) == true }
+    }
+
+    // Scenario 48: KAFKA-14265, KAFKA-7702.
+    @Test func `nested and one-letter prefixes all apply`() {
+        let acls = AclSet([
+            .init(.allow, alice, .create, on: .topic, "f", pattern: .prefixed),
+            .init(.allow, alice, .delete, on: .topic, "fa", pattern: .prefixed),
+            .init(.allow, alice, .read, on: .topic, "foo", pattern: .prefixed),
+            .init(.allow, alice, .alter, on: .topic, "foob"),
+            .init(.allow, alice, .write, on: .topic, "foobar", pattern: .prefixed),
+            .init(.deny, alice, .create, on: .topic, "foobarb", pattern: .prefixed),
+        ])
+        #expect(allowed(acls, "f") == [.create])
+        #expect(allowed(acls, "foob") == [.read, .create, .alter, .describe])
+        #expect(allowed(acls, "foobar") == [.read, .write, .create, .describe])
+        #expect(allowed(acls, "foobarbaz") == [.read, .write, .describe])
+        #expect(acls.grants(to: client(), on: .topic, "g") == nil)
+        #expect(acls.grants(to: client(), on: .group, "foo") == nil)
+    }
+
+    @Test func `an allow implies describing, and a deny implies nothing`() {
+        var acls = AclSet([.init(.allow, alice, .alterConfigs, on: .topic, "t")])
+        #expect(allowed(acls, "t") == [.describeConfigs, .alterConfigs])
+        acls = AclSet([
+            .init(.allow, alice, .read, on: .topic, "t"),
+            .init(.deny, alice, .read, on: .topic, "*"),
+        ])
+        #expect(allowed(acls, "t") == [.describe])
+        acls.insert(.init(.deny, everyone, .all, on: .topic, "t", pattern: .prefixed))
+        #expect(allowed(acls, "t") == [])
+    }
+
+    @Test func `a star is a wildcard only as a whole literal name`() {
+        let acls = AclSet([
+            .init(.allow, alice, .read, on: .topic, "*", pattern: .prefixed),
+            .init(.allow, alice, .read, on: .topic, "t*"),
+            .init(.allow, Principal(user: "a*"), .read, on: .topic, "t"),
+        ])
+        #expect(allowed(acls, "t") == [])
+    }
+
+    @Test(arguments: [
+        ("10.0.0.1", "::ffff:10.0.0.1", true), ("::ffff:a00:1", "10.0.0.1", true),
+        ("0:0:0:0:0:0:0:1", "::1", true), ("[2001:DB8::1]", "2001:db8:0::1", true),
+        ("fe80::1", "fe80::1%eth0", true), ("10.0.0.1", "10.0.0.10", false),
+        ("10.0.0.1", "::10.0.0.1", false), ("localhost", "127.0.0.1", false), ("", "::", false),
+    ])
+    func `hosts are compared as addresses`(written: String, peer: String, matches: Bool) {
+        let acls = AclSet([.init(.allow, alice, host: written, .create, on: .topic, "t")])
+        #expect(allowed(acls, "t", to: client(from: peer)) == (matches ? [.create] : []))
+    }
+
+    @Test func `equivalent Unicode spellings are different names`() {
+        let (composed, decomposed) = ("caf\u{e9}", "cafe\u{301}")
+        let acls = AclSet([.init(.allow, Principal(user: composed), .create, on: .topic, composed)])
+        #expect(allowed(acls, composed, to: client(composed)) == [.create])
+        #expect(allowed(acls, decomposed, to: client(composed)) == [])
+        #expect(allowed(acls, composed, to: client(decomposed)) == [])
+    }
+
+    // CVE-2024-27309.
+    @Test func `removing a binding keeps the others, and earlier copies`() {
+        let read = AclBinding(.allow, alice, host: "::1", .read, on: .topic, "t")
+        var respelled = read
+        respelled.host = "0::1"
+        let before = AclSet([read, respelled, .init(.allow, alice, .write, on: .topic, "t")])
+        var acls = before
+        let local = client(from: "::1")
+        acls.remove(read)
+        #expect(allowed(acls, "t", to: local) == [.read, .write, .describe])
+        acls.remove(respelled)
+        #expect(allowed(acls, "t", to: local) == [.write, .describe])
+        #expect(before.count == 3 && before.contains(read) && acls.count == 1)
+    }
+
+    // KIP-679.
+    @Test func `an allow counts for some resource unless a deny covers it`() {
+        func mayWrite(_ bindings: AclBinding...) -> Bool {
+            AclSet(bindings).allows(client(), .write, onAny: .topic)
+        }
+        let prefix = AclBinding(.allow, everyone, .all, on: .topic, "ab", pattern: .prefixed)
+        #expect(mayWrite(prefix, .init(.deny, alice, .write, on: .topic, "ab")))
+        #expect(
+            mayWrite(prefix, .init(.deny, alice, .write, on: .topic, "abc", pattern: .prefixed))
+        )
+        #expect(!mayWrite(prefix, .init(.deny, alice, .write, on: .topic, "a", pattern: .prefixed)))
+        #expect(!mayWrite(prefix, .init(.deny, alice, .all, on: .topic, "*")))
+        #expect(!mayWrite(.init(.allow, alice, host: "10.0.0.2", .write, on: .topic, "t")))
+        #expect(!mayWrite(.init(.allow, alice, .write, on: .transactionalID, "t")))
+        #expect(!mayWrite(.init(.allow, alice, .read, on: .topic, "t")))
+    }
+
+    @Test func `the index agrees with a scan of all bindings through random changes`() {
+        var generator = SeededGenerator(seed: 48)
+        func pick<T>(_ values: [T]) -> T { values[Int(generator.next() % UInt64(values.count))] }
+        let names = ["*", "a", "b", "aa", "ab", "aab", "abb", "aabb"]
+        var (acls, list) = (AclSet(), [AclBinding]())
+        for _ in 0..<1_500 {
+            var binding = AclBinding(
+                pick([.allow, .allow, .deny]),
+                Principal(user: pick(["alice", "bob", "*"])),
+                host: pick(["*", "10.0.0.1", "10.0.0.2"]),
+                pick([.all, .read, .write, .describe, .alterConfigs]),
+                on: pick([.topic, .group]),
+                pick(names),
+                pattern: pick([.literal, .prefixed])
+            )
+            if list.count > pick([2, 10, 40]) { binding = pick(list) }
+            if list.contains(binding) {
+                list.removeAll { $0 == binding }
+                acls.remove(binding)
+            } else {
+                list.append(binding)
+                acls.insert(binding)
+            }
+            let (name, who) = (pick(names), client(pick(["alice", "bob"])))
+            let matching = list.filter {
+                $0.resourceType == .topic
+                    && ($0.pattern == .prefixed
+                        ? name.hasPrefix($0.resourceName) : [name, "*"].contains($0.resourceName))
+            }
+            let expected = matching.filter {
+                [who.principal, everyone].contains($0.principal)
+                    && [who.host, "*"].contains($0.host)
+            }.reduce(AclGrants()) { $0.union(AclGrants($1)) }
+            #expect(acls.grants(to: who, on: .topic, name) == (matching.isEmpty ? nil : expected))
+        }
+        #expect(acls.all == AclSet(list.reversed()).all && acls.count == list.count)
+    }
+}

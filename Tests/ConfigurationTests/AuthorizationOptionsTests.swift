@@ -1,0 +1,30 @@
+import Security
+import Testing
+
+@testable import Configuration
+
+@Suite struct AuthorizationOptionsTests {
+    @Test func `super users are separated by semicolons, as their names may have commas`() throws {
+        let server = try Parsed(
+            properties: "authorization.enable=true\nsuper.users= User:a ;User:CN=b,O=c;"
+        ).server
+        #expect(server.authorization.superUsers == ["a", "CN=b,O=c"].map(Principal.init(user:)))
+        #expect(server.authorization.warnings == [] && server.authenticationIsOn)
+    }
+
+    @Test func `a super user without a type is an error`() {
+        #expect(
+            Parsed.refusal { try Parsed(properties: "super.users=admin") }.contains("User:admin")
+        )
+    }
+
+    @Test(arguments: [
+        ("super.users=User:a", "authorization.enable=true"),
+        ("authorization.enable=true\nsuper.users=User:a,User:b", "semicolons"),
+        ("authorization.enable=true\nsuper.users=user:a", "User:NAME"),
+    ])
+    func `super users without effect get a warning`(properties: String, remedy: String) throws {
+        let warnings = try Parsed(properties: properties).warnings
+        #expect(warnings.contains { $0.contains(remedy) })
+    }
+}
