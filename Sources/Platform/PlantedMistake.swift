@@ -118,6 +118,16 @@ package enum PlantedMistake: Sendable {
     case producerIDsReused
     /// A restored cluster serves groups without their saved offsets.
     case offsetsNotRestored
+    /// A starting node serves clients by the users and ACLs of its own log.
+    case staleAclsServed
+    /// A snapshot of the metadata omits the ACLs that deny.
+    case snapshotOmitsDenies
+    /// The refused topics of a produce reach the handler along with the allowed ones.
+    case refusedRecordsAppended
+    /// A SASL session is served after its end.
+    case expiredSessionServed
+    /// A restore leaves out the ACLs and quotas.
+    case aclsNotRestored
 
     // Set once, before the first node is made.
     nonisolated(unsafe) package static var inForce: PlantedMistake?
