@@ -49,6 +49,21 @@ import Testing
         #expect(cluster.metric("login_timeouts_total") == 0)
     }
 
+    @Test func `a failed login is closed after a delay, or at the client's next byte`() throws {
+        let cluster = try SaslCluster()
+        for sendsMore in [false, true] {
+            try cluster.connect { client, loop in
+                #expect(try await client.logIn(.plain, "alice", "wrong").errorCode == 58)
+                let began = loop.clock.monotonicNanoseconds
+                if sendsMore { try await client.socket.write(Self.prefix(100)) }
+                #expect(await client.isClosed())
+                let waited = loop.clock.monotonicNanoseconds - began
+                #expect(waited < .seconds(3) && (waited < .seconds(1)) == sendsMore)
+            }
+        }
+        #expect(cluster.metric("login_timeouts_total") == 0)
+    }
+
     @Test func `a large token is taken, and large requests after the login`() throws {
         let cluster = try SaslCluster()
         try cluster.connect { client, _ in

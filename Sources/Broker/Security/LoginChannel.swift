@@ -41,6 +41,7 @@ final class LoginChannel {
     private static let uncountedBytes = 2 << 10
     /// Tagged fields are the only lists in the requests of a login.
     private static let maxElements = 16
+    private static let closeDelay = Int64.seconds(2)
 
     private let socket: Socket
     private let frames: FrameReader
@@ -84,6 +85,15 @@ final class LoginChannel {
         let length = Int(try await read(4).loadBigEndian(at: 0) as UInt32)
         guard length <= limit else { throw Self.tooLong(length, limit: limit) }
         return try await read(length).array
+    }
+
+    /// After an error response: returns when the client closes or sends more, or after a delay.
+    ///
+    /// kafka-python discards a response that it reads together with the end of the connection.
+    func waitForClient(on loop: EventLoop) async {
+        let timer = loop.schedule(after: Self.closeDelay) { [socket] in socket.close() }
+        _ = try? await read(1)
+        timer.cancel()
     }
 
     static func tooLong(_ length: Int, limit: Int) -> LoginError {

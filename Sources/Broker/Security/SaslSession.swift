@@ -69,8 +69,11 @@ final class SaslSession {
             begin(try await attempt.run(from: handshake))
             return true
         } catch {
-            if case .refused(let reason, let origin) = error {
-                client.reportBadInput(reason, in: origin)
+            deadline.cancel()
+            switch error {
+            case .refused(let reason, let origin): client.reportBadInput(reason, in: origin)
+            case .failed: await channel.waitForClient(on: client.loop)
+            case .closed: break
             }
             return false
         }
