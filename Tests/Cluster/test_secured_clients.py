@@ -1,0 +1,113 @@
+"""Real clients against three nodes, over each protocol and mechanism, with ACLs."""
+
+import dataclasses
+import re
+
+import confluent_kafka
+import pytest
+from confluent_kafka import KafkaError
+
+from certificates import Authority
+from cluster import SECONDS
+from oidc_provider import SigningKey
+from secured import MECHANISMS, SecuredCluster
+from secured_clients import CLIENTS
+
+pytestmark = pytest.mark.xdist_group("secured")
+
+USER = "alice"
+WAYS = [("PLAINTEXT", None), ("SSL", None)]
+WAYS += [(protocol, one) for protocol in ("SASL_PLAINTEXT", "SASL_SSL") for one in MECHANISMS]
+# Debian's kcat cannot send a signed token.
+CASES = [(name, *way) for name in CLIENTS for way in WAYS
+         if (name, way[1]) != ("kcat", "OAUTHBEARER")]
+
+
+def topic_of(client, protocol, mechanism):
+    """Anonymous clients have another prefix, so that they cannot pass for the user."""
+    return f"{'public' if protocol == 'PLAINTEXT' else USER}-{client}-{protocol}-{mechanism}"
+
+
+@pytest.fixture(scope="module")
+def secured(tmp_path_factory):
+    cluster = SecuredCluster(tmp_path_factory.mktemp("secured"))
+    try:
+        cluster.start()
+        cluster.create_user(USER)
+        cluster.allow(USER, f"{USER}-")
+        cluster.allow("ANONYMOUS", "public-")
+        cluster.create_topics(["private", *(topic_of(*case) for case in CASES)])
+        yield cluster
+    finally:
+        clean = cluster.close()
+    assert clean and not cluster.crashes()
+    logs = "".join(node.log(whole=True) for node in cluster.nodes)
+    signatures = [token.rpartition(".")[2] for token in cluster.provider.granted.values()]
+    for secret in (*cluster.passwords.values(), cluster.raft_secret, *signatures):
+        assert secret not in logs
+
+
+@pytest.mark.parametrize(("name", "protocol", "mechanism"), CASES)
+def test_a_client_produces_transacts_and_consumes_in_a_group(secured, name, protocol, mechanism):
+    client = CLIENTS[name](secured.login(protocol, mechanism, USER))
+    topic = topic_of(name, protocol, mechanism)
+    # One value is longer than a TLS record, and than any frame before authentication.
+    plain = [b"plain-%d" % n for n in range(10)] + [b"x" * 600_000]
+    committed = [b"committed-%d" % n for n in range(10)]
+    client.produce(topic, plain)
+    client.transact(topic, committed)
+    assert sorted(client.consume(topic, len(plain + committed))) == sorted(plain + committed)
+    request = confluent_kafka.ConsumerGroupTopicPartitions(topic)
+    offsets = secured.admin.list_consumer_group_offsets([request])[topic].result(SECONDS)
+    assert sum(partition.offset for partition in offsets.topic_partitions) >= len(plain + committed)
+
+
+SASL_ERRORS = {
+    "kcat": "SASL authentication error",
+    "confluent-kafka": "_AUTHENTICATION: .*SASL authentication error",
+    "kafka-python": "SaslAuthenticationFailedError",
+    "aiokafka": "SaslAuthenticationFailed",
+}
+
+
+@pytest.mark.parametrize("mechanism", MECHANISMS[:3])
+@pytest.mark.parametrize("name", CLIENTS)
+def test_a_wrong_password_fails_as_the_client_expects(secured, name, mechanism, caplog):
+    login = dataclasses.replace(secured.login("SASL_SSL", mechanism, USER), password="wrong")
+    assert re.search(SASL_ERRORS[name], CLIENTS[name](login).failure(caplog))
+
+
+@pytest.mark.parametrize("name", CLIENTS)
+def test_a_forged_token_fails_as_the_client_expects(secured, name, caplog):
+    forged = secured.provider.token(USER, key=SigningKey(secured.provider.keys[0].id))
+    login = dataclasses.replace(secured.login("SASL_SSL", "OAUTHBEARER", USER), token=forged)
+    # aiokafka takes the error challenge of RFC 7628 for a success, and sends its first request.
+    expected = SASL_ERRORS | {"aiokafka": "Unable to request metadata .* closed"}
+    assert re.search(expected[name], CLIENTS[name](login).failure(caplog))
+
+
+@pytest.mark.parametrize("name", CLIENTS)
+def test_a_certificate_of_another_authority_gets_an_alert(secured, name, tmp_path, caplog):
+    # Its authority has the trusted one's name, or librdkafka would not present it.
+    stranger = Authority(tmp_path).client(f"/O=Shop/CN={USER}")
+    login = dataclasses.replace(secured.login("SSL", None, USER), **stranger._asdict())
+    # In TLS 1.3 the alert follows the client's handshake, and aiokafka hides the errors of a read.
+    alert = "alert (unknown ca|decrypt error)"
+    expected = "Unable connect .* closed" if name == "aiokafka" else alert
+    assert re.search(expected, CLIENTS[name](login).failure(caplog))
+
+
+@pytest.mark.parametrize(("protocol", "mechanism"), WAYS)
+def test_a_client_reaches_only_its_listener_and_its_topics(secured, protocol, mechanism):
+    login = secured.login(protocol, mechanism, USER)
+    producer, errors = confluent_kafka.Producer(login.librdkafka() | {"log_level": 0}), []
+    metadata = producer.list_topics(timeout=SECONDS)
+    assert {node.id: f"{node.host}:{node.port}" for node in metadata.brokers.values()} == {
+        node.number: node.listeners[protocol] for node in secured.nodes
+    }
+    prefix = "public" if protocol == "PLAINTEXT" else USER
+    assert {name.split("-")[0] for name in metadata.topics} == {prefix}
+    for topic in ("private", "absent"):
+        producer.produce(topic, b"", on_delivery=lambda error, _: errors.append(error.code()))
+    producer.flush(SECONDS)
+    assert errors == [KafkaError.TOPIC_AUTHORIZATION_FAILED] * 2
