@@ -34,7 +34,7 @@ NOT_RUN_COMMANDS = [
 SHORTER_RUNS = {"--duration 10s": "--duration 1s", "--rate 10000": "--rate 1000"}
 
 # What the examples of a section need, which decides the test that runs them.
-BROKER, CLUSTER, SIMULATOR = "broker", "cluster", "simulator"
+BROKER, CLUSTER, ROLLING, SIMULATOR = "broker", "cluster", "rolling restarts", "simulator"
 
 
 class Block(NamedTuple):
@@ -89,12 +89,14 @@ def sections(need):
     def need_of(text):
         if "chronik-sim" in text:
             return SIMULATOR
+        if "scripts/cluster restart" in text:
+            return ROLLING
         return CLUSTER if "scripts/cluster" in text else BROKER
 
     return [section for section, text in commands.items() if need_of(text) == need]
 
 
-def run_section(section, folder, replacements):
+def run_section(section, folder, replacements, before=lambda block: None):
     """Runs the examples of a section in order, in a folder that stands in for the checkout.
 
     A `toml` block becomes chronik.toml, and a `text` block is the output of the block before it.
@@ -111,6 +113,7 @@ def run_section(section, folder, replacements):
     for block in BLOCKS:
         if block.section != section or not block.is_run:
             continue
+        before(block)
         if block.language == "text":
             assert printed == block.text, f"{block.place} shows something else:\n{printed}"
             printed = None
