@@ -6,9 +6,11 @@ internal import Platform
 package enum NodeCertificateCheck: Sendable {
     /// Nothing, so that tests can present what a peer must refuse.
     case none
+    /// Validity and usage, as warnings: the node has no peer that could refuse it.
+    case withoutPeers
     /// Validity, usage and chain; `peers` are the hosts of the other nodes.
     case chainAndUnknownHost(peers: [String])
-    /// These, and that it names the host at which the other nodes are known to reach this one.
+    /// These, and that it names the host that this node is known by.
     case chainAndHost(String, peers: [String])
     /// As `chainAndHost`, where the host is only the one that the node listens on.
     case chainAndBoundHost(String, peers: [String])
@@ -16,7 +18,13 @@ package enum NodeCertificateCheck: Sendable {
 
 /// Refuses an own certificate that no peer would accept, with the reason that the peer would only
 /// send as an alert.
+///
+/// Each peer verifies by its own authorities and its own list of hosts, which this node cannot see.
+/// So a chain or a host that fails here is only a warning.
 struct CertificateCheck {
+    /// A node may start with a certificate that is issued just now by a clock that is ahead.
+    private static let startSkewSeconds: Int64 = 3_600
+
     private let credentials: Credentials
     private let role: TLSRole
     private let now: Int64
@@ -29,24 +37,37 @@ struct CertificateCheck {
 
     private var own: Certificate { credentials.chain[0] }
 
-    func run() throws(TLSError) {
+    /// Throws why the certificate cannot serve; returns why peers may refuse it.
+    ///
+    /// A replacement must be valid already, since the old certificate can serve until then.
+    func run(isReplacement: Bool) throws(TLSError) -> [String] {
         defer { ErrorQueue.clear() }
-        let error =
-            switch role {
-            case .listener: validityError(own, "it") ?? serverUsageError ?? issuerError
-            case .node(_, .none): String?.none
-            case .node(_, .chainAndUnknownHost(let peers)): nodeError(peers: peers)
-            case .node(_, .chainAndHost(let host, let peers)):
-                nodeError(peers: peers) ?? hostError(host)
-            case .node(_, .chainAndBoundHost(let host, let peers)):
-                nodeError(peers: peers) ?? boundHostError(host, peers: peers)
-            }
-        if let error { throw .unusable(file: role.certificateFile, reason: error) }
+        let check: NodeCertificateCheck
+        switch role {
+        case .node(_, let given): check = given
+        case .listener:
+            try refuse(for: validityError(own, "it") ?? serverUsageError ?? issuerError)
+            return []
+        }
+        let validity = validityError(own, "it")
+        let unfitness = serverUsageError ?? clientUsageError ?? missingNamesError
+        let doubts: [String?]
+        switch check {
+        case .none: return []
+        case .withoutPeers: return [validity, unfitness].compactMap(\.self)
+        case .chainAndUnknownHost(let peers): doubts = [chainError(peers: peers)]
+        case .chainAndHost(let host, let peers):
+            doubts = [chainError(peers: peers), hostError(host)]
+        case .chainAndBoundHost(let host, let peers):
+            doubts = [chainError(peers: peers), boundHostError(host, peers: peers)]
+        }
+        let isValidSoon = own.validUntil > now && own.validFrom <= now + Self.startSkewSeconds
+        try refuse(for: isValidSoon && !isReplacement ? unfitness : validity ?? unfitness)
+        return ([validity] + doubts).compactMap(\.self)
     }
 
-    private func nodeError(peers: [String]) -> String? {
-        validityError(own, "it") ?? serverUsageError ?? clientUsageError ?? chainError(peers: peers)
-            ?? missingNamesError
+    private func refuse(for reason: String?) throws(TLSError) {
+        if let reason { throw .unusable(file: role.certificateFile, reason: reason) }
     }
 
     private func validityError(_ certificate: Certificate, _ name: String) -> String? {
@@ -87,7 +108,9 @@ struct CertificateCheck {
         }
         guard peers.isEmpty || !arePinned else { return nil }
         for purpose in [X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT] {
-            let result = chronik_tls_verify_own_chain(credentials.context, purpose, now)
+            // A certificate that is not valid yet has a warning of its own.
+            let time = max(now, own.validFrom)
+            let result = chronik_tls_verify_own_chain(credentials.context, purpose, time)
             guard result != X509_V_OK else { continue }
             return "it fails verification against \(role.authorityFile ?? "the authorities") "
                 + "(\(String(cString: X509_verify_cert_error_string(Int(result))))); put its "
@@ -104,7 +127,7 @@ struct CertificateCheck {
 
     private func hostError(_ host: String) -> String? {
         guard !own.isOf(host) else { return nil }
-        return "it is for \(own.hosts.joined(separator: ", ")), but this node is reached at "
+        return "it is for \(own.hosts.joined(separator: ", ")), but this node is known as "
             + "\(host); issue one with that subject alternative name, or set advertised.raft.addr"
     }
 

@@ -36,10 +36,25 @@ final class CredentialStore: Sendable {
         self.worker = worker
         self.clock = clock
         let credentials = try Credentials(try Credentials.Contents(role, system), role)
-        try CertificateCheck(credentials, role, clock).run()
+        try Self.check(credentials, role, clock, isReplacement: false)
         state = Mutex(State(credentials: credentials))
         warn()
         lookLater()
+    }
+
+    private static func check(
+        _ credentials: Credentials,
+        _ role: TLSRole,
+        _ clock: any Clock,
+        isReplacement: Bool
+    ) throws(TLSError) {
+        let check = CertificateCheck(credentials, role, clock)
+        for reason in try check.run(isReplacement: isReplacement) {
+            log.warning(
+                "other nodes may refuse this node's certificate",
+                ["file": role.certificateFile, "reason": reason]
+            )
+        }
     }
 
     /// Connections may last for months.
@@ -71,7 +86,7 @@ final class CredentialStore: Sendable {
             let new = try Credentials(contents, role)
             // Removing an authority must take effect whatever that means for the own certificate.
             if contents.certificate != old.credentials.contents.certificate {
-                try CertificateCheck(new, role, clock).run()
+                try Self.check(new, role, clock, isReplacement: true)
             }
             state.withLock { $0 = State(credentials: new) }
             Self.log.info(

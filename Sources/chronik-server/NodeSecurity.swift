@@ -22,7 +22,9 @@ struct NodeSecurity {
         )
         let own = configuration.raftAdvertisedAddress.host
         let peers = configuration.peers.map(\.raftAddress.host)
-        if configuration.server.origins["advertised.raft.addr"] != nil {
+        if peers.isEmpty {
+            check = .withoutPeers
+        } else if configuration.server.origins["advertised.raft.addr"] != nil {
             check = .chainAndHost(own, peers: peers)
         } else if own == configuration.raftListenAddress.host {
             check = .chainAndBoundHost(own, peers: peers)

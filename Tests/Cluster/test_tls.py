@@ -171,11 +171,7 @@ def test_who_cannot_prove_who_it_is_stays_out(secured, authority, transport, his
     elif stranger != "plain":
         authority.install(third, host_of(second))
     before = first.metric(counted) if counted else 0
-    given = [] if stranger == "plain" else options(third)
-    if stranger == "another node's certificate":
-        # Or it would refuse to start with a certificate of another host.
-        given += ["--advertised-raft-addr", f"{host_of(second)}:{third.raft_address.split(':')[1]}"]
-    third.start(*given)
+    third.start(*([] if stranger == "plain" else options(third)))
     words = ("certificate", "tls", "ssl")
     eventually(lambda: any(word in line.lower() for line in third.log().splitlines()
                            if "error" in line.lower() or "refused" in line.lower()

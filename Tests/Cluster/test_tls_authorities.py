@@ -1,5 +1,7 @@
 """The case tls_authorities: a cluster gets ready, or a node refuses to start and says why."""
 
+import pathlib
+
 import pytest
 
 from certificates import Authority
@@ -8,7 +10,7 @@ pytestmark = pytest.mark.parametrize("transport", ["framed", "grpc"], indirect=T
 
 
 def options(identity, trusted):
-    files = {"cert": identity.certificate, "key": identity.key, "ca": trusted.certificate}
+    files = {"cert": identity.certificate, "key": identity.key, "ca": trusted}
     return [word for key, path in files.items() for word in (f"--raft-tls-{key}-file", path)]
 
 
@@ -17,7 +19,7 @@ def test_nodes_may_trust_the_root_or_the_intermediate(cluster_factory, transport
     middle = Authority(tmp_path, "middle", parent=root)
     cluster = cluster_factory(transport=transport)
     for node, trusted in zip(cluster.nodes, (middle, middle, root), strict=True):
-        node.start(*options(middle.server(), trusted))
+        node.start(*options(middle.server(), trusted.certificate))
     cluster.wait_ready()
 
 
@@ -26,9 +28,24 @@ def test_a_certificate_that_cannot_serve_is_refused(cluster_factory, transport, 
     node = cluster_factory(transport=transport).nodes[0]
     for identity, reason in [
         (root.issue("/CN=n", usage="serverAuth", hosts="IP:127.0.0.1"), "serverAuth,clientAuth"),
-        (root.server("IP:127.0.0.9"), "this node is reached at 127.0.0.1"),
-        (Authority(tmp_path, "other").server(), "fails verification"),
+        (root.issue("/CN=n", usage="serverAuth,clientAuth"), "no subject alternative name"),
     ]:
-        node.start(*options(identity, root))
+        node.start(*options(identity, root.certificate))
         assert node.process.wait(timeout=60) == 78
         assert reason in node.log()
+
+
+def test_what_only_the_peers_can_judge_is_a_warning(cluster_factory, transport, tmp_path):
+    """The first node trusts only the others' authority, and they dial it by another host."""
+    own, other = Authority(tmp_path, "own"), Authority(tmp_path, "other")
+    cluster = cluster_factory(transport=transport)
+    first, *rest = cluster.nodes
+    both = tmp_path / "both.pem"
+    both.write_text("".join(pathlib.Path(one.certificate).read_text() for one in (own, other)))
+    known_as = "127.0.0.9:" + first.raft_address.split(":")[1]
+    first.start(*options(own.server(), other.certificate), "--advertised-raft-addr", known_as)
+    for node in rest:
+        node.start(*options(other.server(), str(both)))
+    cluster.wait_ready()
+    assert "fails verification" in first.log()
+    assert "this node is known as 127.0.0.9" in first.log()

@@ -32,13 +32,34 @@ import Testing
         refusal { try Machine.stage(files, checking: check) }
     }
 
+    /// The warnings of a node whose clock is `behind` by so many seconds; throws if it refuses.
+    private func warnings(
+        _ files: CredentialFiles,
+        _ check: NodeCertificateCheck = atLoopback,
+        behind: Int64 = 0,
+        isReplacement: Bool = false
+    ) throws -> String {
+        let role = TLSRole.node(files, check)
+        let credentials = try Credentials(.init(role, Machine.platform.files), role)
+        let clock = StoppedClock(
+            wallMilliseconds: (credentials.chain[0].validFrom - behind) * 1_000
+        )
+        return try CertificateCheck(credentials, role, clock).run(isReplacement: isReplacement)
+            .joined(separator: "\n")
+    }
+
+    private struct StoppedClock: Platform.Clock {
+        let wallMilliseconds: Int64
+        var monotonicNanoseconds: Int64 { 0 }
+    }
+
     // The case tls_authorities.
     @Test func `an intermediate authority may be the trusted one, or lie between`() async throws {
         let middle = try CertificateAuthority(under: authority)
         var files = try middle.issue("node")
         let trustingMiddle = try Machine.stage(files, checking: Self.atLoopback)
         files.authority = authority.path("ca.pem")
-        #expect(refusal(files).contains("unable to get local issuer certificate"))
+        #expect(try warnings(files).contains("unable to get local issuer certificate"))
         try middle.appendOwnCertificate(to: files)
         let trustingRoot = try Machine.stage(files, checking: Self.atLoopback)
         let sibling = try Machine.stage(try authority.issue("sibling"))
@@ -64,26 +85,57 @@ import Testing
         #expect(refusal(try authority.issue("b", usage: "clientAuth")).contains("a TLS server"))
         #expect(refusal(try authority.issue("c", expired: true)).contains("has expired, at 20"))
         #expect(refusal(try authority.issue("d", for: "")).contains("no subject alternative name"))
+    }
+
+    @Test func `nodes that trust only each other's authorities connect, with a warning`()
+        async throws
+    {
         let other = try CertificateAuthority()
-        var foreign = try other.issue("e")
-        foreign.authority = authority.path("ca.pem")
-        #expect(refusal(foreign).contains("fails verification against \(foreign.authority)"))
+        var (first, second) = (try authority.issue("one"), try other.issue("two"))
+        (first.authority, second.authority) = (second.authority, first.authority)
+        #expect(try warnings(first).contains("fails verification against \(first.authority)"))
+        let one = try Machine.stage(first, checking: Self.atLoopback)
+        let two = try Machine.stage(second, checking: Self.atLoopback)
+        try await Machine.on {
+            let pair = try await Pair.connect(one, two)
+            defer { pair.close() }
+            try await pair.caller.get().say("ping")
+            #expect(try await pair.called.get().hear(4) == "ping")
+        }
         withExtendedLifetime(other) {}
     }
 
-    @Test func `the host counts where the node knows how it is reached`() throws {
+    @Test func `another host than the node's own is a warning, as peers may dial that one`() throws
+    {
         let files = try authority.issue("node", for: "DNS:one.example")
-        let reason = "it is for one.example, but this node is reached at 127.0.0.1"
-        #expect(refusal(files).contains(reason))
-        #expect(refusal(files, .chainAndBoundHost("127.0.0.1", peers: ["::1"])).contains(reason))
-        #expect(refusal(files, .chainAndBoundHost("127.0.0.1", peers: ["two.example"])) == "none")
-        #expect(refusal(files, .chainAndUnknownHost(peers: ["127.0.0.2"])) == "none")
+        let reason = "it is for one.example, but this node is known as 127.0.0.1"
+        #expect(try warnings(files).contains(reason))
+        #expect(
+            try warnings(files, .chainAndBoundHost("127.0.0.1", peers: ["::1"])).contains(reason)
+        )
+        #expect(try warnings(files, .chainAndBoundHost("127.0.0.1", peers: ["two.example"])) == "")
+        #expect(try warnings(files, .chainAndUnknownHost(peers: ["127.0.0.2"])) == "")
     }
 
     @Test func `a node that trusts its peers' own certificates need not trust its own`() throws {
         var files = try authority.issue("one")
         files.authority = try authority.issue("two", for: "IP:127.0.0.2").certificate
-        #expect(refusal(files) == "none")
+        #expect(try warnings(files) == "")
+    }
+
+    @Test func `one that is valid within an hour starts a node, and replaces no other`() throws {
+        let files = try authority.issue("node")
+        #expect(try warnings(files, behind: 3_600).hasPrefix("it is not valid before"))
+        #expect(refusal { try warnings(files, behind: 3_601) }.contains("not valid before"))
+        let replacing = refusal { try warnings(files, behind: 1, isReplacement: true) }
+        #expect(replacing.contains("not valid before"))
+    }
+
+    @Test func `a node without peers starts with any, and is warned`() throws {
+        let files = try authority.issue("node", expired: true, usage: "serverAuth")
+        #expect(refusal(files, .withoutPeers) == "none")
+        let text = try warnings(files, .withoutPeers)
+        #expect(text.contains("has expired") && text.contains("a TLS client"))
     }
 
     @Test func `a listener refuses one that no client would accept`() throws {
