@@ -1,5 +1,6 @@
 package import HTTP
 import Platform
+import S3
 import Security
 
 /// How the tokens of OAUTHBEARER are validated, on every listener of a node.
@@ -87,9 +88,10 @@ package struct OIDCOptions: Sendable {
         plain: text(of:)
     )
 
+    /// Hides the query, which may hold a token, behind a text that is refused if it is read again.
     private static func text(of url: KeySetURL) -> String {
         switch url {
-        case .endpoint(let url): url.text
+        case .endpoint(let url): "\(url)" + (url.query.isEmpty ? "" : "?" + Secret.placeholder)
         case .file(let path): "file://" + path.percentEncoded(keepingSlashes: true)
         }
     }

@@ -33,6 +33,18 @@ import Testing
         #expect(message.contains(reason) && !message.contains("hunter2"), "\(message)")
     }
 
+    @Test func `the query of the keys' URL is kept, and never shown`() throws {
+        func parse(_ url: String) throws -> ServerConfiguration {
+            try Parsed(properties: Self.listener + Self.url + url + Self.issuer + Self.audience)
+                .server
+        }
+        let server = try parse("https://a/keys?k=hunter2")
+        #expect(try server.oidcInUse?.keySet != parse("https://a/keys").oidcInUse?.keySet)
+        #expect(throws: ConfigurationError.self) { try parse("https://a/keys?[hidden]") }
+        let shown = HelpText.effective(server, [], scopes: [.server]) + "\(server.given)"
+        #expect(shown.contains("https://a/keys?[hidden]") && !shown.contains("hunter2"))
+    }
+
     @Test func `keys over http, and settings that no listener uses, are warned of`() throws {
         let provider = Self.url + "http://a/keys" + Self.issuer + Self.audience
         #expect(
