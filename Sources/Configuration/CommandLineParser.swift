@@ -346,6 +346,8 @@ package struct CommandLineParser {
                 problems.append("\(key): \(error.message)")
             }
         }
+        // A start reads these itself, and knows more about what is wrong with them.
+        if isCheck { problems += TLSChecks.fileErrors(of: configuration, on: machine) }
         guard problems.isEmpty else { throw ConfigurationError(problems) }
     }
 }

@@ -110,7 +110,19 @@ extension ServerConfiguration {
         }
     }
 
-    var saslWarnings: [String] {
+    var saslWarnings: [String] { unusedSaslWarnings + exposedCredentialWarnings }
+
+    /// Whoever sets these believes that clients have to log in.
+    private var unusedSaslWarnings: [String] {
+        let unused = unusedKeys(of: SaslOptions.settings, uses: \.usesSASL)
+        guard !unused.isEmpty else { return [] }
+        return [
+            "only clients of SASL_PLAINTEXT and SASL_SSL listeners log in; ignored: "
+                + unused.joined(separator: ", ")
+        ]
+    }
+
+    private var exposedCredentialWarnings: [String] {
         listeners.compactMap { listener in
             let exposed = listener.sasl.mechanisms.filter { $0 == .plain || $0 == .oauthBearer }
             guard listener.securityProtocol == .saslPlaintext, !exposed.isEmpty,

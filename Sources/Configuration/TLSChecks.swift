@@ -27,7 +27,32 @@ struct TLSChecks {
             checkClientAuthentication(own, of: listener)
             checkVersions(own.tls, of: listener)
         }
-        warnOfUnused(configuration, listeners)
+        warnOfUnused(configuration)
+    }
+
+    /// The listeners' files that cannot be read as text, each once.
+    static func fileErrors(of configuration: ServerConfiguration, on machine: Machine) -> [String] {
+        var errors: [String] = []
+        var seen: Set<String> = []
+        for listener in configuration.listeners {
+            guard let tls = listener.tls else { continue }
+            let files = [
+                ("ssl.cert.file", tls.certificateFile), ("ssl.key.file", tls.keyFile),
+                ("ssl.ca.file", listener.asksForCertificates ? tls.authorityFile : nil),
+            ]
+            for case (let key, let path?) in files where seen.insert(path).inserted {
+                do {
+                    _ = try machine.readFile(path)
+                } catch {
+                    let reason =
+                        error == TextFile.notText(path)
+                        ? "\(path): not PEM; a start prints the command that converts it"
+                        : error.message
+                    errors.append("\(key) of listener \(listener.name): \(reason)")
+                }
+            }
+        }
+        return errors
     }
 
     private mutating func checkFiles(_ options: TLSOptions, of listener: ListenerSettings) {
@@ -100,17 +125,8 @@ struct TLSChecks {
     }
 
     /// Whoever sets these believes that a listener is protected.
-    private mutating func warnOfUnused(
-        _ configuration: ServerConfiguration,
-        _ listeners: [ListenerSettings]
-    ) {
-        let plain = listeners.filter { !$0.securityProtocol.usesTLS }.map(\.name)
-        let keys = TLSOptions.settings.settings.map(\.key)
-        var unused = configuration.listenerOverrides
-            .filter { plain.contains($0.listener) && keys.contains($0.base.key) }.map(\.key)
-        if plain.count == listeners.count {
-            unused = keys.filter { configuration.origins[$0] != nil } + unused
-        }
+    private mutating func warnOfUnused(_ configuration: ServerConfiguration) {
+        let unused = configuration.unusedKeys(of: TLSOptions.settings, uses: \.usesTLS)
         guard !unused.isEmpty else { return }
         warnings.append(
             "only SSL and SASL_SSL listeners use TLS; ignored: \(unused.joined(separator: ", "))"

@@ -54,6 +54,28 @@ import Testing
         #expect(Parsed.refusal { try Parsed(properties: line) } == "")
     }
 
+    @Test func `settings that reach no SASL listener get a warning`() throws {
+        let warning = "only clients of SASL_PLAINTEXT and SASL_SSL listeners log in; ignored: "
+        let plain = try Parsed(properties: "sasl.enabled.mechanisms=PLAIN")
+        #expect(plain.warnings == [warning + "sasl.enabled.mechanisms"])
+        let key = "listener.name.plaintext.sasl.enabled.mechanisms"
+        let mixed = try Parsed(
+            properties: """
+                listeners=SASL_PLAINTEXT://127.0.0.1:1,PLAINTEXT://127.0.0.1:2
+                connections.max.reauth.ms=60000
+                \(key)=PLAIN
+                """
+        )
+        #expect(mixed.warnings == [warning + key])
+    }
+
+    @Test func `a misspelled authorization key does not leave the ACLs off`() {
+        let message = Parsed.refusal {
+            try Parsed(properties: secured + "authorization.enabled=true")
+        }
+        #expect(message.hasSuffix("did you mean authorization.enable?"), "\(message)")
+    }
+
     @Test func `an empty value in Kafka's file leaves the default`() throws {
         let parsed = try Parsed(properties: secured + "sasl.enabled.mechanisms=")
         #expect(parsed.server.listeners.map(\.sasl) == [SaslSettings()])

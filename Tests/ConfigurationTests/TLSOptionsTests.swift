@@ -79,6 +79,33 @@ import Testing
         #expect(message.contains("listener SSL uses SSL; that needs ssl.cert.file"))
     }
 
+    @Test func `the check names the files that a start could not read`() {
+        let text = Self.listener + "ssl.key.file=/k\nssl.ca.file=/a\nssl.client.auth="
+        func check(_ clientAuthentication: String, _ files: [String: String]) -> String {
+            Parsed.refusal {
+                try Parsed(
+                    "standalone --config-check",
+                    properties: text + clientAuthentication,
+                    files: files
+                )
+            }
+        }
+        #expect(
+            check("required", ["/k": ""]) == """
+                ssl.cert.file of listener SSL: /c.pem: missing
+                ssl.ca.file of listener SSL: /a: missing
+                """
+        )
+        #expect(check("none", ["/c.pem": ""]) == "ssl.key.file of listener SSL: /k: missing")
+        #expect(check("none", ["/c.pem": "", "/k": ""]).hasPrefix("printed"))
+    }
+
+    @Test func `the defaults that the check prints are not called ignored`() throws {
+        let printed = HelpText.effective(try Parsed().server, [], scopes: [.server])
+        let warnings = try Parsed(toml: printed).warnings
+        #expect(!warnings.contains { $0.contains("ssl.") || $0.contains("sasl.") }, "\(warnings)")
+    }
+
     @Test func `old versions are dropped with a warning`() throws {
         let parsed = try Parsed(properties: Self.listener + "ssl.enabled.protocols=TLSv1.2,TLSv1.1")
         #expect(parsed.server.listeners[0].tls?.versions == [.tls12])
@@ -91,7 +118,9 @@ import Testing
         let parsed = try Parsed(properties: text)
         #expect(parsed.server.listeners[0].tls?.keyPassword?.text == "hunter2 ü")
         #expect(ServerSettings.named(key)?.isSecret == true)
-        let printed = Parsed.refusal { try Parsed("standalone --config-check", properties: text) }
+        let printed = Parsed.refusal {
+            try Parsed("standalone --config-check", properties: text, files: ["/c.pem": ""])
+        }
         #expect(printed.hasPrefix("printed"))
         let shown =
             "\(printed) \(parsed.warnings) \(parsed.server.given) \(parsed.server.listeners)"

@@ -44,6 +44,10 @@ enum TextFile {
                 return String(decoding: body.map { UInt16($0) }, as: UTF16.self)
             }
         }
-        throw ConfigurationError("\(path): not UTF-8; save it in that encoding")
+        throw notText(path)
+    }
+
+    static func notText(_ path: String) -> ConfigurationError {
+        ConfigurationError("\(path): not UTF-8; save it in that encoding")
     }
 }

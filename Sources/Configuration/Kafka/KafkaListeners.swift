@@ -6,10 +6,13 @@ import Security
 /// Listeners of the controller are left out: nodes reach each other on `raft.addr`.
 struct KafkaListeners {
     let controllers: [String]
+    /// Whether keys that are no settings here show that some listener is meant to be secured.
+    let hasSecurityKeys: Bool
 
     init(_ keys: KafkaOnlyKeys) {
         controllers =
             keys.value(of: "controller.listener.names")?.uppercased().listItems ?? ["CONTROLLER"]
+        hasSecurityKeys = keys.hasSecurityKeys
     }
 
     /// The items of a list that are for clients, and those of the controller.

@@ -21,7 +21,8 @@ struct KafkaOnlyKeys {
     private enum Kind { case protection, security, voters, other }
 
     private static let securityParts: Set<Substring> = [
-        "ssl", "sasl", "acl", "authorizer", "principal", "delegation", "super",
+        "ssl", "sasl", "acl", "authorizer", "principal", "delegation", "super", "authorization",
+        "security",
     ]
 
     /// The last of each key, in the order of first mention.
@@ -45,6 +46,8 @@ struct KafkaOnlyKeys {
 
     var problems: [String] { of(.protection).map(Self.refusal) }
 
+    var hasSecurityKeys: Bool { !of(.security).isEmpty }
+
     /// Where a listener is secured, an ignored key could leave it weaker than its operator thinks.
     func securityErrors(with listeners: [ListenerSettings]) -> [String] {
         listeners.contains { $0.securityProtocol != .plaintext }
@@ -58,6 +61,7 @@ struct KafkaOnlyKeys {
 
     private static func remedy(for key: String) -> String {
         if key == "authorizer.class.name" { return "set authorization.enable=true instead" }
+        if let near = nearestSetting(to: key) { return "did you mean \(near)?" }
         if key.hasSuffix("protocol") && !key.hasSuffix("ssl.protocol") {
             return
                 "remove it, and secure the nodes' own traffic with raft.tls.* or raft.secret.file"
@@ -93,11 +97,7 @@ struct KafkaOnlyKeys {
             "\($0.name) is ignored; nodes form a cluster only through peers and raft.addr"
         }
         let other = of(.other).map { key in
-            let typed = key.key.lowercased()
-            let near = ServerSettings.names.first {
-                abs($0.utf8.count - typed.utf8.count) <= 2 && Spelling.distance(typed, $0) <= 2
-            }
-            return key.name + (near.map { " (did you mean \($0)?)" } ?? "")
+            key.name + (Self.nearestSetting(to: key.key).map { " (did you mean \($0)?)" } ?? "")
         }
         if !other.isEmpty {
             found.append(
@@ -105,6 +105,13 @@ struct KafkaOnlyKeys {
             )
         }
         return found
+    }
+
+    private static func nearestSetting(to key: String) -> String? {
+        let typed = key.lowercased()
+        return ServerSettings.names.first {
+            abs($0.utf8.count - typed.utf8.count) <= 2 && Spelling.distance(typed, $0) <= 2
+        }
     }
 
     private func of(_ kind: Kind) -> [KafkaOnlyKey] { keys.filter { Self.kind(of: $0) == kind } }

@@ -97,11 +97,8 @@ struct ListenerChecks {
 
     /// Where nothing does, a listener that has no protocol is a plain one, as in Docker's usual setup.
     private var asksForSecurity: Bool {
-        // The file that --config-check prints repeats every default.
-        let changed = (ServerSettings.all + configuration.overridingSettings).filter {
-            $0.text(configuration) != $0.defaultText
-        }
-        return (names + changed.map(\.key)).contains { text in
+        guard !kafka.hasSecurityKeys else { return true }
+        return (names + configuration.changedKeys).contains { text in
             Self.securityWords.contains { text.lowercased().contains($0) }
         }
     }

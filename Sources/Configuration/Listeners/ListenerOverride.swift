@@ -1,3 +1,5 @@
+import Security
+
 /// A value that holds for one listener only: `listener.name.<name>.<key>`.
 struct ListenerOverride: Sendable {
     private static let prefix = "listener.name."
@@ -68,5 +70,22 @@ extension ServerConfiguration {
     /// The overrides that were given, as settings.
     package var overridingSettings: [Setting] {
         listenerOverrides.map { Setting($0.base, for: $0.listener) }
+    }
+
+    /// The keys whose values are not the defaults; the file that `--config-check` prints repeats
+    /// every default.
+    var changedKeys: [String] {
+        (ServerSettings.all + overridingSettings).filter { $0.text(self) != $0.defaultText }
+            .map(\.key)
+    }
+
+    /// The keys of `group` that are set, and reach no listener whose protocol `uses` them.
+    func unusedKeys(of group: SettingGroup, uses: (SecurityProtocol) -> Bool) -> [String] {
+        let (keys, all) = (group.settings.map(\.key), listeners)
+        let others = all.filter { !uses($0.securityProtocol) }.map(\.name)
+        let ofListeners =
+            listenerOverrides
+            .filter { others.contains($0.listener) && keys.contains($0.base.key) }.map(\.key)
+        return (others.count == all.count ? changedKeys.filter(keys.contains) : []) + ofListeners
     }
 }
