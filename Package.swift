@@ -143,7 +143,8 @@ let package = Package(
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Raft",
                 "WriteAheadLog",
                 "RaftRuntime", "Admin", "ClusterMetadata", "Coordinators", "Broker", "Simulator",
-                "KafkaHistory", "Inspection", "LogStorage", "ObjectStorage",
+                "KafkaHistory", "Inspection", "LogStorage", "ObjectStorage", "RaftTransport",
+                "Security", "Authentication",
             ]
         ),
         module(
@@ -284,7 +285,7 @@ let package = Package(
             "ClusterSimulationTests",
             [
                 "Platform", "KafkaProtocol", "ClusterMetadata", "KafkaHistory", "Simulator",
-                "ClusterSimulation",
+                "ClusterSimulation", "Security",
             ]
         ),
         tests(
