@@ -61,9 +61,7 @@ struct AnyRequestHandler: Sendable {
 
     init<H: RequestHandler>(_ handler: H) {
         self.init(H.versions) { (request: H.Request, context, answer) in
-            var answer = answer
-            guard let request = request.admit(context, &answer) else { return }
-            Task.immediate(executorPreference: context.client.loop) { [answer] in
+            Task.immediate(executorPreference: context.client.loop) {
                 do throws(ConnectionEnd) {
                     answer.give(try await handler.handle(request, context))
                 } catch {
@@ -75,14 +73,12 @@ struct AnyRequestHandler: Sendable {
 
     init<H: CallbackHandler>(_ handler: H) {
         self.init(H.versions) { (request: H.Request, context, answer) in
-            var answer = answer
-            guard let request = request.admit(context, &answer) else { return }
             handler.begin(request, context, answer)
         }
     }
 
-    /// Authorizes nothing; the broker's APIs use the initializers above.
-    init<R: KafkaRequest>(
+    /// `begin` gets only what the request's declaration admits.
+    init<R: AuthorizedRequest>(
         _ versions: ClosedRange<Int16>,
         _ begin: @escaping @Sendable (R, RequestContext, Answer<R>) -> Void
     ) {
@@ -94,13 +90,14 @@ struct AnyRequestHandler: Sendable {
             "\(R.apiKey) has versions \(R.validVersions), not \(versions)"
         )
         self.begin = { (reader: inout ByteReader, context, pending) throws(MalformedBytes) in
-            let answer = Answer<R>(
+            var answer = Answer<R>(
                 pending: pending,
                 version: context.apiVersion,
                 correlationID: context.correlationID,
                 maxResponseBytes: context.limits.maxResponseBytes
             )
-            begin(try R(from: &reader, version: context.apiVersion), context, answer)
+            let request = try R(from: &reader, version: context.apiVersion)
+            if let admitted = request.admit(context, &answer) { begin(admitted, context, answer) }
         }
     }
 }

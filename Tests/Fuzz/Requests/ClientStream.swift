@@ -20,7 +20,7 @@ enum ClientStream {
         limiter: LogLimiter(every: 1, clock: loop.clock)
     )
     private static let router = RequestRouter(
-        handlers: RequestType.all.map(\.handler),
+        handlers: RequestType.all.compactMap(\.handler),
         budget: MemoryBudget(limit: 1),
         metrics: MetricsRegistry()
     )

@@ -8,12 +8,16 @@ struct RequestType: Sendable {
     let key: APIKey
     let request: Codec
     let response: Codec
-    let handler: AnyRequestHandler
+    /// `nil` for an API that declares no permissions, and so can have no handler.
+    let handler: AnyRequestHandler?
 
     init<R: KafkaRequest & Equatable>(_ type: R.Type) where R.Response: Equatable {
-        key = R.apiKey
-        request = Codec(R.self)
-        response = Codec(R.Response.self)
+        (key, request, response) = (R.apiKey, Codec(R.self), Codec(R.Response.self))
+        handler = nil
+    }
+
+    init<R: AuthorizedRequest & Equatable>(_ type: R.Type) where R.Response: Equatable {
+        (key, request, response) = (R.apiKey, Codec(R.self), Codec(R.Response.self))
         // It has every version of its API, and does nothing but check the request.
         handler = AnyRequestHandler(R.validVersions) { (request: R, context, answer) in
             RoundTrip.check(request, version: context.apiVersion, decodedFrom: .max)
