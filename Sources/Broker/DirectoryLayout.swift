@@ -22,7 +22,7 @@ package enum DirectoryLayout {
     /// The directories that can hold records of the metadata, and so credentials.
     package static var credentialDirectories: [String] {
         let metadata = "topics/\(metadataPartition.topic)-\(metadataPartition.partition)"
-        return ["wal", metadata, Quarantine.directoryName]
+        return ["wal", metadata, Quarantine.directoryName, "topics/" + Quarantine.directoryName]
     }
 
     package static func isOfKafka(_ path: String, _ files: FileSystem) -> Bool {

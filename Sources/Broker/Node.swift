@@ -24,6 +24,8 @@ package final class Node: Sendable {
         package var bootstrapUser: BootstrapUser?
         /// Needed by listeners that offer OAUTHBEARER.
         package var tokenValidator: (any TokenValidator)?
+        /// Called before the node proposes a credential, and when it learns of one.
+        package var credentialProtection: (any CredentialProtection)?
         package var auditSink: any AuditSink = AuditLogger()
 
         package init(

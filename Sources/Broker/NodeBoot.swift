@@ -199,6 +199,7 @@ struct NodeBoot {
             snapshotRecords: settings.broker.metadataSnapshotRecords,
             acknowledgement: settings.cluster?.metadataAcknowledgement ?? .quorum,
             early: EarlyAcknowledgements(in: metrics),
+            protection: settings.credentialProtection,
             published: published,
             clock: platform.clock,
             generator: platform.makeGenerator()

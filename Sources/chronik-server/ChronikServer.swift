@@ -1,6 +1,7 @@
 import Broker
 import Configuration
 import Glibc
+import ObjectStorage
 import Platform
 
 /// The broker's process: reads what it is told, runs a node, and ends when it is asked to.
@@ -10,7 +11,6 @@ enum ChronikServer {
     private static let log = Logger("server")
 
     static func main() {
-        DataPrivacy.restrictNewFiles()
         let invocation: CommandLineParser.Invocation
         do {
             invocation = try CommandLineParser.parse(
@@ -26,6 +26,8 @@ enum ChronikServer {
         case .print(let text):
             print(text, terminator: "")
         case .directory(let command):
+            // A repair writes files, and moves some into a new quarantine.
+            _ = DataPrivacy(dataDirectory: command.configuration.dataDirectory)
             exit(DirectoryTool.run(command))
         case .restore(let command):
             RestoreTool.run(command)
@@ -72,6 +74,8 @@ enum ChronikServer {
         securedBy security: NodeSecurity? = nil
     ) -> Never {
         var settings = settings
+        let privacy = DataPrivacy(dataDirectory: configuration.dataDirectory)
+        settings.credentialProtection = privacy
         // One core is left to the thread that writes the log: every loop more costs wake-ups.
         let loopCount = configuration.eventLoops ?? max(1, RealPlatform.processorCount - 1)
         let files = RealPlatform.raiseFileLimit()
@@ -101,7 +105,12 @@ enum ChronikServer {
             printError("\(error)")
             exit(ConfigurationError.exitCode)
         }
-        DataPrivacy.restrictDirectories(in: configuration.dataDirectory)
+        // A follower has a credential in its log before it learns of the commit.
+        if configuration.authenticationIsOn || settings.bootstrapUser != nil
+            || settings.objectStorage?.encryptionKey != nil
+        {
+            privacy.protect()
+        }
         let life = NodeLife(platform: platform, settings: settings)
         // Before anything answers: who hears that the process lives may ask it to end.
         platform.onTermination { life.end() }

@@ -1,24 +1,38 @@
 import Broker
 import Glibc
 import Platform
+import Synchronization
 
 /// Keeps other users of the machine from the files that can hold credentials.
 ///
-/// Any client may create a user at any time, so this does not depend on the settings. The owner and
-/// the group keep their access.
-enum DataPrivacy {
+/// The owner and the group keep their access. Until ``protect()`` nothing changes, so that backups
+/// and monitoring of a node without users go on reading as another user.
+final class DataPrivacy: CredentialProtection {
     private static let others = mode_t(S_IRWXO)
 
-    /// Applies to every file that the process makes from now on; call it before there are threads.
-    static func restrictNewFiles() { umask(umask(others) | others) }
+    private let paths: [String]
+    private let privateMask: mode_t
+    private let isProtected = Atomic(false)
 
-    /// Closes the directories that release 0.1.0 or an operator has made.
-    static func restrictDirectories(in dataDirectory: String) {
-        for name in DirectoryLayout.credentialDirectories {
-            let path = dataDirectory + "/" + name
-            var status = stat()
-            guard stat(path, &status) == 0, status.st_mode & others != 0,
-                chmod(path, status.st_mode & 0o7777 & ~others) != 0
+    /// Call it before there are threads.
+    ///
+    /// A directory that was closed stays so: its logs may still hold the credentials of deleted users.
+    init(dataDirectory: String) {
+        paths = DirectoryLayout.credentialDirectories.map { dataDirectory + "/" + $0 }
+        let mask = umask(Self.others)
+        umask(mask)
+        privateMask = mask | Self.others
+        let modes = paths.compactMap(Self.mode(of:))
+        if modes.count > 1, modes.allSatisfy({ $0 & Self.others == 0 }) { protect() }
+    }
+
+    /// Closes those directories, and every file that the process makes from now on.
+    func protect() {
+        guard !isProtected.exchange(true, ordering: .relaxed) else { return }
+        umask(privateMask)
+        for path in paths {
+            guard let mode = Self.mode(of: path), mode & Self.others != 0,
+                chmod(path, mode & ~Self.others) != 0
             else { continue }
             let reason = String(cString: strerror(errno))
             Logger("server").warning(
@@ -26,5 +40,10 @@ enum DataPrivacy {
                 ["path": path, "error": reason]
             )
         }
+    }
+
+    private static func mode(of path: String) -> mode_t? {
+        var status = stat()
+        return stat(path, &status) == 0 ? status.st_mode & 0o7777 : nil
     }
 }

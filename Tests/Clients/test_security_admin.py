@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import os
 import stat
 import subprocess
 import urllib.request
@@ -14,6 +15,7 @@ from confluent_kafka.admin import (
     AclOperation,
     AclPermissionType,
     AdminClient,
+    NewTopic,
     ResourcePatternType,
     ResourceType,
     ScramCredentialInfo,
@@ -153,6 +155,36 @@ def test_credentials_stay_in_private_files_and_are_restored_with_the_key(start, 
     admin = admin_of(start(tmp_path / "new", *store, *key))
     assert users(admin) == {"reader": 1, "root": 2}
     assert admin.describe_acls(acl_filter()).result(SECONDS) == [acl("orders")]
+
+
+def test_other_users_read_the_directory_until_it_has_a_credential(tmp_path, request):
+    def is_open(path):
+        return bool(path.stat().st_mode & stat.S_IROTH)
+
+    def create_topic(name):
+        admin = admin_of(broker)
+        results(admin.create_topics([NewTopic(name, 1)]))
+        return tmp_path / "topics" / f"{name}-0"
+
+    mask = os.umask(0o022)
+    request.addfinalizer(lambda: os.umask(mask))
+    broker = Broker(tmp_path).start()
+    request.addfinalizer(broker.stop)
+    secret = [tmp_path / "wal", tmp_path / "topics" / "__chronik_metadata-0"]
+    create_topic("early")
+    assert broker.stop() == 0
+    assert [path for path in tmp_path.rglob("*") if not is_open(path)] == []
+
+    admin = admin_of(broker.start())
+    create_user(admin, "reader")
+    assert not any(map(is_open, secret))
+    deletion = UserScramCredentialDeletion("reader", ScramMechanism.SCRAM_SHA_256)
+    results(admin.alter_user_scram_credentials([deletion]))
+    # The logs still hold the credential.
+    broker.restart()
+    late = create_topic("late")
+    assert broker.stop() == 0
+    assert not any(map(is_open, [*secret, late]))
 
 
 def test_another_name_in_the_file_is_the_way_back_from_a_lost_password(start, tmp_path):

@@ -63,6 +63,7 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
     var newDirectories: [Int32: KafkaUUID] = [:]
     private let acknowledgement: MetadataAcknowledgement
     private let early: EarlyAcknowledgements
+    private let protection: (any CredentialProtection)?
 
     private struct Waiting {
         let isOver: (DecisionPipeline, _ end: Int64) -> Bool
@@ -79,6 +80,7 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
         snapshotRecords: Int64,
         acknowledgement: MetadataAcknowledgement,
         early: EarlyAcknowledgements,
+        protection: (any CredentialProtection)?,
         published: PublishedImage,
         clock: any Clock,
         generator: SeededGenerator
@@ -94,6 +96,7 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
         )
         self.acknowledgement = acknowledgement
         self.early = early
+        self.protection = protection
         nodeID = settings.nodeID
         self.published = published
         self.clock = clock
@@ -208,6 +211,7 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
     }
 
     private func tell(changesSince before: MetadataImage) {
+        if !pipeline.committed.users.isEmpty { protection?.protect() }
         published.publish(pipeline.committed)
         guard let follow else { return }
         let delta = MetadataDelta(from: before, to: pipeline.committed)
@@ -284,7 +288,9 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
             case .notLeading(let problem), .unknown(let problem):
                 if case .unknown = attempt { command.isRetry = true }
                 guard clock.monotonicNanoseconds < deadline, !(partition?.hasFailed ?? false) else {
-                    throw problem
+                    // An earlier attempt may still be committed, whatever kept this one from starting.
+                    let isOpen = command.isRetry && problem.code != .kafkaStorageError
+                    throw isOpen ? .init(.requestTimedOut, problem.message) : problem
                 }
                 await loop.sleep(nanoseconds: Self.pause)
             }
@@ -407,6 +413,7 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
         until point: AppendPoint
     ) async -> (problem: MetadataAttempt?, offset: Int64) {
         guard let partition else { preconditionFailure("a decision without a log") }
+        if pending.records.contains(where: \.holdsCredential) { protection?.protect() }
         var builder = RecordBatchBuilder(baseTimestamp: clock.wallMilliseconds)
         for record in pending.records { builder.append(key: nil, value: record.encoded()) }
         let append = replicatedLog.append(

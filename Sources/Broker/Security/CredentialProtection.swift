@@ -1,0 +1,11 @@
+import ClusterMetadata
+
+/// Closes the files that can hold credentials to other users of the machine.
+package protocol CredentialProtection: Sendable {
+    /// Called on an event loop, and often: only the first call may do any work.
+    func protect()
+}
+
+extension MetadataRecord {
+    var holdsCredential: Bool { if case .security(.credential) = self { true } else { false } }
+}

@@ -1,0 +1,48 @@
+import ClusterMetadata
+import KafkaMessages
+import Platform
+import Security
+import Simulator
+import Synchronization
+import Testing
+
+@testable import Broker
+
+@Suite struct CredentialProtectionTests {
+    private final class Recorder: CredentialProtection {
+        let wasCalled = Atomic(false)
+
+        func protect() { wasCalled.store(true, ordering: .relaxed) }
+    }
+
+    @Test
+    func `a leader protects its files before it writes a credential, a follower on its commit`()
+        throws
+    {
+        let recorders = (0..<3).map { _ in Recorder() }
+        let cluster = try NodeCluster(seed: 56) {
+            $0.credentialProtection = recorders[Int($0.broker.nodeID) - 1]
+        }
+        var protected: [Int32] {
+            (1...3).filter { recorders[Int($0) - 1].wasCalled.load(ordering: .relaxed) }
+        }
+        try cluster.createTopic("t", on: [[1, 2, 3]])
+        try cluster.alterSecurity([.quota(QuotaEntity(user: .default), .producerByteRate, 1e6)])
+        #expect(protected == [])
+
+        let metadata = try #require(cluster.machine(1).node).admin.metadata
+        let leader = try #require(cluster.perform { _ in await metadata.leader })
+        let others = cluster.machines.filter { $0.id != leader }.map { "node\($0.id)" }
+        for other in others { cluster.simulation.network.partition("node\(leader)", other) }
+        let request = AlterUserScramCredentialsRequest(setting: ["alice"])
+        #expect(try cluster.ask(request, version: 0, of: cluster.machine(leader)).errors != [])
+        #expect(protected == [leader])
+
+        for other in others { cluster.simulation.network.heal("node\(leader)", other) }
+        #expect(try cluster.ask(request, version: 0).errors == [])
+        try cluster.eventually("all know alice") {
+            cluster.up.allSatisfy { !$0.image.users.isEmpty }
+        }
+        #expect(protected == [1, 2, 3])
+    }
+}
