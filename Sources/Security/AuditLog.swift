@@ -48,7 +48,7 @@ package final class AuditLog: Sendable {
     private let windows = Mutex<[AuditEvent.Kind: Window]>([:])
 
     /// `loop` runs the timers that end windows.
-    package init(loop: EventLoop, metrics: MetricsRegistry, sink: any AuditSink = AuditLogger()) {
+    package init(loop: EventLoop, metrics: MetricsRegistry, sink: any AuditSink) {
         self.loop = loop
         self.sink = sink
         counters = AuditEvent.Kind.allCases.reduce(into: [:]) { counters, kind in

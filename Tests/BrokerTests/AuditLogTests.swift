@@ -1,8 +1,11 @@
 import Foundation
+import KafkaMessages
 import Platform
 import Security
 import Simulator
 import Testing
+
+@testable import Broker
 
 @Suite struct AuditLogTests {
     private let simulation = Simulation(seed: 1)
@@ -69,9 +72,10 @@ import Testing
     @Test(arguments: [
         "", "a b", "x principal=User:admin", "a\" host=\"b", "a\\", "a\r\nINFO audit: login",
         "\u{1b}[2J", "a\u{2028}b", "\u{202e}nimda", "\u{430}dmin", "\u{1f600}", "\u{7f}\u{0}",
+        "\u{5d3}\u{5df}", "jose\u{301}",
     ])
     func `a client's text is one quoted ASCII value that reads back whole`(text: String) throws {
-        let value = AuditLogger.value(text)
+        let value = AuditLogger.value(String(wireBytes: text.utf8))
         #expect(value.utf8.allSatisfy { (0x20..<0x7f).contains($0) })
         let read = try JSONDecoder().decode([String].self, from: Data("[\(value)]".utf8))
         #expect(read.map { Array($0.utf8) } == [Array(text.utf8)])

@@ -11,8 +11,12 @@ struct IncrementalAlterConfigsHandler: RequestHandler {
         _ request: IncrementalAlterConfigsRequest,
         _ context: RequestContext
     ) async -> IncrementalAlterConfigsResponse? {
-        let outcomes = await ConfigChanges(broker: broker, validateOnly: request.validateOnly)
-            .apply(request.resources.map(Self.change))
+        let outcomes = await ConfigChanges(
+            broker: broker,
+            validateOnly: request.validateOnly,
+            access: context.access
+        )
+        .apply(request.resources.map(Self.change))
         var response = IncrementalAlterConfigsResponse()
         response.responses = zip(request.resources, outcomes).map { resource, outcome in
             var result = IncrementalAlterConfigsResponse.AlterConfigsResourceResponse()
@@ -25,7 +29,7 @@ struct IncrementalAlterConfigsHandler: RequestHandler {
         return response
     }
 
-    private static func change(
+    static func change(
         _ resource: IncrementalAlterConfigsRequest.AlterConfigsResource
     ) -> ConfigChanges.Change {
         .init(
@@ -47,8 +51,12 @@ struct AlterConfigsHandler: RequestHandler {
         _ request: AlterConfigsRequest,
         _ context: RequestContext
     ) async -> AlterConfigsResponse? {
-        let outcomes = await ConfigChanges(broker: broker, validateOnly: request.validateOnly)
-            .apply(request.resources.map(Self.change))
+        let outcomes = await ConfigChanges(
+            broker: broker,
+            validateOnly: request.validateOnly,
+            access: context.access
+        )
+        .apply(request.resources.map(Self.change))
         var response = AlterConfigsResponse()
         response.responses = zip(request.resources, outcomes).map { resource, outcome in
             var result = AlterConfigsResponse.AlterConfigsResourceResponse()
@@ -61,7 +69,7 @@ struct AlterConfigsHandler: RequestHandler {
         return response
     }
 
-    private static func change(
+    static func change(
         _ resource: AlterConfigsRequest.AlterConfigsResource
     ) -> ConfigChanges.Change {
         .init(

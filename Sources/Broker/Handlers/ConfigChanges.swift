@@ -22,6 +22,7 @@ struct ConfigChanges {
 
     let broker: BrokerServices
     let validateOnly: Bool
+    let access: Access
 
     /// One outcome per change; each resource changes whole or not at all.
     func apply(_ changes: [Change]) async -> [MetadataAnswer.Outcome] {
@@ -52,7 +53,7 @@ struct ConfigChanges {
         let image = broker.image
         let resource = try ConfigResource(change.resource, on: broker.nodeID, in: image)
         if change.otherKeys == .deleted {
-            alterations += Self.deletions(of: resource, except: Set(change.keys.map(\.name)))
+            alterations += Self.deletions(of: change)
         }
         let request: MetadataCommand.Request
         switch resource {
@@ -68,7 +69,11 @@ struct ConfigChanges {
             guard change.otherKeys == .kept else {
                 throw .init(.invalidRequest, "change log levels with IncrementalAlterConfigs")
             }
-            return try BrokerLoggers.apply(alterations, validateOnly: validateOnly)
+            try BrokerLoggers.apply(alterations, validateOnly: true)
+            guard !validateOnly else { return }
+            // Audited first: the new levels may silence the audit log.
+            for audited in change.audited(code: 0) { access.audit(audited) }
+            return try BrokerLoggers.apply(alterations, validateOnly: false)
         }
         try await broker.metadata.write(MetadataCommand(request)).requireDone()
     }
@@ -104,17 +109,9 @@ struct ConfigChanges {
     }
 
     /// Takes away every other key, whatever is set by the time this is decided.
-    private static func deletions(
-        of resource: ConfigResource,
-        except given: Set<String>
-    ) -> [MetadataCommand.ConfigAlteration] {
-        let names: [String] =
-            switch resource {
-            case .topic: TopicConfigurationKey.all.map(\.name)
-            case .broker, .allBrokers: BrokerConfigurationKeys.all.compactMap(\.brokerKey)
-            case .group: GroupConfigurationKey.all.map(\.definition.name)
-            case .loggers: []
-            }
+    private static func deletions(of change: Change) -> [MetadataCommand.ConfigAlteration] {
+        let given = Set(change.keys.map(\.name))
+        let names = ConfigResource.Kind(rawValue: change.resource.type)?.keyNames ?? []
         return names.filter { !given.contains($0) }.map { .init($0, .delete) }
     }
 }

@@ -18,6 +18,17 @@ enum ConfigResource {
         case brokerLogger = 8
         case clientMetrics = 16
         case group = 32
+
+        /// The keys that can be set.
+        var keyNames: [String] {
+            switch self {
+            case .topic: TopicConfigurationKey.all.map(\.name)
+            case .broker: BrokerConfigurationKeys.all.compactMap(\.brokerKey)
+            case .group: GroupConfigurationKey.all.map(\.definition.name)
+            case .brokerLogger: BrokerLoggers.names
+            case .clientMetrics: []
+            }
+        }
     }
 
     /// A resource as a request names it.

@@ -18,7 +18,8 @@ protocol AdministrativeRequest: AuthorizedRequest {
 
 extension AdministrativeRequest {
     func auditor(_ access: Access) -> Authorization<Self>.Amendment? {
-        { response in for change in changes(response) { access.audit(change) } }
+        { response in for change in changes(response).distinct(by: \.self) { access.audit(change) }
+        }
     }
 }
 
@@ -129,7 +130,7 @@ extension Authorization {
 }
 
 /// One item of a request that changes the cluster, for the audit log.
-struct AdministrativeChange {
+struct AdministrativeChange: Hashable {
     /// Such as `topic:orders`.
     let resource: String
     /// Never a secret.

@@ -123,9 +123,11 @@ extension DeleteRecordsRequest: AdministrativeRequest {
     func changes(_ response: DeleteRecordsResponse) -> [AdministrativeChange] {
         zip(topics, response.topics).flatMap { topic, results in
             zip(topic.partitions, results.partitions).map { asked, result in
-                AdministrativeChange(
+                // By the new start, items that did not move it are repeats.
+                let start = result.errorCode == 0 ? result.lowWatermark : asked.offset
+                return AdministrativeChange(
                     "topic:\(topic.name)",
-                    "delete the records of partition \(asked.partitionIndex) before \(asked.offset)",
+                    "delete the records of partition \(asked.partitionIndex) before \(start)",
                     code: result.errorCode
                 )
             }

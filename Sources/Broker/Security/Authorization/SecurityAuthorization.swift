@@ -183,7 +183,8 @@ extension AlterClientQuotasRequest: AdministrativeRequest {
         guard !validateOnly else { return [] }
         return zip(entries, response.entries).map { entry, result in
             let parts = entry.entity.map { "\($0.entityType)=\($0.entityName ?? "<default>")" }
-            let steps = entry.ops.map {
+            // Removing an unknown quota does nothing, and could push the others off the line.
+            let steps = entry.ops.filter { QuotaKey(rawValue: $0.key) != nil }.map {
                 $0.remove ? "delete \($0.key)" : "set \($0.key)=\($0.value)"
             }
             return AdministrativeChange(

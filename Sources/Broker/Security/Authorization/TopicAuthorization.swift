@@ -98,20 +98,28 @@ extension ConfigResource.Name {
         case .broker?, .brokerLogger?, .clientMetrics?, nil: .cluster
         }
     }
+}
 
+extension ConfigChanges.Change {
+    /// One per key, so that no key is cut off a long line; deleting an unknown key does nothing.
+    ///
     /// Values are audited only once they were accepted: no key that holds a secret is.
-    fileprivate func change(
-        _ keys: [(name: String, operation: Int8, value: String?)],
-        prefix: String = "",
-        code: Int16
-    ) -> AdministrativeChange {
-        let kind = ConfigResource.Kind(rawValue: type).map { "\($0)" } ?? "\(type)"
-        let texts = keys.map { key in
-            let verb = ConfigChanges.Operation(rawValue: key.operation)
+    func audited(code: Int16) -> [AdministrativeChange] {
+        guard let kind = ConfigResource.Kind(rawValue: resource.type) else { return [] }
+        let known = Set(kind.keyNames)
+        var details = keys.compactMap { key -> String? in
+            guard let verb = ConfigChanges.Operation(rawValue: key.operation),
+                verb != .delete || known.contains(key.name)
+            else { return nil }
             let value = code == 0 && verb != .delete ? "=" + (key.value ?? "") : ""
-            return "\(verb.map { "\($0)" } ?? "change") \(key.name)\(value)"
+            return "\(verb) \(key.name)\(value)"
         }
-        return .init("\(kind):\(name)", prefix + texts.joined(separator: ", "), code: code)
+        if otherKeys == .deleted {
+            details =
+                details.isEmpty
+                ? ["delete all keys"] : ["delete all keys; " + details[0]] + details[1...]
+        }
+        return details.map { .init("\(kind):\(resource.name)", $0, code: code) }
     }
 }
 
@@ -148,12 +156,8 @@ extension AlterConfigsRequest: AdministrativeRequest {
 
     func changes(_ response: AlterConfigsResponse) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
-        return zip(resources, response.responses).map { asked, result in
-            ConfigResource.Name(type: asked.resourceType, name: asked.resourceName).change(
-                asked.configs.map { ($0.name, ConfigChanges.Operation.set.rawValue, $0.value) },
-                prefix: "delete all keys; ",
-                code: result.errorCode
-            )
+        return zip(resources, response.responses).flatMap { asked, result in
+            AlterConfigsHandler.change(asked).audited(code: result.errorCode)
         }
     }
 }
@@ -175,12 +179,12 @@ extension IncrementalAlterConfigsRequest: AdministrativeRequest {
 
     func changes(_ response: IncrementalAlterConfigsResponse) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
-        return zip(resources, response.responses).map { asked, result in
-            ConfigResource.Name(type: asked.resourceType, name: asked.resourceName).change(
-                asked.configs.map { ($0.name, $0.configOperation, $0.value) },
-                code: result.errorCode
-            )
-        }
+        // ``ConfigChanges`` has audited log levels.
+        return zip(resources, response.responses)
+            .filter { asked, _ in asked.resourceType != ConfigResource.Kind.brokerLogger.rawValue }
+            .flatMap { asked, result in
+                IncrementalAlterConfigsHandler.change(asked).audited(code: result.errorCode)
+            }
     }
 }
 
