@@ -62,10 +62,16 @@ extension MetadataController {
                     + " `chronik-server restore --point \(begun.point)`"
             )
         }
-        guard decided.topicCount == 0 else {
+        // A node that was not prepared has served clients without the saved ACLs, and what they
+        // granted themselves would apply to the restored topics.
+        let users = decided.users
+        let hasAccessRules =
+            !decided.security.rules.isEmpty || !users.names.allSatisfy(users.isBootstrapUser)
+        guard decided.topicCount == 0, !hasAccessRules else {
+            let found = decided.topicCount > 0 ? "topics" : "users, ACLs or quotas"
             throw .init(
                 .invalidRequest,
-                "the cluster has topics already, and only a new one can be restored; stop all its"
+                "the cluster has \(found) already, and only a new one can be restored; stop all its"
                     + " nodes and run `chronik-server restore` for an empty data directory on each"
             )
         }

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Security
 import Testing
 
 @Suite struct BucketCommandTests {
@@ -96,6 +97,34 @@ import Testing
                 image.allGroups.map { image.restore?.includes(group: $0) } == [true, true, false]
             )
         }
+    }
+
+    @Test func `a restore inherits no rule or user but the bootstrap user`() {
+        let credentials = ScramMechanism.allCases.map {
+            let key = [UInt8](repeating: 1, count: $0.keyBytes)
+            return ScramCredential(
+                mechanism: $0,
+                iterations: 4_096,
+                salt: key,
+                storedKey: key,
+                serverKey: key
+            )
+        }
+        let strays: [SecurityRecord] = [
+            .acl(AclBinding(.allow, .anonymous, .all, on: .topic, "*")),
+            .quota(QuotaEntity(user: .named("bob")), .producerByteRate, 1e12),
+            .credential(user: "alice", credentials[0]),
+        ]
+        for stray in strays {
+            var used = cluster()
+            used.run(.security(.alter(changes: [[stray]], validateOnly: false)))
+            #expect(refusal(used.run(.bucket(Self.steps[0]))).contains("users, ACLs or quotas"))
+            #expect(used.image.restore == nil)
+        }
+        var new = cluster()
+        new.run(.security(.bootstrap(user: "root", credentials)))
+        new.run(.bucket(Self.steps[0]))
+        #expect(new.image.users.names == ["root"] && new.image.restore != nil)
     }
 
     @Test func `only a new cluster is restored, from one point`() {
