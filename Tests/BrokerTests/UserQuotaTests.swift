@@ -31,5 +31,6 @@ import Testing
         #expect(try isThrottled(name))
         #expect(try !isThrottled("jos\u{e9}"))
         #expect(try !isThrottled("bob"))
+        #expect(try isThrottled("ANONYMOUS"))
     }
 }

@@ -45,8 +45,6 @@ final class ConnectionThrottle {
     private var debts: [QuotaDebt] = []
     /// By quota, the account that the last request was charged to.
     private var accounts: [QuotaKey: QuotaAccount] = [:]
-    /// The principal, and its name as the quota table spells it.
-    private var user: (principal: Principal, name: String)?
     private var exhaustedChecks = 0
 
     init(_ quotas: ClientQuotas, router: RequestRouter, client: ClientConnection) {
@@ -74,9 +72,8 @@ final class ConnectionThrottle {
         if isThrottled { try await wait(holding: frame.count, while: isOpen) }
         var reader = ByteReader(frame)
         // Every header has the client id in the same place; the router reports a malformed one.
-        guard let user = userName(), let header = try? RequestHeader(from: &reader, version: 1)
-        else { return nil }
-        let clientID = header.clientId ?? ""
+        guard let header = try? RequestHeader(from: &reader, version: 1) else { return nil }
+        let (user, clientID) = (client.identity.principal.name, header.clientId ?? "")
         func entry(_ key: QuotaKey) -> RequestUsage.Entry? {
             guard let meter = quotas.meter(key, user: user, clientID: clientID) else { return nil }
             let last = accounts.updateValue(meter.account, forKey: key)
@@ -95,17 +92,6 @@ final class ConnectionThrottle {
             try await charge(Double(frame.count), to: produced, for: frame, api, while: isOpen)
         }
         return usage
-    }
-
-    /// `nil` before a login, when strangers would otherwise use up the quota of all who log in.
-    private func userName() -> String? {
-        let principal = client.identity.principal
-        if let user, user.principal == principal { return user.name }
-        guard principal != .anonymous || !client.listener.securityProtocol.usesSASL else {
-            return nil
-        }
-        user = (principal, String(wireBytes: principal.name.wireBytes))
-        return user?.name
     }
 
     /// Charges what is known before the request starts, so that pipelined requests wait for it.
