@@ -38,7 +38,7 @@ package struct AuthorizationOptions: Sendable {
         parse: { text in
             let items = text.split(separator: ";").map(\.trimmed).filter { !$0.isEmpty }
             let principals = items.compactMap(Principal.init(_:))
-            return principals.count == items.count ? principals : nil
+            return principals.count == items.count && !items.isEmpty ? principals : nil
         },
         text: { $0.map(\.description).joined(separator: ";") },
         plain: { $0.map(\.description).joined(separator: ";") }
