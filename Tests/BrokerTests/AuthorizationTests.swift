@@ -133,6 +133,27 @@ import Testing
         #expect(deleted.map(\.name) == ["secret"] && deleted.map(\.errorCode) == [Self.refused])
     }
 
+    // Scenario 49: KAFKA-19234.
+    @Test func `deleting a forbidden topic asks no other node, whether it exists or not`() throws {
+        let secured = try AuthorizedCluster(3, seed: 49)
+        let cluster = secured.cluster
+        try cluster.createTopic("secret", on: [[1]])
+        let metadata = try #require(cluster.machine(1).node).admin.metadata
+        let leader = try #require(cluster.perform { _ in await metadata.leader })
+        let follower = leader % 3 + 1
+        let client = try secured.connect(to: follower)
+        cluster.simulation.network.partition("node\(follower)", "node\(leader)")
+        for name in ["absent", "secret"] {
+            var request = DeleteTopicsRequest()
+            request.topicNames = [name]
+            let start = cluster.simulation.clock.monotonicNanoseconds
+            let response = try secured.ask(request, version: 5, over: client)
+            #expect(response.errors == [.topicAuthorizationFailed])
+            let taken = cluster.simulation.clock.monotonicNanoseconds - start
+            #expect(taken < .milliseconds(500), "\(name)")
+        }
+    }
+
     @Test func `operations on the cluster stand for those on topics and groups`() throws {
         let operations: [AclOperation] = [.create, .delete, .describe]
         let secured = try start(
@@ -244,6 +265,30 @@ import Testing
         try awaitTarget(["secret"])
     }
 
+    @Test func `a super user and another member with one pattern come to rest`() throws {
+        let secured = try start([
+            .alice(may: .read, .group, "g"), .alice(may: .describe, .topic, "open"),
+        ])
+        try secured.commit(["open"], in: "g")
+        var alices = ConsumerGroupHeartbeatRequest(joining: "g", for: nil)
+        alices.subscribedTopicRegex = "open|secret"
+        var supers = alices
+        supers.memberId = "super"
+        var epochs: [Int32] = []
+        for _ in 0..<6 {
+            alices.memberEpoch = try secured.ask(alices, version: 1).memberEpoch
+            _ = secured.cluster.simulation.run(for: .seconds(2))
+            supers.memberEpoch = try secured.cluster.ask(supers, version: 1).memberEpoch
+            _ = secured.cluster.simulation.run(for: .seconds(2))
+            var describe = ConsumerGroupDescribeRequest()
+            describe.groupIds = ["g"]
+            let group = try secured.cluster.ask(describe, version: 1).groups[0]
+            #expect(group.members.count == 2)
+            epochs.append(group.groupEpoch)
+        }
+        #expect(Set(epochs.suffix(3)).count == 1, "\(epochs)")
+    }
+
     @Test func `without any ACL a resource is open only if the setting says so`() throws {
         let bobs = AclBinding(
             .allow,
@@ -288,12 +333,18 @@ import Testing
         try secured.setAcls([.alice(may: .write, .topic, "secret")])
         try late.stop()
         try secured.setAcls([.alice(may: .write, .topic, "open")])
+        // Its disk holds the catch-up back for longer than a registration waits for its record.
+        let network = cluster.simulation.network
+        for other in ["node1", "node2"] { network.partition("node3", other) }
         late.start()
-        var client: TestClient?
-        try cluster.eventually("node 3 accepts a client") {
-            client = try? secured.connect(to: 3)
-            return client != nil
-        }
+        _ = cluster.simulation.run(for: .seconds(2))
+        late.platform?.holdUp(workers: "wal-writer", for: MetadataService.patience + .seconds(15))
+        for other in ["node1", "node2"] { network.heal("node3", other) }
+        try late.waitReady()
+        let client = try secured.connect(to: 3)
+        var all = MetadataRequest()
+        all.topics = nil
+        #expect(try secured.ask(all, version: 12, over: client).topics.map(\.name) == ["open"])
         // Node 1 leads both, so the produce is authorized on node 3 and passed on.
         let response = try secured.ask(produce(to: ["open", "secret"]), version: 9, over: client)
         #expect(response.errors == [.topicAuthorizationFailed])

@@ -47,7 +47,9 @@ struct DeleteTopicsHandler: RequestHandler {
             .map { Self.result($0.name, $0.id, $1) }
             return response
         }
-        let (image, lookupError) = await imageToLook(for: distinct)
+        let (image, lookupError) = await imageToLook(
+            for: distinct.filter { Self.mayLookUp($0, context.access) }
+        )
         let repeated = named.repeated
         // A topic named by its name and by its id is named twice as well.
         let repeatedIDs = distinct.compactMap { $0.topic(in: image)?.id }.repeated
@@ -78,6 +80,12 @@ struct DeleteTopicsHandler: RequestHandler {
             )
         }
         return response
+    }
+
+    /// The time that a lookup takes would tell whether a forbidden name exists.
+    private static func mayLookUp(_ asked: Asked, _ access: Access) -> Bool {
+        guard let name = asked.name else { return true }
+        return access.allows(.delete, on: .cluster) || access.allows(.describe, on: .topic(name))
     }
 
     /// Only a client that may describe a topic learns whether it exists, or the name of its id.

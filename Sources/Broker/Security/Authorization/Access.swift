@@ -170,11 +170,12 @@ struct Access: Sendable {
 extension Access: TopicVisibility {
     func isVisible(_ topic: String) -> Bool { allows(.describe, on: .topic(topic)) }
 
+    /// The same for every client, or members that share a pattern would rebalance in turns.
     var revision: Int {
         switch subject?.permissions {
         case .byAcls(let acls, _, _): acls.revision
-        case .everything, nil: -1
-        case .nothing: -2
+        case .everything, nil: subject?.control.authorizer.published.read { $0.acls.revision } ?? 0
+        case .nothing: -1
         }
     }
 }
