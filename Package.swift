@@ -165,7 +165,7 @@ let package = Package(
             "chronik-bench",
             [
                 "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Raft", "WriteAheadLog",
-                "RaftGRPC", "RaftRuntime", "RaftTransport",
+                "RaftGRPC", "RaftRuntime", "RaftTransport", "Compression",
             ]
         ),
         program(
@@ -300,7 +300,10 @@ let package = Package(
         ),
         tests(
             "BenchTests",
-            ["Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "chronik-bench"]
+            [
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Simulator",
+                "chronik-bench",
+            ]
         ),
     ],
     cxxLanguageStandard: .cxx17

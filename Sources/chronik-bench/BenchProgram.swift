@@ -17,7 +17,8 @@ enum BenchProgram {
         }
         let platform = RealPlatform(loopCount: settings.threads)
         switch settings.mode {
-        case .limits: runLimits(settings, platform)
+        case .limits:
+            _ = Task(executorPreference: platform.loops[0]) { await runLimits(settings, platform) }
         case .raft:
             _ = Task(executorPreference: platform.loops[0]) { await runRaft(settings, platform) }
         case .raftRecovery:
@@ -37,9 +38,12 @@ enum BenchProgram {
         while true { pause() }
     }
 
-    private static func runLimits(_ settings: BenchSettings, _ platform: RealPlatform) -> Never {
+    private static func runLimits(
+        _ settings: BenchSettings,
+        _ platform: RealPlatform
+    ) async -> Never {
         do {
-            let figures = try MachineLimits(settings: settings, platform: platform).measure()
+            let figures = try await MachineLimits(settings: settings, platform: platform).measure()
             print(settings.isJSON ? figures.json.rendered + "\n" : figures.table, terminator: "")
             exit(0)
         } catch {

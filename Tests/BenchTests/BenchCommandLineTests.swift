@@ -98,6 +98,18 @@ import Testing
         )
     }
 
+    @Test(arguments: [
+        ("--rate 100", 1), ("--rate 10000", 50), ("--rate 10000 --producers 4", 12),
+        ("--rate 10000 --linger 20", 200), ("--rate 10000 --linger 0", 1), ("--rate 1e300", 601),
+        ("--rate 1e6 --batch-bytes 16KiB", 150), ("--rate 100 --records-per-request 20", 20),
+    ])
+    func `with a rate, a batch holds what arrives while it lingers`(
+        line: String,
+        records: Int
+    ) throws {
+        #expect(try BenchSettings(line: "produce \(line)").effectiveRecordsPerRequest == records)
+    }
+
     @Test func `what is wrong is said`() {
         #expect(problem("produse") == "unknown command produse; did you mean produce?")
         #expect(
@@ -111,7 +123,12 @@ import Testing
         #expect(problem("produce", "--acks", "2") == "--acks is '2'; expected 0, 1 or all")
         #expect(problem("produce", "--acks") == "--acks needs a value: --acks 0|1|all")
         #expect(problem("produce", "--json=yes") == "--json takes no value")
-        #expect(problem("produce", "--compression", "lz4")?.contains("no other codec") == true)
+        #expect(problem("produce", "--compression", "lzo")?.contains("lz4 or zstd") == true)
+        #expect(problem("produce", "--compression=lz4", "--batch-bytes=65MiB") != nil)
+        #expect(problem("produce", "--delete-topics", "--keep-topics")?.contains("one of") == true)
+        #expect(problem("produce", "--retry-timeout", "2h")?.contains("0 to 1h") == true)
+        #expect(problem("limits", "--append-bytes", "5MiB") != nil)
+        #expect(problem("limits", "--only", "disk")?.contains("append or sync") == true)
         #expect(problem("produce", "--idempotent", "--in-flight", "6") != nil)
         #expect(problem("produce", "--idempotent", "--acks", "1") != nil)
         #expect(problem("round-trip", "--record-bytes", "15") != nil)

@@ -70,7 +70,7 @@ import Testing
         #expect((requests.max() ?? 0) - (requests.min() ?? 0) <= 1)
     }
 
-    @Test(arguments: [1, 2, 3, 5, 8, 40])
+    @Test(arguments: [1, 2, 3, 5, 6, 7, 8, 40])
     func `consumers of two brokers read every partition`(_ consumers: Int) {
         let layout = TopicLayout(
             topic: "t",
@@ -83,23 +83,16 @@ import Testing
         let plan = ConsumePlan(
             layout: layout,
             consumers: consumers,
-            from: .earliest,
+            starts: [:],
+            ends: [:],
             maxBytes: 1,
             durationNanoseconds: nil,
-            stopsAtEnd: true,
+            retryTimeout: 0,
             measuresEndToEnd: false,
             progress: ConsumeProgress(wanted: nil)
         )
-        var read: [String: [Int32]] = [:]
-        for consumer in 0..<consumers {
-            let (address, partitions) = plan.assignment(of: consumer)
-            #expect(!partitions.isEmpty)
-            read[address.host, default: []] += partitions
-        }
-        #expect(Set(read["a"] ?? []) == [0, 2, 4, 6])
-        if consumers > 1 { #expect(Set(read["b"] ?? []) == [1, 3, 5]) }
-        if consumers <= 6 {
-            for (_, partitions) in read { #expect(Set(partitions).count == partitions.count) }
-        }
+        let shares = (0..<consumers).map(plan.partitions(of:))
+        #expect(shares.allSatisfy { !$0.isEmpty })
+        #expect(shares.prefix(7).joined().sorted() == [0, 1, 2, 3, 4, 5, 6])
     }
 }

@@ -6,14 +6,22 @@ import Platform
 /// A client's connection to one broker, confined to the event loop it was made on.
 final class BrokerConnection {
     static let clientID = "chronik-bench"
+    /// Longer than the 30 s that requests give the broker, so that its own timeout comes first.
+    static let requestTimeout = Int64.seconds(35)
+    private static let connectTimeout = Int64.seconds(10)
 
     let address: SocketAddress
     let socket: Socket
     private var reader: FrameReader
     private var versions: [Int16: ClosedRange<Int16>] = [:]
-    private var nextCorrelationID: Int32 = 0
+    private var lastCorrelationID: Int32 = 0
+    private(set) var isOpen = true
+    private let loop: EventLoop
+    private var deadline: Int64?
+    private var timer: LoopTimer?
 
-    private init(_ socket: Socket, _ address: SocketAddress, bufferBytes: Int) {
+    private init(_ socket: Socket, _ address: SocketAddress, on loop: EventLoop, bufferBytes: Int) {
+        self.loop = loop
         self.socket = socket
         self.address = address
         reader = FrameReader(capacity: bufferBytes)
@@ -25,19 +33,46 @@ final class BrokerConnection {
         on loop: EventLoop,
         bufferBytes: Int = 64 << 10
     ) async throws(BenchError) -> BrokerConnection {
-        let socket: Socket
+        let socket = try await open(address, on: loop).get()
+        let connection = BrokerConnection(socket, address, on: loop, bufferBytes: bufferBytes)
         do {
-            socket = try await loop.connect(address)
+            let request = ApiVersionsRequest()
+            let answer = try await connection.call(request, version: 0, timeout: connectTimeout)
+            try check(answer.errorCode, "ApiVersions")
+            for api in answer.apiKeys where api.minVersion <= api.maxVersion {
+                connection.versions[api.apiKey] = api.minVersion...api.maxVersion
+            }
         } catch {
-            throw .network("cannot connect to \(address): \(Self.describe(error))")
-        }
-        let connection = BrokerConnection(socket, address, bufferBytes: bufferBytes)
-        let answer = try await connection.call(ApiVersionsRequest(), version: 0)
-        try check(answer.errorCode, "ApiVersions")
-        for api in answer.apiKeys where api.minVersion <= api.maxVersion {
-            connection.versions[api.apiKey] = api.minVersion...api.maxVersion
+            connection.close()
+            throw error
         }
         return connection
+    }
+
+    /// Gives up on a host that does not respond long before the kernel would.
+    private static func open(
+        _ address: SocketAddress,
+        on loop: EventLoop
+    ) async -> Result<Socket, BenchError> {
+        await withUnsafeContinuation { continuation in
+            // The timer and the task both run on the loop.
+            let timer = loop.schedule(after: connectTimeout) {
+                let error = BenchError.network("cannot connect to \(address): timed out")
+                continuation.resume(returning: .failure(error))
+            }
+            _ = Task(executorPreference: loop) {
+                let result: Result<Socket, BenchError>
+                do throws(NetworkError) {
+                    result = .success(try await loop.connect(address))
+                } catch {
+                    result = .failure(.network("cannot connect to \(address): \(describe(error))"))
+                }
+                let hasTimedOut = timer.body == nil
+                timer.cancel()
+                guard hasTimedOut else { return continuation.resume(returning: result) }
+                if case .success(let socket) = result { socket.close() }
+            }
+        }
     }
 
     private static func describe(_ error: NetworkError) -> String {
@@ -60,23 +95,55 @@ final class BrokerConnection {
         return highest
     }
 
-    func close() { socket.close() }
+    func close() {
+        guard isOpen else { return }
+        isOpen = false
+        timer.take()?.cancel()
+        socket.close()
+    }
+
+    var closedError: BenchError { .network("the connection to \(address) is closed") }
+
+    func nextCorrelationID() -> Int32 {
+        lastCorrelationID &+= 1
+        return lastCorrelationID
+    }
+
+    /// Closes the connection after that time, unless this is called again before; `nil` for never.
+    func setTimeout(_ nanoseconds: Int64?) {
+        deadline = nanoseconds.map { loop.clock.monotonicNanoseconds + $0 }
+        // One timer serves many requests: it looks at the newest deadline when it fires.
+        guard isOpen, let deadline, let nanoseconds, deadline < timer?.deadline ?? .max else {
+            return
+        }
+        timer?.cancel()
+        timer = loop.schedule(after: nanoseconds) { [self] in
+            timer = nil
+            guard let deadline = self.deadline else { return }
+            let left = deadline - loop.clock.monotonicNanoseconds
+            if left > 0 { setTimeout(left) } else { close() }
+        }
+    }
 
     // MARK: One question, one answer
 
     func call<Request: KafkaRequest>(
         _ request: Request,
-        limit: Int16 = .max
+        limit: Int16 = .max,
+        timeout: Int64 = requestTimeout
     ) async throws(BenchError) -> Request.Response {
-        try await call(request, version: try version(of: Request.self, limit: limit))
+        let version = try version(of: Request.self, limit: limit)
+        return try await call(request, version: version, timeout: timeout)
     }
 
     func call<Request: KafkaRequest>(
         _ request: Request,
-        version: Int16
+        version: Int16,
+        timeout: Int64 = requestTimeout
     ) async throws(BenchError) -> Request.Response {
-        nextCorrelationID += 1
-        let id = nextCorrelationID
+        setTimeout(timeout)
+        defer { setTimeout(nil) }
+        let id = nextCorrelationID()
         let bytes: ByteSlice
         do {
             bytes = try Self.frame(request, version: version, correlationID: id)
@@ -85,7 +152,7 @@ final class BrokerConnection {
         }
         try await write(ByteRope(bytes))
         guard let frame = try await receive() else {
-            throw .network("\(address) closed the connection instead of answering \(Request.name)")
+            throw .network("\(address) did not respond to \(Request.name)")
         }
         return try Self.decode(Request.self, frame, version: version, correlationID: id)
     }
@@ -158,9 +225,9 @@ final class BrokerConnection {
         }
     }
 
-    static func check(_ code: Int16, _ what: String) throws(BenchError) {
+    static func check(_ code: Int16, _ what: @autoclosure () -> String) throws(BenchError) {
         guard code != 0 else { return }
-        throw .broker("\(what): \(errorName(code))")
+        throw .errorCode(code, what())
     }
 
     static func errorName(_ code: Int16) -> String {

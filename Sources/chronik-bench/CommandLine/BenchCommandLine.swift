@@ -1,3 +1,5 @@
+import Compression
+import KafkaProtocol
 import Platform
 
 /// Turns arguments into settings.
@@ -47,7 +49,8 @@ enum BenchCommandLine {
             value = next
         }
         guard option.set(&settings, value) else {
-            throw .usage("\(name) is '\(value)'; expected \(option.allowed)")
+            let given = option.placeholder.isEmpty ? "given" : "'\(value)'"
+            throw .usage("\(name) is \(given); expected \(option.allowed)")
         }
     }
 
@@ -66,6 +69,10 @@ enum BenchCommandLine {
             throw .usage("--idempotent allows at most --in-flight 5, as many as a broker remembers")
         }
         let batch = settings.effectiveRecordsPerRequest * (settings.recordBytes + 9)
+        if settings.compression != .none && batch > RecordDecoder.maxRecordBytes {
+            let most = ByteSize.text(RecordDecoder.maxRecordBytes)
+            throw .usage("a compressed batch holds at most \(most); lower --batch-bytes")
+        }
         if batch > 1 << 30 {
             throw .usage("a request of \(ByteSize.text(batch)) is larger than any broker takes")
         }

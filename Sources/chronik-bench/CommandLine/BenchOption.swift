@@ -1,3 +1,4 @@
+import Compression
 import Platform
 
 /// One option: its name, what it means, and how its value is read.
@@ -86,7 +87,43 @@ struct BenchOption: Sendable {
         }
     }
 
-    static let table = connection + load + reading + metadata + raft + output
+    /// Durations of up to an hour, kept in milliseconds.
+    private static func time(
+        _ name: String,
+        _ path: any WritableKeyPath<BenchSettings, Int> & Sendable,
+        bare unit: TimeUnit,
+        _ modes: Set<BenchMode>,
+        _ help: String
+    ) -> BenchOption {
+        BenchOption(name, "TIME", modes, help, allowed: "a duration such as 5ms or 30s, 0 to 1h") {
+            settings,
+            text in
+            guard let value = unit.milliseconds(in: text), value <= 3_600_000 else { return false }
+            settings[keyPath: path] = value
+            return true
+        }
+    }
+
+    private static func cleanup(
+        _ name: String,
+        _ value: TopicCleanup,
+        _ help: String
+    ) -> BenchOption {
+        BenchOption(
+            name,
+            "",
+            network,
+            help,
+            allowed: "only one of --delete-topics and --keep-topics"
+        ) {
+            settings,
+            _ in
+            defer { settings.cleanup = value }
+            return settings.cleanup ?? value == value
+        }
+    }
+
+    static let table = connection + load + reading + metadata + limits + raft + output
 
     private static let connection: [BenchOption] = [
         BenchOption(
@@ -124,6 +161,19 @@ struct BenchOption: Sendable {
             network,
             "Replicas of a topic it makes [the broker's default]."
         ),
+        cleanup(
+            "--delete-topics",
+            .delete,
+            "Delete the topics that this run created [round-trip, metadata, an empty consume]."
+        ),
+        cleanup("--keep-topics", .keep, "Keep them [produce]. A topic that it found always stays."),
+        time(
+            "--retry-timeout",
+            \.retryTimeoutMilliseconds,
+            bare: .seconds,
+            network,
+            "How long to retry a retriable error; 0 for no retry [30s]."
+        ),
         number(
             "--threads",
             \.threads,
@@ -144,13 +194,19 @@ struct BenchOption: Sendable {
     ]
 
     private static let load: [BenchOption] = [
-        number("--producers", \.producers, 1...100_000, producing, "Connections that send [1]."),
+        number(
+            "--producers",
+            \.producers,
+            1...100_000,
+            producing,
+            "Producers, each with a connection per leader that it needs [1]."
+        ),
         number(
             "--in-flight",
             \.inFlight,
             1...10_000,
             producing,
-            "Requests of a connection not answered yet [5]."
+            "Requests of a producer not answered yet [5]."
         ),
         size(
             "--record-bytes",
@@ -164,7 +220,7 @@ struct BenchOption: Sendable {
             \.batchBytes,
             1...(512 << 20),
             producing,
-            "Size of a request's batch, about [64KiB]."
+            "Size of a request's batch, about; with --rate, at most [64KiB]."
         ),
         BenchOption(
             "--records-per-request",
@@ -186,6 +242,13 @@ struct BenchOption: Sendable {
             settings.rate = Double(text)
             return settings.rate.map { $0 > 0 && $0.isFinite } ?? false
         },
+        time(
+            "--linger",
+            \.lingerMilliseconds,
+            bare: .milliseconds,
+            producing,
+            "With --rate, a batch holds the records that a producer gets in this time [5ms]."
+        ),
         BenchOption(
             "--acks",
             "0|1|all",
@@ -206,18 +269,25 @@ struct BenchOption: Sendable {
         ),
         BenchOption(
             "--compression",
-            "none",
+            "CODEC",
             producing,
-            "Codec of the batches; none is the only one here.",
-            allowed: "none; this program has no other codec"
+            "Codec of the batches: none, gzip, snappy, lz4 or zstd [none].",
+            allowed: "none, gzip, snappy, lz4 or zstd"
         ) { settings, text in
-            settings.compression = text
-            return text == "none"
+            guard let codec = Codec.allCases.first(where: { "\($0)" == text }) else { return false }
+            settings.compression = codec
+            return true
         },
     ]
 
     private static let reading: [BenchOption] = [
-        number("--consumers", \.consumers, 1...100_000, consuming, "Connections that read [1]."),
+        number(
+            "--consumers",
+            \.consumers,
+            1...100_000,
+            consuming,
+            "Consumers, each with a connection per leader that it needs [1]."
+        ),
         BenchOption(
             "--from",
             "earliest|latest",
@@ -246,6 +316,34 @@ struct BenchOption: Sendable {
             [.metadata],
             "Connections that write at once [64]."
         )
+    ]
+
+    private static let limits: [BenchOption] = [
+        BenchOption(
+            "--only",
+            "append|sync",
+            [.limits],
+            "Measure only appending once, or only fdatasync plus round trip.",
+            allowed: "append or sync"
+        ) { settings, text in
+            settings.onlyLimit = MachineLimits.Limit(rawValue: text)
+            return settings.onlyLimit != nil
+        },
+        number("--files", \.files, 1...100_000, [.limits], "Files to append to [4]."),
+        size(
+            "--append-bytes",
+            \.appendBytes,
+            1...TransferBuffer.capacity,
+            [.limits],
+            "Bytes per append and sync, rounded up to 4KiB [256KiB]."
+        ),
+        size(
+            "--total-bytes",
+            \.totalBytes,
+            4096...(1 << 40),
+            [.limits],
+            "Bytes to append, unless the time or half of the free space runs out [2GiB]."
+        ),
     ]
 
     private static let raft: [BenchOption] = [
@@ -291,8 +389,9 @@ struct BenchOption: Sendable {
         BenchOption(
             "--duration",
             "TIME",
-            network.union([.raft]),
-            "Stop after that time; a bare number is seconds [10s; consume: at the topic's end].",
+            network.union([.raft, .limits]),
+            "Stop after that time; a bare number is seconds [10s; consume: at the topic's end; "
+                + "limits: 3s per measurement].",
             allowed: "a duration such as 10, 500ms, 30s or 2m"
         ) { settings, text in
             settings.durationMilliseconds = TimeUnit.seconds.milliseconds(in: text)

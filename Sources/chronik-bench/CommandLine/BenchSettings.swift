@@ -1,3 +1,4 @@
+import Compression
 import Platform
 
 /// What the program can be asked to do.
@@ -26,6 +27,12 @@ enum BenchMode: String, CaseIterable, Sendable {
     }
 }
 
+/// What a run does with the topics that it has created.
+enum TopicCleanup: Sendable {
+    case delete
+    case keep
+}
+
 /// Everything the command line says; the initial values are the defaults.
 struct BenchSettings: Sendable {
     var mode = BenchMode.produce
@@ -43,7 +50,16 @@ struct BenchSettings: Sendable {
     var acks: Int16 = -1
     var isIdempotent = false
     var rate: Double?
-    var compression = "none"
+    var lingerMilliseconds = 5
+    var retryTimeoutMilliseconds = 30_000
+    var compression = Codec.none
+    /// `nil` leaves it to the command.
+    var cleanup: TopicCleanup?
+    /// `nil` for all of them.
+    var onlyLimit: MachineLimits.Limit?
+    var files = 4
+    var appendBytes = 256 << 10
+    var totalBytes = 2 << 30
     var consumers = 1
     var clients = 64
     var from = ConsumePlan.Place.earliest
@@ -61,8 +77,27 @@ struct BenchSettings: Sendable {
     /// Varint lengths, deltas and the header count of a small record without a key.
     private static let recordOverhead = 9
 
+    /// With a rate, what one producer gets during the linger time, as in a real client.
     var effectiveRecordsPerRequest: Int {
-        recordsPerRequest ?? max(1, batchBytes / (recordBytes + Self.recordOverhead))
+        if let recordsPerRequest { return recordsPerRequest }
+        let fitting = max(1, batchBytes / (recordBytes + Self.recordOverhead))
+        guard let rate else { return fitting }
+        let arriving = rate * Double(lingerMilliseconds) / 1e3 / Double(producers)
+        return max(1, Int(min(Double(fitting), arriving)))
+    }
+
+    var retryTimeout: Int64 { .milliseconds(Int64(retryTimeoutMilliseconds)) }
+
+    /// Whether the topics that a run created go, after it produced or consumed so many records.
+    func deletesTopics(afterRecords records: Int) -> Bool {
+        if let cleanup { return cleanup == .delete }
+        switch mode {
+        // Its records are what a later consume reads.
+        case .produce: return false
+        // Records in a topic that a consumer created are another program's.
+        case .consume: return records == 0
+        default: return true
+        }
     }
 
     /// Ten seconds when neither a time nor a number of records was given; consumers stop at the

@@ -10,12 +10,22 @@ struct MachineLimits: Sendable {
     private static let piece = 1 << 20
     private static let syncedFileBytes = 64 << 20
     private static let sequentialBytes = 512 << 20
-    private static let seconds: Int64 = 3
 
     let settings: BenchSettings
     let platform: RealPlatform
 
+    /// Of each measurement.
+    private var duration: Int64 { .milliseconds(Int64(settings.durationMilliseconds ?? 3_000)) }
+
+    /// The two limits that a broker's figures are compared with.
+    enum Limit: String, Sendable {
+        case append
+        case sync
+    }
+
     struct Figures: Sendable {
+        /// Set if nothing else was measured.
+        var only: Limit?
         /// 4 KiB written over blocks that exist, then fdatasync; through the page cache.
         var bufferedSync = QuantileHistogram()
         /// The same with `O_DIRECT`; empty where the file system has none.
@@ -23,17 +33,31 @@ struct MachineLimits: Sendable {
         var loopback = QuantileHistogram()
         var writeMegabytesPerSecond = 0.0
         var readMegabytesPerSecond = 0.0
+        var append = AppendProbe.Figures()
+
+        /// The least that a durable produce can take: the faster median sync, and a round trip.
+        var syncPlusRoundTrip: Int64 {
+            let syncs = [bufferedSync, directSync].filter { $0.count > 0 }
+            return (syncs.map { $0.quantile(0.5) }.min() ?? 0) + loopback.quantile(0.5)
+        }
     }
 
-    func measure() throws(BenchError) -> Figures {
+    /// Blocks the calling thread between its suspensions.
+    func measure() async throws(BenchError) -> Figures {
         let directory = settings.directory + "/chronik-bench-limits.\(getpid())"
         do {
             try platform.files.createDirectory(directory)
             defer { try? platform.files.removeTree(directory) }
-            var figures = Figures()
-            try measureSync(in: directory, &figures)
-            try measureSequential(in: directory, &figures)
-            figures.loopback = try LoopbackProbe.roundTrips(clock: platform.clock)
+            var figures = Figures(only: settings.onlyLimit)
+            if figures.only != .append {
+                try measureSync(in: directory, &figures)
+                figures.loopback = try LoopbackProbe.roundTrips(clock: platform.clock)
+            }
+            if figures.only == nil { try measureSequential(in: directory, &figures) }
+            if figures.only != .sync {
+                figures.append = try await AppendProbe(settings: settings, platform: platform)
+                    .measure(in: directory, for: duration)
+            }
             return figures
         } catch let error as BenchError {
             throw error
@@ -55,7 +79,7 @@ struct MachineLimits: Sendable {
         let noise = UnsafeRawBufferPointer(rebasing: bytes[..<Self.block])
         figures.bufferedSync = try syncTimes(file, noise)
         let direct = try platform.files.open(path, .readWrite, direct: true)
-        if isDirect(direct) { figures.directSync = try syncTimes(direct, noise) }
+        if Self.isDirect(direct) { figures.directSync = try syncTimes(direct, noise) }
     }
 
     /// Blocks one after the other, as a log is written.
@@ -65,7 +89,7 @@ struct MachineLimits: Sendable {
     ) throws(FileError) -> QuantileHistogram {
         var times = QuantileHistogram()
         let clock = platform.clock
-        let end = clock.monotonicNanoseconds + .seconds(Self.seconds)
+        let end = clock.monotonicNanoseconds + duration
         var offset = 0
         while clock.monotonicNanoseconds < end {
             let before = clock.monotonicNanoseconds
@@ -78,7 +102,7 @@ struct MachineLimits: Sendable {
     }
 
     /// Whether the file bypasses the page cache; opening falls back where it cannot.
-    private func isDirect(_ file: File) -> Bool {
+    static func isDirect(_ file: File) -> Bool {
         guard let descriptor = file.descriptor else { return false }
         #if arch(x86_64)
         let flag: Int32 = 0x4000
@@ -103,7 +127,7 @@ struct MachineLimits: Sendable {
         let began = clock.monotonicNanoseconds
         var size = 0
         while size < Self.sequentialBytes
-            && clock.monotonicNanoseconds - began < .seconds(2 * Self.seconds)
+            && clock.monotonicNanoseconds - began < 2 * duration
         {
             try file.write(UnsafeRawBufferPointer(buffer), at: size)
             try file.sync()
@@ -126,8 +150,8 @@ struct MachineLimits: Sendable {
 
 extension MachineLimits.Figures {
     var json: JSONValue {
-        .object([
-            ("command", .text("limits")),
+        typealias Members = [(key: String, value: JSONValue)]
+        let sync: Members = [
             ("sync_4k_buffered_p50_us", .number(Self.micros(bufferedSync.quantile(0.5)))),
             ("sync_4k_buffered_p99_us", .number(Self.micros(bufferedSync.quantile(0.99)))),
             ("sync_4k_direct_p50_us", .number(Self.micros(directSync.quantile(0.5)))),
@@ -135,20 +159,55 @@ extension MachineLimits.Figures {
             ("has_direct", .boolean(directSync.count > 0)),
             ("loopback_round_trip_p50_us", .number(Self.micros(loopback.quantile(0.5)))),
             ("loopback_round_trip_p99_us", .number(Self.micros(loopback.quantile(0.99)))),
+            ("sync_plus_round_trip_p50_us", .number(Self.micros(syncPlusRoundTrip))),
+        ]
+        let sequential: Members = [
             ("sequential_synced_write_megabytes_per_second", .number(writeMegabytesPerSecond)),
             ("sequential_read_megabytes_per_second", .number(readMegabytesPerSecond)),
-        ])
+        ]
+        let appending: Members = [
+            ("append_once_megabytes_per_second", .number(append.megabytesPerSecond)),
+            ("append_files", .integer(append.files)),
+            ("append_bytes", .integer(append.pieceBytes)),
+            ("append_total_bytes", .integer(append.totalBytes)),
+            ("append_direct", .boolean(append.isDirect)),
+        ]
+        return .object([("command", .text("limits"))] + measured(sync, sequential, appending))
     }
 
     var table: String {
-        """
-        fdatasync, 4 KiB over written blocks, buffered   \(Self.line(bufferedSync))
-        the same with O_DIRECT                           \(Self.line(directSync))
-        TCP round trip over loopback, 64 bytes           \(Self.line(loopback))
-        write in pieces of 1 MiB, each synced            \(Self.rate(writeMegabytesPerSecond))
-        read in pieces of 1 MiB, cache dropped           \(Self.rate(readMegabytesPerSecond))
+        let sync = """
+            fdatasync, 4 KiB over written blocks, buffered   \(Self.line(bufferedSync))
+            the same with O_DIRECT                           \(Self.line(directSync))
+            TCP round trip over loopback, 64 bytes           \(Self.line(loopback))
+            fdatasync plus round trip                        \
+            p50 \(Decimals.text(Self.micros(syncPlusRoundTrip), 1)) µs
 
-        """
+            """
+        let sequential = """
+            write in pieces of 1 MiB, each synced            \(Self.rate(writeMegabytesPerSecond))
+            read in pieces of 1 MiB, cache dropped           \(Self.rate(readMegabytesPerSecond))
+
+            """
+        let appending = """
+            append once, each piece synced                   \
+            \(Self.rate(append.megabytesPerSecond)) (\(append.files) files, \
+            pieces of \(ByteSize.text(append.pieceBytes)), \(append.isDirect ? "direct" : "buffered"))
+
+            """
+        return measured(sync, sequential, appending)
+    }
+
+    private func measured<Part: RangeReplaceableCollection>(
+        _ sync: Part,
+        _ sequential: Part,
+        _ appending: Part
+    ) -> Part {
+        switch only {
+        case nil: sync + sequential + appending
+        case .sync: sync
+        case .append: appending
+        }
     }
 
     private static func line(_ times: QuantileHistogram) -> String {

@@ -1,4 +1,5 @@
 import Bytes
+import Compression
 import KafkaProtocol
 
 /// Walks the batches of a fetch response by their headers; records are counted, not read.
@@ -11,10 +12,12 @@ struct BatchScan {
     }
 
     private var rest: ByteSlice
+    private let decoder: RecordDecoder?
     private(set) var nextOffset: Int64
 
-    /// Counts what lies at `offset` or above.
-    init(_ bytes: ByteSlice, from offset: Int64) {
+    /// Counts what lies at `offset` or above; with a `decoder`, it looks into compressed batches.
+    init(_ bytes: ByteSlice, from offset: Int64, decoder: RecordDecoder? = nil) {
+        self.decoder = decoder
         rest = bytes
         nextOffset = offset
     }
@@ -41,13 +44,23 @@ struct BatchScan {
             nextOffset = batch.nextOffset.rawValue
             if batch.isControl { continue }
             let records = max(0, Int(batch.recordCount) - Int(skipped))
+            let readable = try decompressed(batch)
             return Batch(
                 records: records,
-                valueBytes: Self.valueBytes(of: batch) * records,
-                departure: skipped == 0 ? ProduceTemplate.departure(of: batch) : nil
+                valueBytes: Self.valueBytes(of: readable) * records,
+                departure: skipped == 0 ? ProduceTemplate.departure(of: readable) : nil
             )
         }
         return nil
+    }
+
+    private func decompressed(_ batch: RecordBatch) throws(BenchError) -> RecordBatch {
+        guard batch.codec != 0, let decoder else { return batch }
+        do {
+            return batch.replacingPayload(with: try decoder.recordBytes(of: batch), codec: .none)
+        } catch {
+            throw .protocolViolation("\(error)")
+        }
     }
 
     /// Average of a record without its framing.

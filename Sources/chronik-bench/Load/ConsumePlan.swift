@@ -10,27 +10,23 @@ struct ConsumePlan: Sendable {
 
     let layout: TopicLayout
     let consumers: Int
-    let from: Place
+    /// The first offset of each partition.
+    let starts: [Int32: Int64]
+    /// The offset at which each partition is read; empty if the run does not end there.
+    let ends: [Int32: Int64]
     let maxBytes: Int
     let durationNanoseconds: Int64?
-    /// Whether it ends where the partitions ended when it began.
-    let stopsAtEnd: Bool
+    let retryTimeout: Int64
     let measuresEndToEnd: Bool
     let progress: ConsumeProgress
 
-    /// The broker and the partitions of one consumer.
+    /// The partitions of one consumer: an equal share, from as few leaders as that allows.
     ///
-    /// Consumers of a broker share its partitions; those there are too many of read again what
-    /// others read.
-    func assignment(of consumer: Int) -> (SocketAddress, [Int32]) {
-        let leader = layout.leaders[consumer % layout.leaders.count]
-        let sharing = (consumers - consumer % layout.leaders.count - 1) / layout.leaders.count + 1
-        let place = consumer / layout.leaders.count
-        if place >= leader.partitions.count {
-            return (leader.address, [leader.partitions[place % leader.partitions.count]])
-        }
-        let mine = leader.partitions.enumerated().filter { $0.offset % sharing == place }
-        return (leader.address, mine.map(\.element))
+    /// Consumers beyond the number of partitions read again what others read.
+    func partitions(of consumer: Int) -> [Int32] {
+        let all = layout.partitions
+        guard consumers < all.count else { return [all[consumer % all.count]] }
+        return Array(all[consumer * all.count / consumers..<(consumer + 1) * all.count / consumers])
     }
 }
 

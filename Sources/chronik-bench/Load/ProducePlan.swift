@@ -1,3 +1,5 @@
+import Compression
+
 /// What all producers together are to send.
 struct ProducePlan: Sendable {
     let layout: TopicLayout
@@ -7,6 +9,10 @@ struct ProducePlan: Sendable {
     let inFlight: Int
     let recordBytes: Int
     let recordsPerRequest: Int
+    let codec: Codec
+    /// Whether consumers read from each batch when it left.
+    let measuresEndToEnd: Bool
+    let retryTimeout: Int64
     /// Records of all producers; `nil` until the time is over.
     let records: Int?
     let durationNanoseconds: Int64?
@@ -21,6 +27,9 @@ struct ProducePlan: Sendable {
         inFlight = settings.inFlight
         recordBytes = settings.recordBytes
         recordsPerRequest = settings.effectiveRecordsPerRequest
+        codec = settings.compression
+        measuresEndToEnd = settings.mode == .roundTrip
+        retryTimeout = settings.retryTimeout
         records = settings.records
         durationNanoseconds = settings.effectiveDuration
         schedule = settings.rate.map {
@@ -30,6 +39,27 @@ struct ProducePlan: Sendable {
                 producers: settings.producers
             )
         }
+    }
+
+    /// The partitions of one producer: those of one leader, or of several if producers are fewer.
+    func partitions(of producer: Int) -> [Int32] {
+        let leaders = layout.leaders
+        guard producers < leaders.count else { return leaders[producer % leaders.count].partitions }
+        return stride(from: producer, to: leaders.count, by: producers)
+            .flatMap { leaders[$0].partitions }.sorted()
+    }
+
+    func template(of producer: Int, version: Int16) throws(BenchError) -> ProduceTemplate {
+        try ProduceTemplate(
+            topic: layout.topic,
+            acks: acks,
+            version: version,
+            records: recordsPerRequest,
+            recordBytes: recordBytes,
+            seed: UInt64(producer),
+            codec: codec,
+            compressesEachRequest: measuresEndToEnd
+        )
     }
 
     /// Requests of one producer: an equal share, the first ones taking one more of the rest.

@@ -1,4 +1,5 @@
 import Bytes
+import Compression
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -11,6 +12,9 @@ import Platform
 ///     frame: length i32 | api key i16 | version i16 | correlation id i32 | … | partition i32
 ///            | length of the batch | batch | …
 ///     value: "chronikb" | moment of departure, monotonic nanoseconds i64 | noise
+///
+/// A compressed batch is compressed once, and so has no moment of departure, unless each request is
+/// to be compressed anew. Its values differ and are half noise, so they shrink to about half.
 ///
 /// One owner at a time: a request must be written before the next is prepared.
 struct ProduceTemplate: @unchecked Sendable {
@@ -30,6 +34,17 @@ struct ProduceTemplate: @unchecked Sendable {
     /// End of what changes and is covered by the CRC.
     private let variableEnd: Int
     private let splice: ChecksumSplice
+    private let envelope: Envelope
+    /// For each request's batch, which the frame then holds uncompressed.
+    private let compressor: Compressor?
+    /// Length of a batch as it is sent; about, if each is compressed anew.
+    let batchBytes: Int
+
+    private struct Envelope {
+        let topic: String
+        let acks: Int16
+        let version: Int16
+    }
 
     /// What one request differs from the next in.
     struct Variables {
@@ -48,11 +63,19 @@ struct ProduceTemplate: @unchecked Sendable {
         version: Int16,
         records: Int,
         recordBytes: Int,
-        seed: UInt64
-    ) throws(EncodingProblem) {
+        seed: UInt64,
+        codec: Codec = .none,
+        compressesEachRequest: Bool = false
+    ) throws(BenchError) {
         precondition(records > 0, "a request of \(records) records")
-        let batch = Self.batch(records: records, recordBytes: recordBytes, seed: seed)
-        frame = try Self.frame(batch, topic: topic, acks: acks, version: version)
+        let isCompressed = codec != .none
+        let plain = Self.batch(records, of: recordBytes, seed: seed, compressible: isCompressed)
+        let sent = isCompressed ? Self.compress(plain, with: Compressor(codec)) : plain
+        let batch = compressesEachRequest ? plain : sent
+        compressor = isCompressed && compressesEachRequest ? Compressor(codec) : nil
+        batchBytes = sent.count
+        envelope = Envelope(topic: topic, acks: acks, version: version)
+        frame = try Self.frame(batch, in: envelope, partition: 0, correlationID: 0)
         rope = ByteRope(frame)
         self.records = records
         self.recordBytes = recordBytes
@@ -65,7 +88,7 @@ struct ProduceTemplate: @unchecked Sendable {
         precondition(frame[batchOffset..<batchOffset + batch.count] == batch, "a misplaced batch")
 
         let firstRecord = batchOffset + RecordBatch.headerBytes
-        if recordBytes >= Self.markerBytes {
+        if recordBytes >= Self.markerBytes, !isCompressed || compressesEachRequest {
             let value = Self.valueOffset(in: frame, at: firstRecord)
             markerOffset = value + Self.magic.count
             variableEnd = value + Self.markerBytes
@@ -77,6 +100,20 @@ struct ProduceTemplate: @unchecked Sendable {
         splice = ChecksumSplice(
             endChecksum: fixed.withUnsafeBytes { CRC32C.checksum($0) },
             count: fixed.count
+        )
+    }
+
+    /// The request to write next.
+    func request(_ variables: Variables) throws(BenchError) -> ByteRope {
+        prepare(variables)
+        guard let compressor else { return rope }
+        return ByteRope(
+            try Self.frame(
+                Self.compress(batch, with: compressor),
+                in: envelope,
+                partition: variables.partition,
+                correlationID: variables.correlationID
+            )
         )
     }
 
@@ -148,32 +185,59 @@ struct ProduceTemplate: @unchecked Sendable {
         max(1, (Int.bitWidth - value.leadingZeroBitCount + 6) / 7)
     }
 
-    private static func batch(records: Int, recordBytes: Int, seed: UInt64) -> ByteSlice {
+    private static func batch(
+        _ records: Int,
+        of recordBytes: Int,
+        seed: UInt64,
+        compressible: Bool
+    ) -> ByteSlice {
         var generator = SeededGenerator(seed: seed)
         var value = [UInt8](repeating: 0, count: recordBytes)
-        for index in value.indices { value[index] = UInt8(truncatingIfNeeded: generator.next()) }
-        if recordBytes >= markerBytes { value.replaceSubrange(0..<magic.count, with: magic) }
-        let slice = ByteSlice(value)
         var builder = RecordBatchBuilder(baseTimestamp: 0)
-        for _ in 0..<records { builder.append(key: nil, value: slice) }
+        for record in 0..<records {
+            if record == 0 || compressible {
+                for index in 0..<(compressible ? recordBytes / 2 : recordBytes) {
+                    value[index] = UInt8(truncatingIfNeeded: generator.next())
+                }
+                if recordBytes >= markerBytes {
+                    value.replaceSubrange(0..<magic.count, with: magic)
+                }
+            }
+            builder.append(key: nil, value: ByteSlice(value))
+        }
         return builder.finish().bytes
+    }
+
+    private static func compress(_ batch: ByteSlice, with compressor: Compressor) -> ByteSlice {
+        let payload = batch.dropFirst(RecordBatch.headerBytes).withUnsafeBytes(compressor.compress)
+        return RecordBatch(committed: batch)
+            .replacingPayload(with: payload, codec: compressor.codec).bytes
     }
 
     private static func frame(
         _ batch: ByteSlice,
-        topic: String,
-        acks: Int16,
-        version: Int16
-    ) throws(EncodingProblem) -> ByteSlice {
+        in envelope: Envelope,
+        partition index: Int32,
+        correlationID: Int32
+    ) throws(BenchError) -> ByteSlice {
         var partition = ProduceRequest.PartitionProduceData()
+        partition.index = index
         partition.records = ByteRope(batch)
         var data = ProduceRequest.TopicProduceData()
-        data.name = topic
+        data.name = envelope.topic
         data.partitionData = [partition]
         var request = ProduceRequest()
-        request.acks = acks
+        request.acks = envelope.acks
         request.timeoutMs = 30_000
         request.topicData = [data]
-        return try BrokerConnection.frame(request, version: version, correlationID: 0)
+        do {
+            return try BrokerConnection.frame(
+                request,
+                version: envelope.version,
+                correlationID: correlationID
+            )
+        } catch {
+            throw .usage("no such produce request can be made: \(error)")
+        }
     }
 }

@@ -1,87 +1,311 @@
+import Bytes
+import KafkaMessages
 import KafkaProtocol
 import Platform
 
-/// One producer: a connection, its requests in flight, and what it may still send.
-final class Producer {
-    struct InFlight {
-        let correlationID: Int32
-        let partition: Int
-        /// When it left, or was meant to.
-        let departure: Int64
+/// One producer: sends batches to its partitions in turn, over one connection per leader.
+///
+/// After a retriable failure it sends nothing new until every request in flight has ended and the
+/// failed batches are sent again, oldest first. Routes change only then, so the batches of a
+/// partition are never in flight to two brokers, and keep the order of their sequence numbers.
+final class Producer: @unchecked Sendable {
+    // Unchecked: confined to the context's loop.
+    private struct Batch {
+        /// Place among this producer's batches, from 0.
+        let number: Int
+        /// Index into `partitions`.
+        let slot: Int
+        var variables: ProduceTemplate.Variables
+        var retry = RetryWindow()
+    }
+
+    private final class Link: @unchecked Sendable {
+        // Unchecked: confined to the producer's loop.
+        let connection: BrokerConnection
+        let version: Int16
+        let template: ProduceTemplate
+        /// Oldest first, as the responses come.
+        var inFlight = Queue<Batch>()
+
+        init(_ connection: BrokerConnection, version: Int16, template: ProduceTemplate) {
+            self.connection = connection
+            self.version = version
+            self.template = template
+        }
     }
 
     /// Place among all producers, from 0.
     let number: Int
-    let connection: BrokerConnection
-    let template: ProduceTemplate
-    let version: Int16
+    private let plan: ProducePlan
+    private let context: LoadContext
     private let partitions: [Int32]
     private var sequences: [Int32]
-    private let producerID: Int64
-    private let producerEpoch: Int16
+    private var identity: (id: Int64, epoch: Int16) = (-1, -1)
 
-    private(set) var sentRequests = 0
-    /// Oldest first, as the answers come.
-    var inFlight: [InFlight] = []
-    var isDone = false
-    private var waiting: UnsafeContinuation<Void, Never>?
+    /// Per partition, its leader's link or the reason why there is none.
+    private var routes: [Result<Link, BenchError>] = []
+    private var links: [Link] = []
+    private var templates: [Int16: ProduceTemplate] = [:]
+    private var inFlight = 0
+    private var awaitingRetry: [Batch] = []
+    private let wakeup = Wakeup()
 
-    init(
-        number: Int,
-        connection: BrokerConnection,
-        template: ProduceTemplate,
-        version: Int16,
-        partitions: [Int32],
-        producer: (id: Int64, epoch: Int16)
-    ) {
+    /// Batches sent for the first time.
+    private(set) var sentBatches = 0
+    /// Set once retrying has failed: every further batch would wait as long, to no purpose.
+    private var hasGivenUp = false
+
+    init(number: Int, _ plan: ProducePlan, _ context: LoadContext) {
         self.number = number
-        self.connection = connection
-        self.template = template
-        self.version = version
-        self.partitions = partitions
+        self.plan = plan
+        self.context = context
+        partitions = plan.partitions(of: number)
         sequences = Array(repeating: 0, count: partitions.count)
-        (producerID, producerEpoch) = producer
     }
 
-    /// Makes the template the next request; partitions take turns.
-    func prepareNext(departure: Int64, wallMilliseconds: Int64) -> InFlight {
+    /// Connects to the leaders and gets a producer id, so that no latency includes either.
+    func prepare() async throws(BenchError) {
+        try await context.leaders.cluster.retrying(for: ClusterClient.setupTimeout) {
+            () async throws(BenchError) in
+            if !routes.isEmpty { await context.leaders.refresh() }
+            await route()
+            for route in routes { _ = try route.get() }
+        }
+        guard plan.isIdempotent else { return }
+        let cluster = context.leaders.cluster
+        identity = try await cluster.retrying(for: ClusterClient.setupTimeout) {
+            () async throws(BenchError) in
+            let connection = try await cluster.connectToController()
+            defer { connection.close() }
+            var request = InitProducerIdRequest()
+            request.transactionalId = nil
+            request.transactionTimeoutMs = 60_000
+            let response = try await connection.call(request)
+            try BrokerConnection.check(response.errorCode, "InitProducerId")
+            return (response.producerId, response.producerEpoch)
+        }
+    }
+
+    // MARK: Sending
+
+    /// Waits until a new batch may be sent; false if the producer has given up.
+    func waitForSlot() async -> Bool {
+        // A broker takes any sequence number from a producer that it does not know. If a
+        // partition's second batch overtook a refused first one, that could never be retried.
+        let endsFirstRound = plan.isIdempotent && sentBatches == partitions.count
+        await wait(forFewerThan: endsFirstRound ? 1 : plan.inFlight)
+        return !hasGivenUp
+    }
+
+    /// Retries what fails until shortly before `departure`, which the caller's pacer then meets.
+    func retryFailures(until departure: Int64) async {
+        while inFlight > 0 || !awaitingRetry.isEmpty {
+            let spare = departure - context.now - ClusterClient.retryBackoff
+            guard spare > 0 else { return }
+            guard inFlight > 0 else {
+                await retry()
+                continue
+            }
+            let timer = context.loop.schedule(after: spare) { [wakeup] in wakeup.signal() }
+            await wakeup.wait()
+            timer.cancel()
+        }
+    }
+
+    func sendNext(departure: Int64) async {
         // Producers start at different partitions, so that few requests spread well too.
-        let partition = (sentRequests + number) % partitions.count
+        let slot = (sentBatches + number) % partitions.count
         var variables = ProduceTemplate.Variables(
-            correlationID: Int32(truncatingIfNeeded: sentRequests),
-            partition: partitions[partition],
-            wallMilliseconds: wallMilliseconds,
+            correlationID: 0,
+            partition: partitions[slot],
+            wallMilliseconds: context.loop.clock.wallMilliseconds,
             departure: departure
         )
-        if producerID >= 0 {
-            variables.producerID = producerID
-            variables.producerEpoch = producerEpoch
-            variables.baseSequence = sequences[partition]
-            sequences[partition] = RecordBatch.sequence(
-                sequences[partition],
-                plus: Int32(template.records)
+        if plan.isIdempotent {
+            (variables.producerID, variables.producerEpoch) = identity
+            variables.baseSequence = sequences[slot]
+            sequences[slot] = RecordBatch.sequence(
+                sequences[slot],
+                plus: Int32(plan.recordsPerRequest)
             )
         }
-        template.prepare(variables)
-        sentRequests += 1
-        return InFlight(
-            correlationID: variables.correlationID,
-            partition: partition,
-            departure: departure
-        )
+        let batch = Batch(number: sentBatches, slot: slot, variables: variables)
+        sentBatches += 1
+        context.tally.sentRecords += plan.recordsPerRequest
+        await send(batch)
     }
 
-    /// Waits until fewer than `limit` requests are in flight or the connection has ended.
-    func waitForSlot(limit: Int) async {
-        while inFlight.count >= limit && !isDone {
-            precondition(waiting == nil, "two senders of producer \(number)")
-            await withUnsafeContinuation { waiting = $0 }
+    /// Waits until every batch is acknowledged or has failed, and closes the connections.
+    func finish() async {
+        await wait(forFewerThan: 1)
+        for link in links { link.connection.close() }
+    }
+
+    private func wait(forFewerThan limit: Int) async {
+        while inFlight >= limit || !awaitingRetry.isEmpty {
+            if inFlight > 0 { await wakeup.wait() } else { await retry() }
         }
     }
 
-    func freedSlot() {
-        guard let waiting else { return }
-        self.waiting = nil
-        waiting.resume()
+    private func retry() async {
+        await context.leaders.refresh()
+        await route()
+        var batches = awaitingRetry.sorted { $0.number < $1.number }[...]
+        awaitingRetry = []
+        while awaitingRetry.isEmpty, let batch = batches.popFirst() { await send(batch) }
+        awaitingRetry += batches
+    }
+
+    private func send(_ batch: Batch) async {
+        var batch = batch
+        let link: Link
+        let request: ByteRope
+        do throws(BenchError) {
+            link = try routes[batch.slot].get()
+            guard link.connection.isOpen else { throw link.connection.closedError }
+            batch.variables.correlationID = link.connection.nextCorrelationID()
+            request = try link.template.request(batch.variables)
+            context.tally.batchBytes = link.template.batchBytes
+            if link.inFlight.isEmpty { link.connection.setTimeout(BrokerConnection.requestTimeout) }
+        } catch {
+            return failed(batch, error)
+        }
+        // Before the write: the response may be here before the write comes back.
+        if plan.acks != 0 {
+            link.inFlight.append(batch)
+            inFlight += 1
+        }
+        do {
+            try await link.connection.write(request)
+            guard plan.acks == 0 else { return }
+            link.connection.setTimeout(nil)
+            succeeded(batch)
+        } catch {
+            // The receiver then fails the batches in flight.
+            link.connection.close()
+            if plan.acks == 0 { failed(batch, error) }
+        }
+    }
+
+    // MARK: Routes
+
+    /// Follows the cached leaders; only while nothing is in flight.
+    private func route() async {
+        var found: [SocketAddress: Result<Link, BenchError>] = [:]
+        var used: [Link] = []
+        routes = []
+        for partition in partitions {
+            guard let leader = context.leaders.leader(of: partition) else {
+                routes.append(.failure(.refused(.leaderNotAvailable, "partition \(partition)")))
+                continue
+            }
+            if found[leader] == nil {
+                do {
+                    let link = try await link(to: leader)
+                    used.append(link)
+                    found[leader] = .success(link)
+                } catch {
+                    found[leader] = .failure(error)
+                }
+            }
+            if let route = found[leader] { routes.append(route) }
+        }
+        for link in links where !used.contains(where: { $0 === link }) { link.connection.close() }
+        links = used
+    }
+
+    private func link(to address: SocketAddress) async throws(BenchError) -> Link {
+        let open = links.first { $0.connection.address == address && $0.connection.isOpen }
+        if let open { return open }
+        let connection = try await BrokerConnection.connect(to: address, on: context.loop)
+        do {
+            // Later versions name topics by id.
+            let version = try connection.version(of: ProduceRequest.self, limit: 12)
+            let link = Link(connection, version: version, template: try template(version))
+            _ = Task(executorPreference: context.loop) { await self.receive(on: link) }
+            return link
+        } catch {
+            connection.close()
+            throw error
+        }
+    }
+
+    private func template(_ version: Int16) throws(BenchError) -> ProduceTemplate {
+        if let template = templates[version] { return template }
+        let template = try plan.template(of: number, version: version)
+        templates[version] = template
+        return template
+    }
+
+    // MARK: Responses
+
+    private func receive(on link: Link) async {
+        let failure: BenchError
+        do {
+            while let frame = try await link.connection.receive() {
+                if plan.acks != 0 { try take(frame, on: link) }
+                wakeup.signal()
+            }
+            failure = link.connection.closedError
+        } catch {
+            failure = error
+        }
+        link.connection.close()
+        while let batch = link.inFlight.popFirst() {
+            inFlight -= 1
+            failed(batch, failure)
+        }
+        wakeup.signal()
+    }
+
+    private func take(_ frame: ByteSlice, on link: Link) throws(BenchError) {
+        guard let batch = link.inFlight.first else {
+            throw .protocolViolation("a response to no request")
+        }
+        let response = try BrokerConnection.decode(
+            ProduceRequest.self,
+            frame,
+            version: link.version,
+            correlationID: batch.variables.correlationID
+        )
+        guard let code = response.responses.first?.partitionResponses.first?.errorCode else {
+            throw .protocolViolation("a produce response without the partition")
+        }
+        link.inFlight.popFirst()
+        inFlight -= 1
+        link.connection.setTimeout(link.inFlight.isEmpty ? nil : BrokerConnection.requestTimeout)
+        switch ErrorCode(rawValue: code) ?? .unknownServerError {
+        case .none, .duplicateSequenceNumber: succeeded(batch)
+        case .outOfOrderSequenceNumber where followsRetry(batch),
+            .unknownProducerId where followsRetry(batch):
+            context.tally.retried(BrokerConnection.errorName(code))
+            awaitingRetry.append(batch)
+        default: failed(batch, .errorCode(code, "Produce"))
+        }
+    }
+
+    /// Whether an earlier batch of the same partition is yet to be sent again.
+    private func followsRetry(_ batch: Batch) -> Bool {
+        awaitingRetry.contains { $0.slot == batch.slot && $0.number < batch.number }
+    }
+
+    private func succeeded(_ batch: Batch) {
+        context.tally.latency.record(context.now - batch.variables.departure)
+        context.tally.records += plan.recordsPerRequest
+        context.tally.valueBytes += plan.recordsPerRequest * plan.recordBytes
+        context.tally.requests += 1
+    }
+
+    private func failed(_ batch: Batch, _ error: BenchError) {
+        var batch = batch
+        if !hasGivenUp, batch.retry.allows(error, at: context.now, timeout: plan.retryTimeout) {
+            context.tally.retried(error.reason)
+            awaitingRetry.append(batch)
+            return
+        }
+        context.tally.fail(error.reason, records: plan.recordsPerRequest)
+        // A broker that refuses one batch for good may take the next.
+        if case .errorCode = error, !error.isRetriable { return }
+        hasGivenUp = true
     }
 }

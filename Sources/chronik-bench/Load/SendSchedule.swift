@@ -15,6 +15,6 @@ struct SendSchedule: Sendable, Equatable {
 
     /// Nanoseconds from the start of the run to the `request`th of `producer`, both from 0.
     func departure(of request: Int, from producer: Int) -> Int64 {
-        Int64(Double(request * producers + producer) * nanosecondsPerRequest)
+        Int64(min(1e18, Double(request * producers + producer) * min(1e18, nanosecondsPerRequest)))
     }
 }

@@ -5,6 +5,7 @@ struct RunReport: Sendable {
     ]
 
     let settings: BenchSettings
+    let partitions: Int
     let seconds: Double
     let sent: Int
     let acknowledged: Int
@@ -12,10 +13,12 @@ struct RunReport: Sendable {
     /// Of the consumers of a round trip.
     let consumed: Tally?
     let processor: ProcessorTime
+    var topics = CreatedTopics.Outcome()
 
-    /// Every record arrived where it should, and nothing went wrong on the way.
+    /// Every record arrived where it should, if need be after retries.
     var isComplete: Bool {
-        let arrived = consumed.map { $0.records >= acknowledged && $0.errors.isEmpty } ?? true
+        let arrived =
+            consumed.map { $0.distinctRecords >= acknowledged && $0.errors.isEmpty } ?? true
         return sent == acknowledged && tally.errors.isEmpty && arrived
     }
 
@@ -25,6 +28,10 @@ struct RunReport: Sendable {
         var all = tally.errors
         all.merge(consumed?.errors ?? [:]) { $0 + $1 }
         return all.sorted { $0.key < $1.key }
+    }
+
+    private var retries: [(key: String, value: Int)] {
+        tally.retries.merging(consumed?.retries ?? [:]) { $0 + $1 }.sorted { $0.key < $1.key }
     }
 
     private var latencyName: String {
@@ -41,6 +48,7 @@ struct RunReport: Sendable {
         var members: [(key: String, value: JSONValue)] = [
             ("command", .text(settings.mode.rawValue)),
             ("topic", .text(settings.topic)),
+            ("partitions", .integer(partitions)),
             ("seconds", .number(seconds)),
             ("records", .integer(tally.records)),
             ("records_per_second", .number(recordsPerSecond)),
@@ -57,7 +65,8 @@ struct RunReport: Sendable {
                 ("record_bytes", .integer(settings.recordBytes)),
                 ("acks", .text(settings.acks == -1 ? "all" : "\(settings.acks)")),
                 ("idempotent", .boolean(settings.isIdempotent)),
-                ("compression", .text(settings.compression)),
+                ("compression", .text("\(settings.compression)")),
+                ("batch_bytes", .integer(tally.batchBytes)),
             ]
         }
         if let rate = settings.rate { members.append(("rate", .number(rate))) }
@@ -69,12 +78,13 @@ struct RunReport: Sendable {
         }
         members += [
             ("errors", .object(errors.map { ($0.key, .integer($0.value)) })),
+            ("retries", .object(retries.map { ($0.key, .integer($0.value)) })),
             ("complete", .boolean(isComplete)),
             ("cpu_seconds", .number(processor.total)),
             ("cpu_user_seconds", .number(processor.user)),
             ("cpu_system_seconds", .number(processor.system)),
         ]
-        return .object(members)
+        return .object(members + topics.json)
     }
 
     private static func json(_ histogram: QuantileHistogram) -> JSONValue {
@@ -112,6 +122,9 @@ struct RunReport: Sendable {
             text += "  NOT ACKNOWLEDGED  \(Decimals.grouped(sent - acknowledged)) records\n"
         }
         for (name, records) in errors { text += "  error       \(name): \(records) records\n" }
+        for (name, count) in retries { text += "  retries     \(name): \(count)\n" }
+        if topics.deleted > 0 { text += "  topic       created and deleted\n" }
+        if topics.kept > 0 { text += "  topic       created and kept\n" }
         let share = 100 * processor.total / max(seconds, 1e-9)
         text += "  this program used \(Decimals.text(processor.total, 2)) s of processor"
         return text + " (\(Decimals.text(share, 0)) % of a core)\n"

@@ -13,66 +13,78 @@ final class MetadataClient {
 
     private static let topicResource: Int8 = 2
 
-    private let connection: BrokerConnection
+    private let cluster: ClusterClient
+    /// `nil` after a retriable failure: the controller may be another broker by now.
+    private var connection: BrokerConnection?
     private let settings: BenchSettings
     /// What its topics' names begin with.
     private let prefix: String
     private var made = 0
+    private(set) var created = CreatedTopics()
 
-    init(_ connection: BrokerConnection, _ settings: BenchSettings, prefix: String) {
-        self.connection = connection
+    init(_ cluster: ClusterClient, _ settings: BenchSettings, prefix: String) {
+        self.cluster = cluster
         self.settings = settings
         self.prefix = prefix
     }
 
-    func close() { connection.close() }
+    func close() { connection.take()?.close() }
 
-    /// Where the cluster's controller listens, as Kafka's admin clients look it up.
-    static func controller(
-        through address: SocketAddress,
-        on loop: EventLoop
-    ) async throws(BenchError) -> SocketAddress {
-        let connection = try await BrokerConnection.connect(to: address, on: loop)
-        defer { connection.close() }
-        var request = MetadataRequest()
-        request.topics = []
-        request.allowAutoTopicCreation = false
-        let answer = try await connection.call(request)
-        guard let broker = answer.brokers.first(where: { $0.nodeId == answer.controllerId }),
-            let port = UInt16(exactly: broker.port)
-        else { throw .broker("\(address) knows of no controller") }
-        return SocketAddress(host: broker.host, port: port)
+    /// Connects to the controller, unless it is connected.
+    @discardableResult
+    func connect() async throws(BenchError) -> BrokerConnection {
+        if let connection { return connection }
+        let opened = try await cluster.connectToController()
+        connection = opened
+        return opened
     }
 
-    /// Does it once; the error's name if the broker says no.
-    func perform(_ operation: Operation) async throws(BenchError) -> String? {
-        switch operation {
-        case .createTopic: try await createTopic()
-        case .alterConfigs: try await alterConfigs()
-        }
-    }
-
-    private func createTopic() async throws(BenchError) -> String? {
-        var wanted = CreateTopicsRequest.CreatableTopic()
-        wanted.name = "\(prefix)-\(made)"
+    /// Does it once, with retries; `onRetry` is given the error that each one follows.
+    func perform(_ operation: Operation, onRetry: (BenchError) -> Void) async throws(BenchError) {
+        let number = made
         made += 1
-        wanted.numPartitions = settings.partitions
-        wanted.replicationFactor = settings.replicationFactor
-        var request = CreateTopicsRequest()
-        request.topics = [wanted]
-        request.timeoutMs = 30_000
-        let answer = try await connection.call(request)
-        guard let outcome = answer.topics.first else {
-            throw .protocolViolation("CreateTopics without the topic asked for")
+        var previous: BenchError?
+        var mayHaveSucceeded = false
+        try await cluster.retrying(for: settings.retryTimeout) { () async throws(BenchError) in
+            if let previous { onRetry(previous) }
+            do throws(BenchError) {
+                let connection = try await connect()
+                switch operation {
+                case .createTopic:
+                    try await createTopic(number, &mayHaveSucceeded, through: connection)
+                case .alterConfigs: try await alterConfigs(number, through: connection)
+                }
+            } catch {
+                previous = error
+                if error.isRetriable { close() }
+                throw error
+            }
         }
-        return Self.problem(outcome.errorCode)
     }
 
-    private func alterConfigs() async throws(BenchError) -> String? {
+    private func createTopic(
+        _ number: Int,
+        _ mayHaveSucceeded: inout Bool,
+        through connection: BrokerConnection
+    ) async throws(BenchError) {
+        let name = "\(prefix)-\(number)"
+        do {
+            try await created.create(name, settings, through: connection)
+        } catch {
+            // The name is this run's own, so the earlier attempt created the topic.
+            if mayHaveSucceeded, error.has(.topicAlreadyExists) { return created.adopt(name) }
+            if error.isRetriable { mayHaveSucceeded = true }
+            throw error
+        }
+    }
+
+    private func alterConfigs(
+        _ number: Int,
+        through connection: BrokerConnection
+    ) async throws(BenchError) {
         var change = IncrementalAlterConfigsRequest.AlterableConfig()
         change.name = "retention.ms"
-        made += 1
-        change.value = "\(86_400_000 + made)"
+        change.value = "\(86_400_000 + number)"
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
         resource.resourceType = Self.topicResource
         resource.resourceName = "\(prefix)-0"
@@ -83,10 +95,6 @@ final class MetadataClient {
         guard let outcome = answer.responses.first else {
             throw .protocolViolation("IncrementalAlterConfigs without the topic asked for")
         }
-        return Self.problem(outcome.errorCode)
-    }
-
-    private static func problem(_ code: Int16) -> String? {
-        code == 0 ? nil : BrokerConnection.errorName(code)
+        try BrokerConnection.check(outcome.errorCode, "IncrementalAlterConfigs")
     }
 }

@@ -6,22 +6,44 @@ struct MetadataRun {
     private static let sequentialTopics = 1_000
 
     let settings: BenchSettings
-    let platform: RealPlatform
+    let platform: any HostPlatform
 
     private var loop: EventLoop { platform.loops[0] }
     private func now() -> Int64 { platform.clock.monotonicNanoseconds }
 
     /// Must be called on the first loop.
     func run() async throws(BenchError) -> MetadataReport {
-        let controller = try await MetadataClient.controller(
-            through: settings.bootstrap,
-            on: loop
-        )
+        let cluster = try await ClusterClient.bootstrap(from: settings.bootstrap, on: loop)
+        let single = makeWorkers(for: 1)
+        let workers = makeWorkers(for: settings.clients)
+        let result: Result<MetadataReport, BenchError>
+        do {
+            result = .success(try await measure(single, workers, brokers: cluster.brokers))
+        } catch {
+            result = .failure(error)
+        }
+        var created = CreatedTopics()
+        for worker in single + workers {
+            await worker.close()
+            created.merge(await worker.created)
+        }
+        let deletes = settings.deletesTopics(afterRecords: 0)
+        let topics = await created.finish(deleting: deletes, in: cluster)
+        var report = try result.get()
+        report.topics = topics
+        return report
+    }
+
+    private func measure(
+        _ single: [MetadataWorker],
+        _ workers: [MetadataWorker],
+        brokers: [SocketAddress]
+    ) async throws(BenchError) -> MetadataReport {
         // Another run may have been here before.
         let prefix = "\(settings.topic)-\(platform.clock.wallMilliseconds)"
         var report = MetadataReport(settings: settings)
         let duration = settings.effectiveDuration ?? .seconds(10)
-        let single = try await connect(1, to: controller, prefix: "\(prefix)-s")
+        try await connect(1, of: single, to: brokers, prefix: "\(prefix)-s")
         report.phases.append(
             try await phase(
                 "create_sequential",
@@ -33,7 +55,7 @@ struct MetadataRun {
             )
         )
         for worker in single { await worker.close() }
-        let workers = try await connect(settings.clients, to: controller, prefix: "\(prefix)-c")
+        try await connect(settings.clients, of: workers, to: brokers, prefix: "\(prefix)-c")
         // What they are to configure. Before many topics are made, since nodes are busy with the
         // partitions of those for a while.
         for worker in workers { try await worker.run(.createTopic, until: .max, limit: 1) }
@@ -55,26 +77,24 @@ struct MetadataRun {
                 duration
             )
         )
-        for worker in workers { await worker.close() }
         return report
+    }
+
+    private func makeWorkers(for clients: Int) -> [MetadataWorker] {
+        platform.loops.prefix(clients).map {
+            MetadataWorker(settings, clock: platform.clock, on: $0)
+        }
     }
 
     private func connect(
         _ count: Int,
-        to controller: SocketAddress,
+        of workers: [MetadataWorker],
+        to brokers: [SocketAddress],
         prefix: String
-    ) async throws(BenchError) -> [MetadataWorker] {
-        let workers = platform.loops.prefix(count).map {
-            MetadataWorker(settings, clock: platform.clock, on: $0)
-        }
+    ) async throws(BenchError) {
         for number in 0..<count {
-            try await workers[number % workers.count].connect(
-                number,
-                to: controller,
-                prefix: prefix
-            )
+            try await workers[number % workers.count].connect(number, to: brokers, prefix: prefix)
         }
-        return workers
     }
 
     private func phase(
@@ -136,6 +156,7 @@ struct MetadataReport: Sendable {
 
     let settings: BenchSettings
     var phases: [Phase] = []
+    var topics = CreatedTopics.Outcome()
 
     /// Everything asked for was granted.
     var isComplete: Bool { phases.allSatisfy { $0.tally.errors.isEmpty && $0.tally.writes > 0 } }
@@ -166,9 +187,11 @@ struct MetadataReport: Sendable {
                     )
                 )
             )
+            let retries = phase.tally.retries.sorted { $0.key < $1.key }
+            figures.append(("retries", .object(retries.map { ($0.key, .integer($0.value)) })))
             members.append((phase.name, .object(figures)))
         }
-        return .object(members)
+        return .object(members + topics.json)
     }
 
     var table: String {
@@ -185,7 +208,10 @@ struct MetadataReport: Sendable {
             for (name, count) in phase.tally.errors.sorted(by: { $0.key < $1.key }) {
                 text += "  \(name): \(count)\n"
             }
+            for (name, count) in phase.tally.retries.sorted(by: { $0.key < $1.key }) {
+                text += "  retries, \(name): \(count)\n"
+            }
         }
-        return text
+        return text + "topics: \(topics.deleted) deleted, \(topics.kept) kept\n"
     }
 }

@@ -15,10 +15,19 @@ actor MetadataWorker: LoopActor {
         self.loop = loop
     }
 
-    func connect(_ number: Int, to address: SocketAddress, prefix: String) async throws(BenchError)
-    {
-        let connection = try await BrokerConnection.connect(to: address, on: loop)
-        clients.append(MetadataClient(connection, settings, prefix: "\(prefix)-\(number)"))
+    var created: CreatedTopics { clients.reduce(into: CreatedTopics()) { $0.merge($1.created) } }
+
+    func connect(
+        _ number: Int,
+        to brokers: [SocketAddress],
+        prefix: String
+    ) async throws(BenchError) {
+        let cluster = ClusterClient(brokers: brokers, on: loop)
+        let client = MetadataClient(cluster, settings, prefix: "\(prefix)-\(number)")
+        _ = try await cluster.retrying(for: settings.retryTimeout) { () async throws(BenchError) in
+            try await client.connect()
+        }
+        clients.append(client)
     }
 
     /// Every client writes, one request after another, until the time is over or it has made as
@@ -54,10 +63,13 @@ actor MetadataWorker: LoopActor {
             let departure = clock.monotonicNanoseconds
             guard departure < deadline else { break }
             do throws(BenchError) {
-                let problem = try await client.perform(operation)
-                tally.count(clock.monotonicNanoseconds - departure, problem)
+                try await client.perform(operation) { tally.retries[$0.reason, default: 0] += 1 }
+                tally.count(clock.monotonicNanoseconds - departure, nil)
             } catch {
-                return error
+                guard case .errorCode = error else { return error }
+                tally.count(clock.monotonicNanoseconds - departure, error.reason)
+                // Every further request would be retried as long, to no purpose.
+                if error.isRetriable { break }
             }
             count += 1
         }
@@ -66,7 +78,6 @@ actor MetadataWorker: LoopActor {
 
     func close() {
         for client in clients { client.close() }
-        clients = []
     }
 }
 
@@ -74,6 +85,7 @@ actor MetadataWorker: LoopActor {
 struct MetadataTally: Sendable {
     private(set) var latency = QuantileHistogram()
     private(set) var errors: [String: Int] = [:]
+    var retries: [String: Int] = [:]
 
     var writes: Int { Int(latency.count) }
 
@@ -88,6 +100,7 @@ struct MetadataTally: Sendable {
 
     mutating func merge(_ other: MetadataTally) {
         latency.merge(other.latency)
+        retries.merge(other.retries) { $0 + $1 }
         errors.merge(other.errors) { $0 + $1 }
     }
 }

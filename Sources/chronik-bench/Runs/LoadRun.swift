@@ -1,3 +1,4 @@
+import KafkaProtocol
 import Platform
 
 /// A run against a broker: connects, loads, shows progress, reports.
@@ -5,16 +6,34 @@ struct LoadRun {
     private static let drainTimeout = Int64.seconds(10)
 
     let settings: BenchSettings
-    let platform: RealPlatform
+    let platform: any HostPlatform
 
     private var loop: EventLoop { platform.loops[0] }
     private func now() -> Int64 { platform.clock.monotonicNanoseconds }
 
     /// Must be called on the first loop.
     func run() async throws(BenchError) -> RunReport {
-        let layout = try await findTopic()
-        let consumers = settings.mode == .produce ? nil : try await makeConsumers(layout)
-        let producers = settings.mode == .consume ? nil : try await makeProducers(layout)
+        let cluster = try await ClusterClient.bootstrap(from: settings.bootstrap, on: loop)
+        var created = CreatedTopics()
+        do {
+            try await createTopicIfMissing(in: cluster, &created)
+            var report = try await measure(in: cluster)
+            let deletes = settings.deletesTopics(afterRecords: report.tally.records)
+            report.topics = await created.finish(deleting: deletes, in: cluster)
+            return report
+        } catch {
+            _ = await created.finish(deleting: settings.deletesTopics(afterRecords: 0), in: cluster)
+            throw error
+        }
+    }
+
+    private func measure(in cluster: ClusterClient) async throws(BenchError) -> RunReport {
+        let (layout, starts, ends) = try await waitForLeaders(in: cluster)
+        let brokers = cluster.brokers
+        let consumers =
+            settings.mode == .produce
+            ? nil : try await makeConsumers(layout, brokers, from: starts, to: ends)
+        let producers = settings.mode == .consume ? nil : try await makeProducers(layout, brokers)
         let processor = ProcessorTime.now()
         let start = now() + .milliseconds(5)
         let progress = Task(executorPreference: loop) {
@@ -31,6 +50,7 @@ struct LoadRun {
             let read = await Self.sum(consumers ?? [])
             return RunReport(
                 settings: settings,
+                partitions: layout.partitionCount,
                 seconds: seconds,
                 sent: made.sentRecords,
                 acknowledged: made.records,
@@ -44,6 +64,7 @@ struct LoadRun {
         let read = await Self.sum(consumers ?? [])
         return RunReport(
             settings: settings,
+            partitions: layout.partitionCount,
             seconds: seconds,
             sent: 0,
             acknowledged: 0,
@@ -53,26 +74,56 @@ struct LoadRun {
         )
     }
 
-    private func findTopic() async throws(BenchError) -> TopicLayout {
-        let connection = try await BrokerConnection.connect(to: settings.bootstrap, on: loop)
-        defer { connection.close() }
-        return try await TopicLayout.find(
-            settings.topic,
-            creating: settings.partitions,
-            replicationFactor: settings.replicationFactor,
-            through: connection,
-            on: loop
-        )
+    // MARK: The topic
+
+    private func createTopicIfMissing(
+        in cluster: ClusterClient,
+        _ created: inout CreatedTopics
+    ) async throws(BenchError) {
+        try await cluster.retrying(for: ClusterClient.setupTimeout) { () async throws(BenchError) in
+            do throws(BenchError) {
+                _ = try await TopicLayout.read(settings.topic, from: cluster)
+                return
+            } catch {
+                guard error.has(.unknownTopicOrPartition) else { throw error }
+            }
+            let connection = try await cluster.connectToController()
+            defer { connection.close() }
+            do throws(BenchError) {
+                try await created.create(settings.topic, settings, through: connection)
+            } catch {
+                guard error.has(.topicAlreadyExists) else { throw error }
+            }
+        }
+    }
+
+    /// Returns once every partition is served, with the offsets between which consumers read.
+    private func waitForLeaders(
+        in cluster: ClusterClient
+    ) async throws(BenchError) -> (TopicLayout, starts: [Int32: Int64], ends: [Int32: Int64]) {
+        let isConsume = settings.mode == .consume
+        let stopsAtEnd = isConsume && settings.records == nil && settings.effectiveDuration == nil
+        let timeout = max(ClusterClient.setupTimeout, settings.retryTimeout)
+        return try await cluster.retrying(for: timeout) { () async throws(BenchError) in
+            let layout = try await TopicLayout.read(settings.topic, from: cluster)
+            let starts = try await layout.offsets(at: isConsume ? settings.from : .latest, on: loop)
+            return (
+                layout, starts, stopsAtEnd ? try await layout.offsets(at: .latest, on: loop) : [:]
+            )
+        }
     }
 
     // MARK: Workers
 
-    private func makeProducers(_ layout: TopicLayout) async throws(BenchError) -> [ProduceWorker] {
+    private func makeProducers(
+        _ layout: TopicLayout,
+        _ brokers: [SocketAddress]
+    ) async throws(BenchError) -> [ProduceWorker] {
         let plan = ProducePlan(settings, layout)
         let workers = platform.loops.map {
             ProduceWorker(
                 plan,
-                on: $0,
+                LoadContext(layout, brokers: brokers, on: $0),
                 pacingWorker: platform.makeWorker(name: "pacer-\($0.index)")
             )
         }
@@ -82,20 +133,27 @@ struct LoadRun {
         return workers
     }
 
-    private func makeConsumers(_ layout: TopicLayout) async throws(BenchError) -> [ConsumeWorker] {
+    private func makeConsumers(
+        _ layout: TopicLayout,
+        _ brokers: [SocketAddress],
+        from starts: [Int32: Int64],
+        to ends: [Int32: Int64]
+    ) async throws(BenchError) -> [ConsumeWorker] {
         let isRoundTrip = settings.mode == .roundTrip
         let plan = ConsumePlan(
             layout: layout,
             consumers: settings.consumers,
-            from: isRoundTrip ? .latest : settings.from,
+            starts: starts,
+            ends: ends,
             maxBytes: settings.maxBytes,
             durationNanoseconds: isRoundTrip ? nil : settings.effectiveDuration,
-            stopsAtEnd: !isRoundTrip && settings.records == nil
-                && settings.durationMilliseconds == nil,
+            retryTimeout: settings.retryTimeout,
             measuresEndToEnd: isRoundTrip,
             progress: ConsumeProgress(wanted: isRoundTrip ? nil : settings.records)
         )
-        let workers = platform.loops.map { ConsumeWorker(plan, on: $0) }
+        let workers = platform.loops.map {
+            ConsumeWorker(plan, LoadContext(layout, brokers: brokers, on: $0))
+        }
         for number in 0..<settings.consumers {
             try await workers[number % workers.count].add(number)
         }
@@ -116,8 +174,8 @@ struct LoadRun {
 
     /// Gives the consumers of a round trip time to get the last records, then ends them.
     private func drain(_ workers: [ConsumeWorker], until records: Int) async {
-        let deadline = now() + Self.drainTimeout
-        while await Self.sum(workers).records < records && now() < deadline {
+        let deadline = now() + max(Self.drainTimeout, settings.retryTimeout)
+        while await Self.sum(workers).distinctRecords < records && now() < deadline {
             await loop.sleep(nanoseconds: .milliseconds(2))
         }
         for worker in workers { await worker.stop() }

@@ -1,0 +1,237 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// One consumer: fetches its partitions from all their leaders at once.
+///
+/// A partition belongs to the fetcher of its leader. After a retriable failure it is unassigned
+/// until the metadata has been read again, while the other partitions go on.
+final class Consumer: @unchecked Sendable {
+    // Unchecked: confined to the context's loop.
+    private struct Position {
+        let partition: Int32
+        var next: Int64
+        /// Where it has seen enough.
+        let end: Int64
+        var retry = RetryWindow()
+        /// Why its last fetch failed.
+        var failure: BenchError?
+    }
+
+    private final class Fetcher: @unchecked Sendable {
+        // Unchecked: confined to the consumer's loop.
+        let address: SocketAddress
+        var connection: BrokerConnection?
+        /// Indexes into `positions`.
+        var slots: [Int] = []
+
+        init(_ address: SocketAddress) { self.address = address }
+    }
+
+    private let plan: ConsumePlan
+    private let context: LoadContext
+    private let repeatsAnother: Bool
+    private var positions: [Position]
+    private let slotOfPartition: [Int32: Int]
+    private var fetchers: [Fetcher] = []
+    private var unassigned: [Int]
+    private var isStopped = false
+    private let wakeup = Wakeup()
+
+    init(number: Int, _ plan: ConsumePlan, _ context: LoadContext) {
+        self.plan = plan
+        self.context = context
+        repeatsAnother = number >= plan.layout.partitionCount
+        let positions = plan.partitions(of: number)
+            .map { Position(partition: $0, next: plan.starts[$0] ?? 0, end: plan.ends[$0] ?? .max) }
+            .filter { $0.next < $0.end }
+        self.positions = positions
+        slotOfPartition = Dictionary(zip(positions.map(\.partition), positions.indices)) { $1 }
+        unassigned = Array(positions.indices)
+    }
+
+    /// Connects to the leaders, so that the run's time does not include that.
+    func prepare() async throws(BenchError) {
+        for fetcher in assign() {
+            do {
+                _ = try await connection(of: fetcher)
+            } catch {
+                // The fetcher connects again when it runs.
+                guard error.isRetriable else { throw error }
+            }
+        }
+    }
+
+    /// Returns when its partitions are read or given up, or when it is stopped.
+    func run() async {
+        for fetcher in fetchers { start(fetcher) }
+        while !isStopped, !(fetchers.isEmpty && unassigned.isEmpty) {
+            guard !unassigned.isEmpty else {
+                await wakeup.wait()
+                continue
+            }
+            await context.leaders.refresh()
+            guard plan.progress.isUnfinished else { return stop() }
+            for fetcher in assign() { start(fetcher) }
+        }
+    }
+
+    func stop() {
+        isStopped = true
+        for fetcher in fetchers { fetcher.connection?.close() }
+        wakeup.signal()
+    }
+
+    /// Stops, and reports the partitions that cannot be read at this moment.
+    func timeIsOver() {
+        guard !isStopped else { return }
+        for position in positions {
+            if let failure = position.failure { context.tally.fail(failure.reason, records: 0) }
+        }
+        stop()
+    }
+
+    // MARK: Leaders
+
+    /// Hands the unassigned partitions to the fetchers of their leaders; returns the new fetchers.
+    private func assign() -> [Fetcher] {
+        let (slots, known) = (unassigned, fetchers.count)
+        unassigned = []
+        for slot in slots {
+            let partition = positions[slot].partition
+            guard let leader = context.leaders.leader(of: partition) else {
+                failed(slot, .refused(.leaderNotAvailable, "partition \(partition)"))
+                continue
+            }
+            let existing = fetchers.first { $0.address == leader }
+            let fetcher = existing ?? Fetcher(leader)
+            if existing == nil { fetchers.append(fetcher) }
+            fetcher.slots.append(slot)
+        }
+        return Array(fetchers[known...])
+    }
+
+    private func failed(_ slot: Int, _ error: BenchError) {
+        guard !isStopped else { return }
+        positions[slot].failure = error
+        if positions[slot].retry.allows(error, at: context.now, timeout: plan.retryTimeout) {
+            context.tally.retried(error.reason)
+            unassigned.append(slot)
+            wakeup.signal()
+        } else {
+            context.tally.fail(error.reason, records: 0)
+        }
+    }
+
+    private func connection(of fetcher: Fetcher) async throws(BenchError) -> BrokerConnection {
+        if let connection = fetcher.connection { return connection }
+        let connection = try await BrokerConnection.connect(
+            to: fetcher.address,
+            on: context.loop,
+            bufferBytes: min(plan.maxBytes, 1 << 20) + 4096
+        )
+        fetcher.connection = connection
+        return connection
+    }
+
+    // MARK: Fetching
+
+    private func start(_ fetcher: Fetcher) {
+        _ = Task(executorPreference: context.loop) { await self.run(fetcher) }
+    }
+
+    private func run(_ fetcher: Fetcher) async {
+        do throws(BenchError) {
+            let connection = try await connection(of: fetcher)
+            while !isStopped, !fetcher.slots.isEmpty, plan.progress.isUnfinished {
+                try await fetch(fetcher, through: connection)
+            }
+        } catch {
+            for slot in fetcher.slots { failed(slot, error) }
+        }
+        fetcher.connection?.close()
+        fetchers.removeAll { $0 === fetcher }
+        if plan.progress.isUnfinished { wakeup.signal() } else { stop() }
+    }
+
+    private func fetch(
+        _ fetcher: Fetcher,
+        through connection: BrokerConnection
+    ) async throws(BenchError) {
+        let sent = context.now
+        // Topic ids would take the place of names from version 13 on.
+        let response = try await connection.call(request(for: fetcher), limit: 12)
+        let now = context.now
+        try BrokerConnection.check(response.errorCode, "Fetch")
+        var records = 0
+        var released: Set<Int> = []
+        let owned = Set(fetcher.slots)
+        defer { if !released.isEmpty { fetcher.slots.removeAll(where: released.contains) } }
+        for partition in response.responses.flatMap(\.partitions) {
+            guard let slot = slotOfPartition[partition.partitionIndex], owned.contains(slot),
+                !released.contains(slot)
+            else {
+                throw .protocolViolation("partition \(partition.partitionIndex) was not fetched")
+            }
+            if partition.errorCode == 0 {
+                records += try take(partition, into: &positions[slot], at: now)
+                if positions[slot].next >= positions[slot].end { released.insert(slot) }
+            } else {
+                released.insert(slot)
+                failed(slot, .errorCode(partition.errorCode, "Fetch"))
+            }
+        }
+        context.tally.requests += 1
+        // An empty response took as long as it was told to wait, which says nothing.
+        guard records > 0 else { return }
+        context.tally.latency.record(now - sent)
+        plan.progress.consumed(records)
+    }
+
+    /// Counts a partition's records and returns their number.
+    private func take(
+        _ partition: FetchResponse.PartitionData,
+        into position: inout Position,
+        at now: Int64
+    ) throws(BenchError) -> Int {
+        (position.retry, position.failure) = (RetryWindow(), nil)
+        guard let bytes = partition.records?.joined() else { return 0 }
+        let decoder = plan.measuresEndToEnd ? context.decoder : nil
+        var scan = BatchScan(bytes, from: position.next, decoder: decoder)
+        var records = 0
+        while let batch = try scan.next() {
+            records += batch.records
+            context.tally.valueBytes += batch.valueBytes
+            if let departure = batch.departure, plan.measuresEndToEnd {
+                context.tally.endToEnd.record(now &- departure)
+            }
+        }
+        context.tally.records += records
+        if repeatsAnother { context.tally.repeatedRecords += records }
+        position.next = scan.nextOffset
+        return records
+    }
+
+    private func request(for fetcher: Fetcher) -> FetchRequest {
+        var topic = FetchRequest.FetchTopic()
+        topic.topic = plan.layout.topic
+        topic.partitions = fetcher.slots.map {
+            var partition = FetchRequest.FetchPartition()
+            partition.partition = positions[$0].partition
+            partition.fetchOffset = positions[$0].next
+            partition.partitionMaxBytes = Int32(plan.maxBytes)
+            return partition
+        }
+        // The one that had its turn goes last, so that a full response starves none.
+        fetcher.slots.append(fetcher.slots.removeFirst())
+        var request = FetchRequest()
+        request.replicaId = -1
+        request.maxWaitMs = 500
+        request.minBytes = 1
+        request.maxBytes = Int32(plan.maxBytes)
+        request.sessionEpoch = -1
+        request.topics = [topic]
+        return request
+    }
+}

@@ -1,0 +1,18 @@
+import KafkaProtocol
+import Platform
+
+/// What the producers, or the consumers, of one event loop share.
+final class LoadContext: @unchecked Sendable {
+    // Unchecked: confined to `loop`.
+    let loop: EventLoop
+    let leaders: LeaderCache
+    let decoder = RecordDecoder()
+    var tally = Tally()
+
+    init(_ layout: TopicLayout, brokers: [SocketAddress], on loop: EventLoop) {
+        self.loop = loop
+        leaders = LeaderCache(layout, ClusterClient(brokers: brokers, on: loop))
+    }
+
+    var now: Int64 { loop.clock.monotonicNanoseconds }
+}
