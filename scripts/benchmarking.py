@@ -2,11 +2,12 @@
 
 import contextlib
 import json
+import os
 import re
+import shutil
 import socket
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 import urllib.request
@@ -17,11 +18,45 @@ from typing import Any
 ROOT = Path(__file__).resolve().parent.parent
 SERVER = ROOT / ".build/release/chronik-server"
 BENCH = ROOT / ".build/release/chronik-bench"
+DATA = ROOT / "data"
+MIN_FREE_BYTES = 1 << 30
+
+
+class BenchmarkError(SystemExit):
+    """A measurement has failed. Unless it is caught, it ends the script with its message."""
 
 
 def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         return int(probe.getsockname()[1])
+
+
+def processor_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def check_free_space() -> None:
+    if shutil.disk_usage(DATA).free < MIN_FREE_BYTES:
+        raise BenchmarkError(f"less than 1 GiB is free under {DATA}: free space, or run shorter")
+
+
+def run_bench(arguments: list[str], program: Path = BENCH) -> dict[str, Any]:
+    """The report of chronik-bench, which is stopped before it fills the disk."""
+    command = [str(program), *arguments, "--json"]
+    pipe = subprocess.PIPE
+    with subprocess.Popen(command, stdout=pipe, stderr=pipe, text=True) as process:
+        try:
+            while True:
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    output, errors = process.communicate(timeout=0.5)
+                    break
+                check_free_space()
+        finally:
+            process.kill()
+    if process.returncode != 0:
+        raise BenchmarkError(f"chronik-bench {' '.join(arguments)}: {errors}{output}")
+    return dict(json.loads(output))
 
 
 class Broker:
@@ -32,7 +67,8 @@ class Broker:
         command = [str(server), mode, "--listen-addr", f"127.0.0.1:{self.port}"]
         command += ["--admin-addr", self.admin, "--data-dir", str(data)]
         command += [part for setting in settings for part in ("--set", setting)]
-        self.process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
+        self.data, self.log = data, tempfile.TemporaryFile("a+", errors="replace")
+        self.process = subprocess.Popen(command, stderr=self.log)
 
     def get(self, path: str) -> str:
         with urllib.request.urlopen(f"http://{self.admin}{path}", timeout=10) as response:
@@ -40,22 +76,23 @@ class Broker:
 
     def wait_until_ready(self) -> None:
         for _ in range(15_000):
+            if self.process.poll() is not None:
+                raise BenchmarkError(f"the server has ended: {self.log_tail()}")
             with contextlib.suppress(OSError):
                 self.get("/readyz")
                 return
             time.sleep(0.002)
-        sys.exit("the server is not ready after 30 s")
+        raise BenchmarkError(f"the server is not ready after 30 s: {self.log_tail()}")
+
+    def log_tail(self) -> str:
+        self.log.seek(0)
+        return "".join(self.log.readlines()[-5:])
 
     def metric(self, name: str) -> float:
         return float(re.findall(rf"^{name} (\S+)$", self.get("/metrics"), re.M)[0])
 
     def bench(self, arguments: str) -> dict[str, Any]:
-        command = [str(BENCH), *arguments.split(), "--json", "--quiet"]
-        command += ["--bootstrap", f"127.0.0.1:{self.port}"]
-        ended = subprocess.run(command, capture_output=True, text=True, check=False)
-        if ended.returncode != 0:
-            sys.exit(f"{arguments}: {ended.stdout}{ended.stderr}")
-        return dict(json.loads(ended.stdout))
+        return run_bench([*arguments.split(), "--quiet", "--bootstrap", f"127.0.0.1:{self.port}"])
 
     def stop(self) -> float:
         """Returns the seconds from SIGTERM to the exit."""
@@ -67,11 +104,11 @@ class Broker:
 
 @contextlib.contextmanager
 def directory() -> Iterator[Path]:
-    (ROOT / "data").mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=ROOT / "data") as data:
+    DATA.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=DATA) as data:
         yield Path(data)
     # The next run must not pay for the removal.
-    subprocess.run(["sync", "--file-system", str(ROOT / "data")], check=True)
+    subprocess.run(["sync", "--file-system", str(DATA)], check=True)
 
 
 @contextlib.contextmanager
@@ -82,6 +119,21 @@ def running(data: Path, *settings: str, server: Path = SERVER) -> Iterator[Broke
         yield broker
     finally:
         broker.stop()
+
+
+@contextlib.contextmanager
+def running_cluster(data: Path, *settings: str, server: Path = SERVER) -> Iterator[list[Broker]]:
+    addresses = {node: f"127.0.0.1:{free_port()}" for node in (1, 2, 3)}
+    with contextlib.ExitStack() as stack:
+        nodes = []
+        for node, address in addresses.items():
+            peers = ",".join(f"{other}@{addresses[other]}" for other in addresses if other != node)
+            own = (f"node.id={node}", f"raft.addr={address}", f"peers={peers}")
+            nodes.append(Broker(server, data / str(node), settings + own, "cluster"))
+            stack.callback(nodes[-1].stop)
+        for broker in nodes:
+            broker.wait_until_ready()
+        yield nodes
 
 
 def spread(values: list[float], digits: int = 2) -> str:
