@@ -25,6 +25,7 @@ NOT_RUN_COMMANDS = [
     "make test",
     "make build-sim",
     "scripts/benchmark cluster",
+    '    --broker "kafka syncing=$KAFKA_ADDRESS" --topic-config "kafka syncing=flush.messages=1"',
     ".build/release/chronik-bench raft-wire",
     ".build/planted/release/chronik-sim planted --seeds 1-1000",
     ".build/planted/release/chronik-sim cluster --seed 1 --seconds 12 --endless"

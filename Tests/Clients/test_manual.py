@@ -1,9 +1,9 @@
 """The manual's indexes and tables agree with each other and with the sources."""
 
 import re
-import runpy
 
 import pytest
+from comparison import loads
 
 from broker import ROOT
 from manual import rows
@@ -36,11 +36,20 @@ def test_the_index_lists_every_decision_by_its_title():
 )
 def test_the_benchmark_tables_have_the_rows_that_the_script_prints(kind, heading):
     printed = []
-    for load in runpy.run_path(str(ROOT / "scripts/benchmark"))["LOADS"][kind]:
+    for load in loads.basic(kind):
         printed.append(load.name)
         if load.beside_unsynced:
             printed.append(f"{load.name}, nothing synced")
     assert [row[0] for row in rows("docs/benchmarks.md", heading)] == printed
+
+
+def test_the_benchmark_page_describes_every_load():
+    offered = {
+        (re.sub(r"curve at .*", "curve at a fixed rate", load.name), f"`{load.suite}`")
+        for kind in loads.NODES
+        for load in loads.catalog(kind)
+    }
+    assert {(row[0], row[1]) for row in rows("docs/benchmarks.md", "Loads")} == offered
 
 
 def test_the_figures_of_the_readme_are_the_medians_of_the_benchmarks():

@@ -1,0 +1,200 @@
+"""How scripts/benchmark chooses contenders and loads, gives them turns and meters them."""
+
+import contextlib
+import copy
+import os
+import subprocess
+import sys
+from types import SimpleNamespace
+
+import pytest
+from benchmarking import BenchmarkError
+from comparison import options, rounds, usage
+from comparison.contenders import ForeignBroker
+from comparison.generator import Generator, append_bytes
+from comparison.loads import NODES, Limit, Load, Scenario, catalog
+from comparison.results import Results, Sample
+from comparison.scenarios import retention_configs
+
+
+class Script:
+    """Stands in for the runner and the brokers, and records what they are asked to do."""
+
+    nodes, seconds = 3, 1
+
+    def __init__(self, outcome=lambda name, turn: 1_000):
+        self.outcome, self.events, self.saved = outcome, [], []
+        self.generator = SimpleNamespace(rate=lambda load: load.rate, sync_limit=lambda _: 0.25)
+        self.results = Results(3, ["a", "b"])
+
+    @contextlib.contextmanager
+    def between(self, first, last):
+        self.events.append(first)
+        try:
+            yield
+        finally:
+            self.events.append(last)
+
+    def topic(self, deployment, load, configs):
+        return self.between(f"create {deployment.name}", f"delete {deployment.name}")
+
+    def run(self, deployment, load, topic):
+        self.events.append(deployment.name)
+        return Sample(self.outcome(deployment.name, self.events.count(deployment.name)), 1.0)
+
+    def contender(self, name):
+        contender = ForeignBroker(name, "", node_commands=("", ""))
+        contender.without_one_node = lambda: self.between(f"stop {name}", f"start {name}")
+        return contender
+
+    def measure(self, load, names="ab", runs=3):
+        def save():
+            self.saved.append(copy.deepcopy(self.results))
+
+        comparison = rounds.Comparison(self, runs, 1, self.results, save)
+        comparison.measure(load, [self.contender(name) for name in names])
+        return self.results.loads[-1]
+
+
+@pytest.fixture(autouse=True)
+def no_sync(monkeypatch):
+    monkeypatch.setattr(os, "sync", lambda: None)
+
+
+def test_contenders_take_turns_in_rotating_order_and_the_warm_up_does_not_count():
+    script = Script(lambda name, turn: turn)
+    result = script.measure(Load("load", "basic", limit=Limit.SYNC))
+    assert "".join(event for event in script.events if event in "ab") == "ba" + "ab" + "ba" + "ab"
+    assert [sample.records for sample in result.samples("a")] == [2, 3, 4]
+    assert [it.limit for it in result.rounds] == [0.25] * 3
+
+
+def test_a_contender_that_fails_leaves_the_load_and_the_others_go_on():
+    def outcome(name, turn):
+        if (name, turn) == ("b", 3):
+            raise BenchmarkError("no leader")
+        return 1
+
+    script = Script(outcome)
+    result = script.measure(Load("load", "basic"))
+    assert (len(result.samples("a")), len(result.samples("b"))) == (3, 1)
+    assert result.failed == {"b": "no leader"}
+    assert script.events.count("create b") == script.events.count("delete b") == 3
+
+
+def test_an_interruption_keeps_the_finished_rounds_deletes_the_topics_and_starts_the_node():
+    def outcome(name, turn):
+        if turn == 3:
+            raise KeyboardInterrupt
+        return 1
+
+    script = Script(outcome)
+    with pytest.raises(KeyboardInterrupt):
+        script.measure(Load("load", "scenarios", Scenario.NODE_DOWN), "a")
+    assert len(script.saved[-1].loads[0].rounds) == 1
+    assert script.events == [
+        *["create a"] * 4,
+        "stop a",
+        *["a", "delete a"] * 3,
+        *("start a", "delete a"),
+    ]
+
+
+def test_a_contender_that_fell_behind_gets_no_higher_rate_of_the_curve():
+    script = Script(lambda name, turn: {"a": 1_000, "b": 900}[name])
+    assert script.measure(Load("slow", "curve", rate=1_000)).skipped == {}
+    assert list(script.measure(Load("fast", "curve", rate=2_000)).skipped) == ["b"]
+    assert script.measure(Load("other", "basic")).skipped == {}
+
+
+def parse(*arguments):
+    programs = ["--server", sys.executable, "--bench", sys.executable]
+    return options.make_parser(None).parse_args([*programs, *arguments])
+
+
+def test_the_command_line_of_the_first_release_measures_the_current_build_alone():
+    wanted = parse("cluster", "--runs", "2", "--seconds", "0.5", "--only", "one record")
+    assert [it.name for it in options.contenders(wanted)] == ["chronik"]
+    names = [load.name for load in options.loads(wanted)]
+    assert names == ["32 producers, one record each", "one producer, one record"]
+
+
+def test_options_go_to_the_contender_that_they_name():
+    wanted = parse(
+        *("standalone", "--build", f"old={sys.executable}", "--set", "old=event.loops=2"),
+        *("--broker", "kafka=kafka.invalid:1", "--pids", f"kafka={os.getpid()}"),
+        *("--topic-config", "kafka=flush.messages=1"),
+    )
+    current, old, kafka = options.contenders(wanted)
+    assert (current.settings, current.topic_configs, old.settings) == ([], [], ["event.loops=2"])
+    assert kafka == ForeignBroker("kafka", "kafka.invalid:1", [os.getpid()], ["flush.messages=1"])
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("--broker chronik=kafka.invalid:1", "is taken"),
+        ("--pids chronik=1", "no --broker is named"),
+        ("--broker k=kafka.invalid:1 --set k=a=b", "no --build is named"),
+        ("--broker k=kafka.invalid:70000", "not from 1 to 65535"),
+        ("--broker k=kafka.invalid:1 --pids k=0", "not a running process"),
+        ("--broker k=kafka.invalid:1 --stop-node k=true", "one --start-node"),
+        ("--build old=/missing", "is not a program"),
+    ],
+)
+def test_contradicting_options_are_refused(arguments, message):
+    with pytest.raises(ValueError, match=message):
+        options.contenders(parse("cluster", *arguments.split()))
+
+
+@pytest.mark.parametrize(
+    "arguments", ["--broker k", "--broker k=host", "--broker k=:1", "--runs 0"]
+)
+def test_an_incomplete_value_gets_no_default(arguments):
+    with pytest.raises(SystemExit):
+        parse("standalone", *arguments.split())
+
+
+@pytest.mark.parametrize("kind", NODES)
+def test_loads_have_distinct_names(kind):
+    names = [load.name for load in catalog(kind)]
+    assert len(set(names)) == len(names)
+
+
+def test_a_trials_rate_caps_every_load():
+    rates = [Generator(None, 50).rate(Load("", "", rate=rate)) for rate in (None, 10, 100)]
+    assert (rates, Generator(None, None).rate(Load("", ""))) == ([50, 10, 50], None)
+
+
+def test_the_append_limit_syncs_what_a_partition_has_in_flight_up_to_a_mebibyte():
+    sizes = [append_bytes(Load("", "", records_per_request=count)) for count in (16, 250)]
+    assert sizes == [80 << 10, 1 << 20]
+
+
+def test_retention_is_divided_among_the_replicas():
+    expected = [f"retention.bytes={2 << 30}", f"segment.bytes={256 << 20}"]
+    assert retention_configs(24 << 30, 12)[:2] == expected
+
+
+WORKER = """
+import sys, time
+print(flush=True)
+input()
+held = b"x" * (32 << 20)
+until = time.process_time() + 0.05
+while time.process_time() < until: pass
+print(flush=True)
+input()
+"""
+
+
+def test_a_process_is_metered_by_its_id_and_its_end_is_an_error():
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
+    with subprocess.Popen([sys.executable, "-c", WORKER], **pipes) as worker:
+        worker.stdout.readline()
+        with usage.metered([worker.pid]) as used:
+            worker.stdin.write(b"\n")
+            worker.stdout.readline()
+        assert used.processor_seconds[0] >= 0.02 and used.resident_bytes > 32 << 20
+        with pytest.raises(BenchmarkError, match="has ended"), usage.metered([worker.pid]):
+            worker.communicate(b"\n")

@@ -1,0 +1,179 @@
+"""The command line of scripts/benchmark, and the contenders and loads that it names."""
+
+import argparse
+import math
+import os
+import re
+from collections.abc import Callable
+from pathlib import Path
+
+from benchmarking import BENCH, SERVER
+
+from comparison.contenders import Build, Contender, ForeignBroker
+from comparison.loads import CURVE_RATES, NODES, SUITES, Load, catalog
+from comparison.usage import is_running
+
+CURRENT, UNSYNCED = "chronik", "nothing synced"
+MEMORY_MIB = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20
+
+
+def positive(text: str) -> float:
+    if not 0 < float(text) < math.inf:
+        raise argparse.ArgumentTypeError(f"{text} is not a number above 0")
+    return float(text)
+
+
+def at_least(minimum: int) -> Callable[[str], int]:
+    def whole_number(text: str) -> int:
+        if not text.isdecimal() or int(text) < minimum:
+            raise argparse.ArgumentTypeError(f"{text!r} is not a whole number from {minimum}")
+        return int(text)
+
+    return whole_number
+
+
+def numbers(text: str) -> tuple[int, ...]:
+    return tuple(map(at_least(1), text.split(",")))
+
+
+def named(value: str, pattern: str = ".+") -> Callable[[str], tuple[str, str]]:
+    def parse(text: str) -> tuple[str, str]:
+        if not (found := re.fullmatch(rf"(\w[\w .+-]{{0,29}})=({pattern})", text)):
+            raise argparse.ArgumentTypeError(
+                f"{text!r} is not NAME={value}, with a name of up to 30 letters, digits and . + -"
+            )
+        return found[1], found[2]
+
+    return parse
+
+
+def add_contender_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group(
+        "contenders", f"Each option may be repeated. The current build's NAME is {CURRENT}."
+    )
+    for flag, value, pattern, description in [
+        ("--build", "SERVER", ".+", "another chronik-server, which the script starts"),
+        ("--set", "KEY=VALUE", ".+=.*", "a setting of a build"),
+        ("--broker", "HOST:PORT", r"[^\s,]+:\d{1,5}", "a running broker of Kafka's protocol"),
+        ("--pids", "PID,...", r"\d+(?:,\d+)*", "its processes on this machine, one per node"),
+        ("--stop-node", "COMMAND", ".+", "stops one of its nodes, not the one at HOST:PORT"),
+        ("--start-node", "COMMAND", ".+", "starts that node again, and returns"),
+        ("--topic-config", "KEY=VALUE", ".+=.*", "a configuration of a contender's topics"),
+    ]:
+        group.add_argument(
+            flag,
+            metavar=f"NAME={value}",
+            type=named(value, pattern),
+            action="append",
+            default=[],
+            help=description,
+        )
+
+
+def add_run_options(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument
+    add("--suite", choices=[*SUITES, "all"], action="append", help="may be repeated [basic]")
+    add("--only", default="", metavar="WORDS", help="loads whose names contain this")
+    add("--runs", type=at_least(1), default=5, metavar="N", help="measured rounds [5]")
+    add("--warm-ups", type=at_least(0), default=1, metavar="N", help="rounds before them [1]")
+    add("--seconds", type=positive, default=5, metavar="S", help="of a run [5]")
+    add("--sustained-seconds", type=positive, default=300, metavar="S", help="[300]")
+    add(
+        "--retention-mib",
+        type=at_least(1),
+        default=MEMORY_MIB,
+        metavar="N",
+        help="what all replicas of the sustained load retain [the machine's memory]",
+    )
+    add("--curve-rates", type=numbers, default=CURVE_RATES, metavar="N,...", help="in records/s")
+    add("--max-rate", type=positive, metavar="N", help="caps each load's records/s, for a trial")
+    add("--server", type=Path, default=SERVER, help="the current build [that of make build]")
+    add("--bench", type=Path, default=BENCH, help="the load generator [that of make build]")
+    add("--results", type=Path, metavar="FILE", help="a new JSON file [under data/benchmark]")
+    add_contender_options(parser)
+
+
+def make_parser(description: str | None) -> argparse.ArgumentParser:
+    formatter = argparse.RawDescriptionHelpFormatter
+    parser = argparse.ArgumentParser(description=description, formatter_class=formatter)
+    parser.add_argument("kind", choices=[*NODES, "report"])
+    parser.add_argument("--svg", type=Path, metavar="FILE", help="the chart [beside the results]")
+    add_run_options(parser)
+    return parser
+
+
+def values(pairs: list[tuple[str, str]], name: str) -> list[str]:
+    return [value for owner, value in pairs if owner == name]
+
+
+def check_names(options: argparse.Namespace) -> None:
+    builds = [CURRENT, *(name for name, _ in options.build)]
+    brokers = [name for name, _ in options.broker]
+    for name in (names := [*builds, *brokers, UNSYNCED]):
+        if names.count(name) > 1:
+            raise ValueError(f"the name {name!r} is taken: choose another")
+    for flag, pairs, known, kind in [
+        ("--set", options.set, builds, "--build"),
+        ("--pids", options.pids, brokers, "--broker"),
+        ("--stop-node", options.stop_node, brokers, "--broker"),
+        ("--start-node", options.start_node, brokers, "--broker"),
+        ("--topic-config", options.topic_config, builds + brokers, "--build or --broker"),
+    ]:
+        for name, _ in pairs:
+            if name not in known:
+                raise ValueError(f"{flag}: no {kind} is named {name!r}")
+
+
+def foreign_broker(options: argparse.Namespace, name: str, address: str) -> ForeignBroker:
+    if not 0 < int(address.rpartition(":")[2]) < 1 << 16:
+        raise ValueError(f"--broker: the port of {address} is not from 1 to 65535")
+    pids = [int(pid) for listed in values(options.pids, name) for pid in listed.split(",")]
+    for pid in pids:
+        if not is_running(pid) or pids.count(pid) > 1:
+            raise ValueError(f"--pids: {pid} is not a running process, or is named twice")
+    stop, start = values(options.stop_node, name), values(options.start_node, name)
+    if (len(stop), len(start)) not in ((0, 0), (1, 1)):
+        raise ValueError(f"{name} needs one --stop-node and one --start-node, or neither")
+    commands = (stop[0], start[0]) if stop else None
+    return ForeignBroker(name, address, pids, values(options.topic_config, name), commands)
+
+
+def builds(options: argparse.Namespace) -> list[Build]:
+    """The current build first."""
+    return [
+        Build(
+            name,
+            Path(path).absolute(),
+            values(options.set, name),
+            values(options.topic_config, name),
+        )
+        for name, path in [(CURRENT, options.server), *options.build]
+    ]
+
+
+def contenders(options: argparse.Namespace) -> list[Contender]:
+    """Raises ValueError for options that contradict each other or the machine."""
+    check_names(options)
+    for program in [options.bench, *(build.server for build in builds(options))]:
+        if not program.is_file() or not os.access(program, os.X_OK):
+            raise ValueError(f"{program} is not a program: make build, or correct the path")
+    return [*builds(options), *(foreign_broker(options, *pair) for pair in options.broker)]
+
+
+def unsynced(options: argparse.Namespace) -> Build:
+    current = builds(options)[0]
+    settings = [*current.settings, "unsafe.no.fsync=true"]
+    return Build(UNSYNCED, current.server, settings, current.topic_configs)
+
+
+def loads(options: argparse.Namespace) -> list[Load]:
+    suites = options.suite or ["basic"]
+    offered = [
+        load
+        for load in catalog(options.kind, options.curve_rates)
+        if load.suite in suites or "all" in suites
+    ]
+    if chosen := [load for load in offered if options.only in load.name]:
+        return chosen
+    names = "; ".join(load.name for load in offered)
+    raise ValueError(f"--only matches no load of --suite {', '.join(suites)}: {names}")

@@ -1,0 +1,83 @@
+"""What a contender's processes use during a run, as /proc reports it."""
+
+import contextlib
+import re
+import threading
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from benchmarking import BenchmarkError, processor_seconds
+
+SAMPLING_SECONDS = 0.1
+
+
+@dataclass
+class Usage:
+    processor_seconds: list[float] = field(default_factory=list)
+    disk_bytes: list[int] = field(default_factory=list)
+    resident_bytes: int | None = None
+
+
+def field_of(pid: int, file: str, name: str) -> int:
+    found = re.search(rf"^{name}:\s+(\d+)", Path(f"/proc/{pid}/{file}").read_text(), re.M)
+    if not found:
+        raise ProcessLookupError(f"process {pid} has no {name}")
+    return int(found[1])
+
+
+def resident_bytes(pid: int) -> int:
+    return 1024 * field_of(pid, "status", "VmRSS")
+
+
+def is_running(pid: int) -> bool:
+    """False for a zombie too, which has no memory."""
+    try:
+        resident_bytes(pid)
+    except OSError:
+        return False
+    return True
+
+
+def disk_bytes(pids: list[int]) -> list[int]:
+    """Direct writes, and pages as they become dirty. Empty for another user's processes."""
+    try:
+        return [field_of(pid, "io", "write_bytes") for pid in pids]
+    except PermissionError:
+        return []
+
+
+def counters(pids: list[int]) -> Usage:
+    try:
+        resident = sum(map(resident_bytes, pids)) if pids else None
+        return Usage([processor_seconds(pid) for pid in pids], disk_bytes(pids), resident)
+    except OSError as error:
+        raise BenchmarkError(f"one of the processes {pids} has ended: {error}") from error
+
+
+@contextlib.contextmanager
+def metered(pids: list[int]) -> Iterator[Usage]:
+    """Yields a value that holds, after the block, what the processes used during it."""
+    usage, before, ended = Usage(), counters(pids), threading.Event()
+    sizes = []
+
+    def sample_memory() -> None:
+        # The counters after the block report a process that has ended.
+        with contextlib.suppress(OSError):
+            while not ended.wait(SAMPLING_SECONDS):
+                sizes.append(sum(map(resident_bytes, pids)))
+
+    sampler = threading.Thread(target=sample_memory)
+    sampler.start()
+    try:
+        yield usage
+    finally:
+        ended.set()
+        sampler.join()
+    after = counters(pids)
+    seconds = zip(after.processor_seconds, before.processor_seconds, strict=True)
+    usage.processor_seconds = [now - then for now, then in seconds]
+    written = zip(after.disk_bytes, before.disk_bytes, strict=True)
+    usage.disk_bytes = [now - then for now, then in written]
+    if after.resident_bytes is not None:
+        usage.resident_bytes = max([after.resident_bytes, *sizes])
