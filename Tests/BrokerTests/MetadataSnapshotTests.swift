@@ -1,4 +1,5 @@
 import ClusterMetadata
+import Platform
 import Simulator
 import Testing
 
@@ -43,5 +44,36 @@ import Testing
         #expect(known.filter { !$0.hasPrefix("__") } == ["kept", "later"])
         #expect(try cluster.metadataLog(on: cluster.machine(3)).start > 0)
         try cluster.createTopic("last", on: [[3, 2, 1]])
+    }
+
+    @Test func `a node whose disk was full during a snapshot starts with all the metadata`() throws
+    {
+        let cluster = try NodeCluster(
+            seed: 1,
+            metadataSnapshotRecords: 40,
+            retentionCheckMilliseconds: 200
+        )
+        try cluster.createTopic("kept", on: [[1, 2]])
+        let full = cluster.machine(3)
+        try cluster.eventually("the node has the topic") { full.topic("kept") != nil }
+        try cluster.flush(full)
+        let flushed = try cluster.metadataLog(on: full).end
+        // A checkpoint still fits, so that one without the dropped segments could be written.
+        full.disk.failure = { operation, path in
+            operation == .write && path.hasSuffix(".log") ? .noSpace : nil
+        }
+        for number in 0..<20 {
+            try cluster.createTopic("brief-\(number)", on: [[1, 2]])
+            try cluster.deleteTopic("brief-\(number)")
+            if number == 0 { try cluster.flush(full) }
+        }
+        _ = cluster.simulation.run(for: .seconds(10))
+        try #require(try cluster.metadataLog(on: full).start > flushed)
+        full.kill()
+        full.disk.failure = nil
+        full.start()
+        try full.waitReady()
+        #expect(full.topic("kept") != nil)
+        try Self.agree(cluster)
     }
 }

@@ -269,7 +269,13 @@ final class SegmentFlusher: @unchecked Sendable {
         _ format: LogFormat
     ) -> FlushWork? {
         let log = partition.log
-        guard scope == .everything else { return log.beginRemoval(now: now, format: format) }
+        // The metadata is read from the snapshot at its log's start, so its older segments must
+        // stay until that snapshot is in a segment.
+        let isStartUnflushed =
+            partition.groupID == MetadataService.groupID && log.logStartOffset >= log.flushedOffset
+        if scope == .retiredSegments, !isStartUnflushed {
+            return log.beginRemoval(now: now, format: format)
+        }
         // In the WAL the record of a change of members may be damaged.
         return log.beginFlush(
             now: now,
