@@ -35,6 +35,7 @@ struct BootstrapUserCreation: Sendable {
     private static let levelTimeout = Int64.seconds(5)
     private static let levelCheckInterval = Int64.seconds(600)
     private static let retryInterval = Int64.milliseconds(500)
+    private static let storageRetryInterval = Int64.seconds(10)
     private static let logger = Logger("metadata")
 
     let user: BootstrapUser
@@ -65,7 +66,17 @@ struct BootstrapUserCreation: Sendable {
                 $0.featureLevel >= .level2
             }
         }
-        do { try await create() } catch { Self.logger.error("\(error)") }
+        while true {
+            do {
+                return try await create()
+            } catch {
+                Self.logger.error("\(error)")
+                // The node runs on, so no next start would try again once the disk has space.
+                guard case .noBootstrapUser(let cause) = error, cause.code == .kafkaStorageError
+                else { return }
+                await metadata.loop.sleep(nanoseconds: Self.storageRetryInterval)
+            }
+        }
     }
 
     private func create() async throws(NodeProblem) {
