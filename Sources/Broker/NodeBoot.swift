@@ -429,6 +429,21 @@ struct NodeBoot {
             raft: BrokerEndpoint(host: raft.host, port: raft.port),
             rack: settings.cluster?.rack
         )
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .staleAclsServed, remembered != nil {
+            Task.immediate(executorPreference: loop) { [link, published, directory, environment] in
+                try? await metadata.register(registration, clusterID: directory.clusterID)
+                await link?.follow(
+                    metadata,
+                    published,
+                    shards: shards,
+                    leaders: environment.leaders
+                )
+                await follower.startReclaiming()
+            }
+            return
+        }
+        #endif
         do {
             try await metadata.register(registration, clusterID: directory.clusterID)
         } catch {

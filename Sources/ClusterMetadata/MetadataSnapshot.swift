@@ -2,6 +2,10 @@ package import Bytes
 import KafkaMessages
 import Platform
 
+#if CHRONIK_PLANT
+import Security
+#endif
+
 /// An image as bytes, a piece at a time: the records that make it.
 ///
 /// Layout of a piece, integers most significant byte first:
@@ -147,6 +151,13 @@ package struct MetadataSnapshotWriter: Sendable {
         records += configs.defaultRecords { !earlyKeys.contains($0) }
         records += configs.entityRecords
         records += image.securityRecords.map { .security($0) }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .snapshotOmitsDenies {
+            records.removeAll {
+                if case .security(.acl(let acl)) = $0 { acl.permission == .deny } else { false }
+            }
+        }
+        #endif
         if let claim = image.bucketClaim { records.append(.bucketClaim(claim)) }
         if let restore = image.restore { records.append(.restore(restore)) }
         if !image.removedTopics.isEmpty { records.append(.removedTopics(image.removedTopics)) }

@@ -132,6 +132,11 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case objectLeaked = "object leaked"
         /// What only a simulation can tell: a cluster changed a prefix that it does not own.
         case notOwner = "not the owner"
+        /// What only a simulation can tell: a client was served without the right to it.
+        case unauthorized = "unauthorized access"
+        /// What only a simulation can tell: a node or a recovery point has older users, ACLs or
+        /// quotas than it must.
+        case securityChangeLost = "security change lost"
     }
 
     package let rule: Rule

@@ -45,13 +45,18 @@ enum ClusterCommand {
             outcome.violations.isEmpty
             ? "whole again after \(outcome.secondsToHeal) s" : "something is wrong"
         let rate = Int(Double(seconds) / max(0.001, spent))
+        let security =
+            outcome.logins == 0
+            ? ""
+            : "; \(outcome.securityChanges) changes of users, ACLs and quotas, \(outcome.logins)"
+                + " logins, \(outcome.renewals) renewals, \(outcome.refusals) refusals"
         return """
             faults \(outcome.faults.text): \(troubles.joined(separator: ", "))
             \(seconds) s, \(outcome.steps) events, \(outcome.episodes) times of trouble; \
             \(outcome.answered) requests answered, \(outcome.produced) records sent, \
             \(outcome.acknowledged) batches acknowledged, \(outcome.polled) records read, \
             \(outcome.commits) offsets and \(outcome.transactions) transactions committed, \
-            \(outcome.topics) topics created, \(outcome.leaders) leaders
+            \(outcome.topics) topics created, \(outcome.leaders) leaders\(security)
             reached \(Marks.text(outcome.reached))
             \(healed); \(rate) simulated seconds a second of one core; trace \(outcome.trace)
 

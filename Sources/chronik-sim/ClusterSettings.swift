@@ -22,7 +22,7 @@ struct ClusterSettings: Equatable {
             case "--endless" where parts.count == 1: isEndless = true
             case "--tally" where parts.count == 1: isTallied = true
             case "--seed", "--seeds", "--nodes", "--minutes", "--seconds", "--faults", "--plant",
-                "--processes", "--history", "--store":
+                "--processes", "--history", "--store", "--security":
                 guard let value = parts.count > 1 ? parts[1] : rest.popFirst() else {
                     throw .usage("\(flag) needs a value")
                 }
@@ -64,6 +64,10 @@ struct ClusterSettings: Equatable {
         case "--store":
             plan.hasStore = ["yes": true, "no": false][value]
             if plan.hasStore != nil { return }
+            expected = "yes or no"
+        case "--security":
+            plan.isSecured = ["yes": true, "no": false][value]
+            if plan.isSecured != nil { return }
             expected = "yes or no"
         case "--plant":
             plan.plant = PlantedClusterBug(rawValue: value)

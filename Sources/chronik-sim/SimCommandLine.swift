@@ -164,6 +164,8 @@ enum SimCommandLine {
                             chooses. Kinds:\(clusterKinds)
           --store yes|no    Whether the nodes have an object store; without it they have one if
                             --faults needs one, or else in a quarter of the seeds.
+          --security yes|no Whether the nodes have SASL and ACLs; without it they have them in a
+                            quarter of the seeds, unless --faults is given.
           --plant BUG       Makes a mistake on purpose: docs/cluster-simulation.md.
           --processes N     Runs at the same time, with --seeds or --endless.
           --tell            Prints everything that happens (a single seed).

@@ -141,7 +141,11 @@ struct MetadataRestorer: Sendable {
         users: [SecurityRecord]?
     ) async throws(Failure) {
         let commands = await worker.run {
-            let records = ((users ?? []) + cluster.image.securityRecords)
+            var records = users ?? []
+            records += cluster.image.securityRecords
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .aclsNotRestored { records = users ?? [] }
+            #endif
             return Self.commands(records.map { MetadataRecord.security($0) }) { $0.encoded().count }
         }
         for records in commands { try await write(.restoreConfigs(records)) }

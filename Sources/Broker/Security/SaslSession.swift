@@ -88,6 +88,9 @@ final class SaslSession {
             nextRenewal = now + Self.minRenewalInterval
             return .renew
         }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .expiredSessionServed { return .serve }
+        #endif
         guard now > expiresAt else { return .serve }
         authenticator.metrics.expiredSessions.increment()
         client.reportBadInput("the SASL session has expired, and the client did not renew it")

@@ -61,14 +61,7 @@ final class KafkaClient: @unchecked Sendable {
     func connection(to node: Int32) async -> WireConnection? {
         if let known = connections[node], !known.isClosed { return known }
         guard let address = addresses.first(where: { $0.id == node })?.address else { return nil }
-        let name = name
-        let world = world
-        let fresh = try? await WireConnection.connect(
-            address,
-            on: loop,
-            clientID: name,
-            complain: { world.report(.wrongAnswer, "\(name): \($0)") }
-        )
+        let fresh = await connect(to: address)
         // Another task of this client may have been as fast.
         if let known = connections[node], !known.isClosed {
             fresh?.close()
@@ -76,6 +69,18 @@ final class KafkaClient: @unchecked Sendable {
         }
         connections[node] = fresh
         return fresh
+    }
+
+    /// A new connection, which the caller keeps.
+    func connect(to address: SocketAddress) async -> WireConnection? {
+        let name = name
+        let world = world
+        return try? await WireConnection.connect(
+            address,
+            on: loop,
+            clientID: name,
+            complain: { world.report(.wrongAnswer, "\(name): \($0)") }
+        )
     }
 
     /// The answer of a node; `nil` when there was none.

@@ -28,6 +28,10 @@ final class SimulatedNode: @unchecked Sendable {
     private(set) var state = State.down
     /// Counts the lives of its process.
     private(set) var incarnation = 0
+    /// When its process was started last, in virtual time.
+    private(set) var startedAt: Int64 = 0
+    /// Called each time it begins to serve.
+    var onUp: (() -> Void)?
     /// Why it did not start.
     private(set) var problem: String?
     private(set) var isWiped = false
@@ -60,6 +64,7 @@ final class SimulatedNode: @unchecked Sendable {
             let store = StoreClient(of: shape.host(of: id), incarnation: shape.incarnation, to: $0)
             return shape.objectStorage?.settings(store)
         }
+        shape.security?.secure(&settings)
         self.settings = settings
     }
 
@@ -76,6 +81,7 @@ final class SimulatedNode: @unchecked Sendable {
         (node, problem) = (nil, nil)
         incarnation += 1
         state = .starting
+        startedAt = simulation.clock.monotonicNanoseconds
         let life = incarnation
         let platform = SimulatedPlatform(
             simulation,
@@ -94,6 +100,7 @@ final class SimulatedNode: @unchecked Sendable {
                 (node, state, onLogGone) = (started, .up, nil)
                 if isWiped && mayBeReplaced { (isWiped, isReplaced) = (false, true) }
                 tell("node \(id) is up")
+                onUp?()
             } catch {
                 guard incarnation == life, platform.isOn else { return }
                 end("did not start: \(error)")
@@ -198,6 +205,7 @@ struct ClusterShape {
     var cleaner = CleanerSettings()
     var scrubIntervalMilliseconds: Int64 = 2_000
     var objectStorage: ObjectStoragePlan?
+    var security: SecurityPlan?
     /// Counts the clusters of a run; a restore begins the second.
     var incarnation: UInt32 = 1
 
@@ -287,7 +295,8 @@ struct ClusterShape {
             defaultReplicationFactor: Int16(min(3, count)),
             raft: raft
         )
-        cluster.makeWire = { [keepAlive] in FramedWire($0, keepAlive: keepAlive) }
+        let secret = security.map { _ in SimulatedPeerSecret(of: host(of: id)) }
+        cluster.makeWire = { [keepAlive] in FramedWire($0, keepAlive: keepAlive, secret: secret) }
         var settings = Node.Settings(broker: broker, wal: wal, groups: groups, cluster: cluster)
         settings.transactions.snapshotRecords = groupSnapshotRecords
         settings.transactions.keptRecords = 0

@@ -68,6 +68,11 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case openTransactionsCommitted = "open-transactions-committed"
     case producerIDsReused = "producer-ids-reused"
     case offsetsNotRestored = "offsets-not-restored"
+    case staleAclsServed = "stale-acls-served"
+    case snapshotOmitsDenies = "snapshot-omits-denies"
+    case refusedRecordsAppended = "refused-records-appended"
+    case expiredSessionServed = "expired-session-served"
+    case aclsNotRestored = "acls-not-restored"
 
     /// Whether this build has it.
     package var isAvailable: Bool {
@@ -155,6 +160,11 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .openTransactionsCommitted: .openTransactionsCommitted
         case .producerIDsReused: .producerIDsReused
         case .offsetsNotRestored: .offsetsNotRestored
+        case .staleAclsServed: .staleAclsServed
+        case .snapshotOmitsDenies: .snapshotOmitsDenies
+        case .refusedRecordsAppended: .refusedRecordsAppended
+        case .expiredSessionServed: .expiredSessionServed
+        case .aclsNotRestored: .aclsNotRestored
         default: nil
         }
     }

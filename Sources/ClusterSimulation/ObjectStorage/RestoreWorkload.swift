@@ -40,6 +40,7 @@ final class RestoreWorkload: @unchecked Sendable {
                         "/data",
                         from: bucket.store,
                         point: id,
+                        key: world.shape.security.map { _ in SecurityPlan.encryptionKey },
                         files: machine.files
                     )
                 } catch {

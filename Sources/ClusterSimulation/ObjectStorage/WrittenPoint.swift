@@ -98,6 +98,13 @@ struct WrittenPoint {
         try await root.readMetadata(from: Copy(objects: objects)).image
     }
 
+    /// The users, ACLs and quotas; `nil` if the key does not open the users.
+    func readSecurity(key: EncryptionKey) async throws(ObjectStoreError) -> [SecurityRecord]? {
+        let (image, users) = try await root.readMetadata(from: Copy(objects: objects))
+        guard case .records(let records) = users.contents(with: key) else { return nil }
+        return records + image.securityRecords
+    }
+
     /// Serves whole objects, without a delay or a fault.
     private struct Copy: ObjectSource {
         let url = "simulated://copy"

@@ -13,6 +13,8 @@ package struct ClusterPlan: Sendable, Equatable {
     package var plant: PlantedClusterBug?
     /// Whether the nodes have an object store; `nil`: if `faults` needs one, or else the seed draws it.
     package var hasStore: Bool?
+    /// Whether the nodes have SASL and ACLs; `nil`: not if `faults` is given, or else the seed draws it.
+    package var isSecured: Bool?
     /// For scripted runs; `nil`: the seed draws them.
     var groupProtocols: GroupWorkload.Protocols?
     /// For scripted runs; `nil`: the seed draws whether there are transactions, and which.
@@ -48,6 +50,7 @@ package struct ClusterPlan: Sendable, Equatable {
         if seconds != Self.defaultSeconds { words.append("--seconds \(seconds)") }
         if let faults { words.append("--faults \(faults.text)") }
         if let hasStore { words.append("--store \(hasStore ? "yes" : "no")") }
+        if let isSecured { words.append("--security \(isSecured ? "yes" : "no")") }
         if let plant { words.append("--plant \(plant.rawValue)") }
         return words.joined(separator: " ")
     }
@@ -72,6 +75,12 @@ package struct ClusterOutcome: Sendable {
     /// Requests of all kinds that were answered.
     package var answered = 0
     package var episodes = 0
+    /// Acknowledged changes of users, ACLs and quotas.
+    package var securityChanges = 0
+    package var logins = 0
+    package var renewals = 0
+    /// Operations on topics that the ACLs refused.
+    package var refusals = 0
     package var troubles: [(name: String, count: Int)] = []
     package var troubleCount: Int { troubles.reduce(0) { $0 + $1.count } }
     /// Nodes whose disk was replaced.
@@ -90,7 +99,7 @@ package struct ClusterOutcome: Sendable {
         violations = earlier.violations + violations
         let counts: [WritableKeyPath<Self, Int>] = [
             \.produced, \.acknowledged, \.polled, \.commits, \.transactions, \.topics, \.leaders,
-            \.answered, \.episodes, \.replaced,
+            \.answered, \.episodes, \.replaced, \.securityChanges, \.logins, \.renewals, \.refusals,
         ]
         for count in counts { self[keyPath: count] += earlier[keyPath: count] }
         let all = earlier.troubles + troubles

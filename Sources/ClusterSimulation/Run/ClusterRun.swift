@@ -21,6 +21,7 @@ package final class ClusterRun {
     private let transactions: TransactionWorkload
     private let backups: BackupWorkload?
     private let restore: RestoreWorkload?
+    private let security: SecurityWorkload?
     private var generator: ClusterGenerator
     private var outcome = ClusterOutcome()
 
@@ -34,6 +35,7 @@ package final class ClusterRun {
         generator = world.simulation.makeGenerator()
         backups = BackupWorkload(in: world)
         restore = RestoreWorkload(in: world)
+        security = SecurityWorkload(in: world)
     }
 
     /// Plays a run to its end; `tell` hears what happens, as it happens.
@@ -163,6 +165,7 @@ package final class ClusterRun {
         world.tell("recovery point \(point.root.id) is restored to \(plan.nodes) nodes")
         let next = ClusterRun(ClusterWorld(restoring: point, of: world, nodes: plan.nodes))
         world.onTell = nil
+        if let security { next.security?.restore(from: point, of: security) }
         if next.restore?.prepareNodes() == true {
             for node in next.world.nodes { node.start() }
             next.begin()
@@ -287,6 +290,7 @@ package final class ClusterRun {
         groups.append((groupWorkload.name, world.places))
         groupWorkload.start()
         backups?.begin()
+        security?.begin()
         if let restore { Task(executorPreference: loop) { await restore.run() } }
         troubles.watchMarks()
     }
@@ -315,13 +319,14 @@ package final class ClusterRun {
                 {
                     producers.allSatisfy(\.hasEnded) && operatorClient.hasEnded
                         && configurer.hasEnded && transactions.hasEnded
+                        && security?.hasEnded ?? true
                 }
             )
         else {
             describe(producers.flatMap(\.lanes).filter { !$0.hasEnded })
             return
         }
-        guard waitForTransactions() else { return }
+        guard waitForSecurity(), waitForTransactions() else { return }
         let finale = Finale(world, expected.map(\.id), groups)
         guard perform("replicas are equal", seconds: 120, { await finale.awaitEqual() }) else {
             let world = world
@@ -361,6 +366,14 @@ package final class ClusterRun {
             world.report(.wrongAnswer, "node \(node.id) was wiped, and taken in all the same")
         }
         if world.violations.isEmpty { backups?.awaitCollection() }
+    }
+
+    private func waitForSecurity() -> Bool {
+        guard let security else { return true }
+        let nodes = expected
+        return perform("all nodes have and serve a new user", seconds: 120) {
+            await security.awaitConvergence(of: nodes)
+        }
     }
 
     /// Nobody ends the transactions of crashed producers but their coordinators.
@@ -459,6 +472,10 @@ package final class ClusterRun {
         outcome.topics = world.counts.topics
         outcome.leaders = world.counts.reigns
         outcome.answered = world.counts.answered
+        outcome.securityChanges = world.counts.securityChanges
+        outcome.logins = world.counts.logins
+        outcome.renewals = world.counts.renewals
+        outcome.refusals = world.counts.refusals
         outcome.episodes = world.course.episodeCount
         outcome.replaced = world.nodes.count(where: \.isReplaced)
         outcome.troubles = troubles.counts.filter { $0.count > 0 }

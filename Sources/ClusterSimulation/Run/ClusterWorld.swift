@@ -40,6 +40,10 @@ struct WorldCounts {
     var topics = 0
     var moves = 0
     var leaders = 0
+    var securityChanges = 0
+    var logins = 0
+    var renewals = 0
+    var refusals = 0
     /// Requests of all kinds that were answered.
     var answered = 0
     /// Leaders of partitions that clients heard of, each in its term.
@@ -147,10 +151,11 @@ final class ClusterWorld: @unchecked Sendable {
         faultSeconds = faults.contains(.restores) ? plan.seconds - plan.seconds / 3 : plan.seconds
         var shape = ClusterShape.draw(&generator, for: plan)
         shape.objectStorage = storeFaults.map { ObjectStoragePlan(plan, $0, &storeGenerator) }
-        self.shape = shape
         bucket = shape.objectStorage.map { [simulation] in AuditedBucket(simulation, $0) }
         origin = nil
         clients = SimulatedPlatform(simulation, host: "clients")
+        shape.security = SecurityPlan(plan, on: clients)
+        self.shape = shape
         probeGenerator = generator.fork()
         retention = generator.chance(1, in: 3) ? 900_000 : 604_800_000
         calmPace = .seconds(plan.isLong ? [5, 20, 60][generator.below(3)] : 0)

@@ -3,6 +3,10 @@ import KafkaMessages
 import KafkaProtocol
 import Security
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 // What the requests about a partition's records need.
 
 /// Write on each topic, and on the transactional id for transactional batches.
@@ -29,6 +33,16 @@ extension ProduceRequest: AuthorizedRequest {
                     .map { Self.refusal(of: topic, $0.error) }
             }
         }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .refusedRecordsAppended,
+            case .restricted(let rest, let amend) = outcome
+        {
+            outcome = .restricted(self) { response in
+                response.responses.removeAll { !rest.topicData.map(\.name).contains($0.name) }
+                amend(&response)
+            }
+        }
+        #endif
         if acks == 0, case .refused = outcome { outcome = .disconnected(.refusedWithoutResponse) }
         return outcome
     }

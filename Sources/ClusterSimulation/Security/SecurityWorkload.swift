@@ -1,0 +1,89 @@
+import ClusterMetadata
+import KafkaHistory
+import KafkaProtocol
+import ObjectStorage
+import Platform
+import Simulator
+
+/// The clients of a secured cluster's SASL listener, and the checks of its users, ACLs and quotas.
+final class SecurityWorkload: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    private static let checkInterval = Int64.milliseconds(100)
+
+    private let world: ClusterWorld
+    private let plan: SecurityPlan
+    private let monitor: SecurityMonitor
+    private let place: TopicPartition
+    private let administrator: SecurityAdministrator
+    private var users: [SecuredUser] = []
+    private var isAdministering = true
+
+    /// `nil` in a run without security.
+    init?(in world: ClusterWorld) {
+        guard let plan = world.shape.security else { return nil }
+        self.world = world
+        self.plan = plan
+        monitor = SecurityMonitor(world)
+        place = world.places[0]
+        administrator = SecurityAdministrator(of: place.topic, plan, monitor, in: world)
+    }
+
+    var hasEnded: Bool { !isAdministering && users.allSatisfy(\.hasEnded) }
+
+    func begin() {
+        let loop = world.clients.loops[0]
+        users = [.alice, .bob, .mallory].map {
+            SecuredUser($0, of: place, plan, monitor, in: world)
+        }
+        for user in users { Task(executorPreference: loop) { await user.run() } }
+        Task(executorPreference: loop) { [self] in
+            await administrator.run()
+            isAdministering = false
+        }
+        let client = KafkaClient("security-monitor", in: world)
+        Task(executorPreference: loop) { [self] in
+            while !world.isOver {
+                for node in world.nodes { monitor.check(node) }
+                await client.rest(upTo: world.areProducersEnding ? .seconds(2) : Self.checkInterval)
+            }
+        }
+    }
+
+    /// Creates a user, waits until the nodes agree, and has each of them serve that user.
+    func awaitConvergence(of nodes: [SimulatedNode]) async {
+        // A node that is lost for good may hold the cluster at a level without users.
+        guard nodes.contains(where: { $0.image.featureLevel >= .level2 }) else { return }
+        await administrator.admit(.newcomer)
+        world.tell("a new user is created")
+        while !monitor.haveConverged(nodes) {
+            await world.clients.loops[0].sleep(nanoseconds: Self.checkInterval)
+        }
+        world.tell("all nodes have the same users, ACLs and quotas")
+        await SecuredUser(.newcomer, of: place, plan, monitor, in: world).awaitService(by: nodes)
+    }
+
+    /// Checks the recovery point against the ledger of its cluster, and begins with its content.
+    func restore(from point: WrittenPoint, of old: SecurityWorkload) {
+        let machine = SimulatedPlatform(world.simulation, host: "security-auditor")
+        defer { machine.end() }
+        let read = machine.run(for: .seconds(60)) {
+            try await point.readSecurity(key: SecurityPlan.encryptionKey)
+        }
+        guard case .success(let saved?)? = read else {
+            return world.report(.objectLost, "the users of \(point.root.id) cannot be read")
+        }
+        let (records, ledger) = (SecurityMonitor.administered(saved), old.monitor.ledger)
+        let floor = ledger.position { $0.event < point.requestedAt }
+        if ledger.position(of: records, from: floor) == nil {
+            world.report(
+                .securityChangeLost,
+                "recovery point \(point.root.id) lacks one of the first \(floor) changes: "
+                    + ledger.differences(of: records, at: floor)
+            )
+        }
+        for record in records {
+            monitor.ledger.propose(record)
+            monitor.ledger.acknowledge(at: .init(time: .min, event: .min))
+        }
+    }
+}
