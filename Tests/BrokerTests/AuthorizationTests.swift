@@ -1,10 +1,13 @@
+import Admin
 import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import Raft
 import Security
 import Simulator
+import Synchronization
 import Testing
 
 @testable import Broker
@@ -326,20 +329,33 @@ import Testing
     }
 
     // Scenario 50: KAFKA-13649.
-    @Test func `a node that was down goes by the current ACLs from its first request on`() throws {
-        let secured = try AuthorizedCluster(3, seed: 50) { $0.cluster?.proxiesProduces = true }
+    @Test(arguments: [false, true])
+    func `a node that was down goes by the current ACLs from its first request on`(
+        isReplaced: Bool
+    ) throws {
+        let lag = LaggingWire.Lag()
+        let secured = try AuthorizedCluster(3, seed: 50) {
+            $0.cluster?.proxiesProduces = true
+            $0.cluster?.makeWire = { LaggingWire($0, lag) }
+        }
         let (cluster, late) = (secured.cluster, secured.cluster.machine(3))
         for topic in ["open", "secret"] { try cluster.createTopic(topic, on: [[1]]) }
         try secured.setAcls([.alice(may: .write, .topic, "secret")])
         try late.stop()
         try secured.setAcls([.alice(may: .write, .topic, "open")])
-        // Its disk holds the catch-up back for longer than a registration waits for its record.
-        let network = cluster.simulation.network
-        for other in ["node1", "node2"] { network.partition("node3", other) }
+        if isReplaced {
+            late.disk.replace()
+            let admin = try #require(cluster.machine(1).node).admin
+            try cluster.eventually("its disk is given up") {
+                (try? cluster.perform { _ in await admin.replaceNode(3) }) == .done
+            }
+        }
+        // The catch-up takes longer than a new disk's registration waits for its own record.
+        lag.node.withLock { $0 = ReplicaID(node: 3) }
         late.start()
-        _ = cluster.simulation.run(for: .seconds(2))
-        late.platform?.holdUp(workers: "wal-writer", for: MetadataService.patience + .seconds(15))
-        for other in ["node1", "node2"] { network.heal("node3", other) }
+        _ = cluster.simulation.run(for: MetadataService.patience + .seconds(10))
+        #expect(throws: (any Error).self) { try secured.connect(to: 3, logsIn: false) }
+        lag.node.withLock { $0 = nil }
         try late.waitReady()
         let client = try secured.connect(to: 3)
         var all = MetadataRequest()
