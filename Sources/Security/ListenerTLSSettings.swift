@@ -29,7 +29,9 @@ package struct ListenerTLSSettings: Equatable, Sendable {
     }
 }
 
-/// The password of an encrypted private key. Printing or reflecting it shows nothing of it.
+/// The password of an encrypted private key.
+///
+/// Printing or reflecting it shows nothing of it.
 package struct KeyPassword: Equatable, Sendable, CustomStringConvertible, CustomReflectable {
     package let text: String
 

@@ -1,6 +1,8 @@
 package import Platform
 
-/// The server's side of TLS on one listener. The program supplies OpenSSL's; a simulation its own.
+/// The server's side of TLS on one listener.
+///
+/// The program supplies OpenSSL's; a simulation its own.
 package protocol TLSAcceptor: Sendable {
     /// Performs the handshake, on the socket's loop and within the listener's handshake timeout.
     ///

@@ -45,10 +45,14 @@ final class ClientConnection: Sendable {
         )
     }
 
-    /// Anonymous until the client has authenticated. Handlers use ``RequestContext/identity``.
+    /// Anonymous until the client has authenticated.
+    ///
+    /// Handlers use ``RequestContext/identity``.
     var identity: ClientIdentity { currentIdentity.withLock { $0 } }
 
-    /// Requests that start from now on are those of `principal`. Call it on the connection's loop.
+    /// Requests that start from now on are those of `principal`.
+    ///
+    /// Call it on the connection's loop.
     func authenticate(as principal: Principal) {
         currentIdentity.withLock { $0.principal = principal }
     }
