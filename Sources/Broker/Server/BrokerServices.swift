@@ -147,8 +147,15 @@ final class PublishedImage: Sendable {
     }
     private let state = Mutex(State())
     private let quotasExist = Atomic(false)
+    private let publications = Atomic<UInt64>(0)
 
     var current: MetadataImage { state.withLock { $0.image } }
+
+    /// Changes with every published image, and takes no lock.
+    ///
+    /// Read it before the image: what is derived from that image is then valid for as long as the
+    /// version stays the same.
+    var version: UInt64 { publications.load(ordering: .acquiring) }
 
     /// Read for every request, so it takes no lock.
     var hasQuotas: Bool { quotasExist.load(ordering: .relaxed) }
@@ -166,6 +173,7 @@ final class PublishedImage: Sendable {
     func publish(_ new: MetadataImage) {
         let due = state.withLock { state -> [Waiter] in
             state.image = new
+            publications.add(1, ordering: .releasing)
             quotasExist.store(!new.quotas.isEmpty, ordering: .relaxed)
             guard !state.waiters.isEmpty else { return [] }
             let due = state.waiters.filter { $0.holds(new) }
