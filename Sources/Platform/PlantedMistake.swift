@@ -24,6 +24,16 @@ package enum PlantedMistake: Sendable {
     case checkpointBeforeSync
     /// A round of flushes renames its checkpoints without having synced the volume.
     case sharedSyncSkipped
+    /// A direct write is referenced in the WAL without an fdatasync of its segment.
+    case referenceBeforeSync
+    /// A direct write overwrites replaced entries before their replacement is durable.
+    case overwriteBeforeReplacement
+    /// A flush adopts the batch that is written ahead at its offset, whatever its leader epoch.
+    case adoptedByOffset
+    /// A start treats the files that only references name as leftovers.
+    case startDeletesReferenced
+    /// A flush writes batches that are in place again, and pads over those that follow them.
+    case flushPadsWrittenAhead
     /// An index entry is believed without a look at the batch it names.
     case indexEntryTrusted
     /// A snapshot keeps a prefix of a compacted log.

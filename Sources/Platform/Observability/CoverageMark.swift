@@ -33,6 +33,12 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case flushSyncShared = "flush-sync-shared"
     case retentionDropped = "retention-dropped"
     case snapshotBehindLogStart = "snapshot-behind-log-start"
+    // Direct writes.
+    case directWritten = "direct-written"
+    case writtenAheadCut = "written-ahead-cut"
+    case writtenAheadAdopted = "written-ahead-adopted"
+    case referenceRecovered = "reference-recovered"
+    case referenceLost = "reference-lost"
     // Compaction.
     case cleaningFinished = "cleaning-finished"
     case keyMapFull = "key-map-full"
@@ -129,7 +135,7 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     private static let watchers = Mutex<[pthread_t: Watch]>([:])
 
     /// Told of a mark, and of what it was hit for: with an election, its group and term; with a lost
-    /// end, its group.
+    /// end or a lost reference, its group.
     package typealias Watch = @Sendable (_ mark: CoverageMark, _ a: UInt64, _ b: UInt64) -> Void
 
     /// This path is taken.
