@@ -152,6 +152,8 @@ struct NodeBoot {
             staticConfigs: settings.broker.brokerConfigs,
             loop: platform.loops[0]
         )
+        environment.directWrites = settings.broker.directWrites
+        environment.directWriteMetrics = DirectWriteMetrics(in: metrics)
         self.environment = environment
     }
 

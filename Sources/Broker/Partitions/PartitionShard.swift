@@ -23,6 +23,7 @@ actor PartitionShard: LoopActor {
     nonisolated let inSync = InSyncTable()
     private let cache: TailCache
     private(set) var partitions: [TopicPartition: Partition] = [:]
+    private var partitionsByGroup: [UInt64: Partition] = [:]
     nonisolated let scheduler: StorageScheduler
     private(set) var flusher: SegmentFlusher
     private var retention: RetentionCheck
@@ -202,6 +203,7 @@ actor PartitionShard: LoopActor {
             clock: loop.clock
         )
         partitions[start.id] = partition
+        partitionsByGroup[start.groupID] = partition
         flusher.follow(partition)
         reportDamageAtStart(of: partition)
         if let state = start.state, let loader = opened.loader {
@@ -243,6 +245,7 @@ actor PartitionShard: LoopActor {
 
     private func takeOut(_ id: TopicPartition) -> Partition? {
         guard let partition = partitions.removeValue(forKey: id) else { return nil }
+        partitionsByGroup[partition.groupID] = nil
         environment.leaders.remove(partition.groupID)
         partition.log.discard()
         flusher.forget(partition)
@@ -282,6 +285,9 @@ actor PartitionShard: LoopActor {
     }
 
     func partition(_ id: TopicPartition) -> Partition? { partitions[id] }
+
+    /// The partition of a Raft group; no name is hashed.
+    func partition(ofGroup id: UInt64) -> Partition? { partitionsByGroup[id] }
 
     /// The partition if it is of that group: under its name there may still be one of a topic that was
     /// deleted.

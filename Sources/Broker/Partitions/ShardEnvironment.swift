@@ -60,6 +60,8 @@ struct ShardEnvironment: Sendable {
     var restorer: PartitionRestorer?
     /// Without them, no leader deletes records of a tiered log.
     var configurations: CurrentConfigurations?
+    var directWrites = DirectWriteLimits()
+    var directWriteMetrics = DirectWriteMetrics()
 
     var coldReader: Worker { coldReaders[0] }
 

@@ -247,6 +247,7 @@ package struct BrokerSettings: Sendable {
     package var connection = ConnectionLimits()
     package var authorization = AuthorizationSettings()
     package var cleaner = CleanerSettings()
+    package var directWrites = DirectWriteLimits()
     /// Broker-wide configuration as given, by Kafka's names.
     package var brokerConfigs: [String: String] = [:]
     /// The node's settings, for DescribeConfigs.

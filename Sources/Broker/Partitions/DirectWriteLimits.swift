@@ -1,0 +1,26 @@
+/// The bounds within which a node chooses between the WAL and direct writes to segments.
+///
+/// They are no setting: only tests and the simulator change them.
+package struct DirectWriteLimits: Sendable, Equatable {
+    /// The range of waiting bytes from which a partition gets a sync of its own.
+    package var threshold = (64 << 10)...(4 << 20)
+    /// The highest threshold while few partitions of a loop write directly.
+    package var thresholdOfFew = 192 << 10
+    package var fewPartitions = 8
+    /// Smaller entries stay in the WAL, and do not count as waiting bytes.
+    package var leastEntryBytes = 1 << 10
+
+    package init() {}
+
+    /// Limits with one threshold, whatever the disk's costs are.
+    package static func fixed(threshold: Int, leastEntryBytes: Int = 1 << 10) -> DirectWriteLimits {
+        var limits = DirectWriteLimits()
+        limits.threshold = threshold...threshold
+        limits.thresholdOfFew = threshold
+        limits.leastEntryBytes = leastEntryBytes
+        return limits
+    }
+
+    /// Everything goes through the WAL.
+    package static let never = fixed(threshold: .max)
+}

@@ -1,0 +1,23 @@
+import Platform
+
+/// What a node counts of the batches that bypass its WAL.
+struct DirectWriteMetrics: Sendable {
+    let writes: Counter
+    let bytes: Counter
+    let fallbacks: Counter
+
+    init(in metrics: MetricsRegistry = MetricsRegistry()) {
+        writes = metrics.counter(
+            "chronik_direct_writes_total",
+            "Direct writes to segments, each with a sync of its own."
+        )
+        bytes = metrics.counter(
+            "chronik_direct_write_bytes_total",
+            "Bytes of batches for which the write-ahead log holds only a reference."
+        )
+        fallbacks = metrics.counter(
+            "chronik_direct_write_fallbacks_total",
+            "Direct writes that failed or could not begin; their batches went through the WAL."
+        )
+    }
+}
