@@ -35,7 +35,8 @@ struct LoadRun {
             ? nil : try await makeConsumers(layout, brokers, from: starts, to: ends)
         let producers = settings.mode == .consume ? nil : try await makeProducers(layout, brokers)
         let processor = ProcessorTime.now()
-        let start = now() + .milliseconds(5)
+        // Producers wait for a common start; consumers alone begin at once.
+        let start = now() + (producers == nil ? 0 : .milliseconds(5))
         let progress = Task(executorPreference: loop) {
             await showProgress(producers ?? [], consumers ?? [], from: start)
         }
