@@ -42,6 +42,8 @@ package final class GroupCommitWAL: Sendable {
     private let visibleState = Atomic(State.writing.rawValue)
     private let inlineSync: Int64
     private let typicalSync = Atomic(Int64.max)
+    private let leastSync = Atomic(DiskCosts().syncNanoseconds)
+    private let bandwidth = Atomic(DiskCosts().bytesPerSecond)
     private let poisonHandler = Mutex(LockedHandler<@Sendable () -> Void>())
     private let pressureHandler = Mutex(LockedHandler<PressureHandler>())
     private let closeCompletion = Mutex<(@Sendable (WALError?) -> Void)?>(nil)
@@ -214,7 +216,9 @@ package final class GroupCommitWAL: Sendable {
             // The writer is the next one's as soon as the intake knows.
             let mustAsk = writer.takeHasGrown() || (isShort && pressure < .diskLow)
             setState(isShort ? .short : .writing)
-            typicalSync.store(writer.typicalSync, ordering: .relaxed)
+            typicalSync.store(writer.estimator.typicalSync, ordering: .relaxed)
+            leastSync.store(writer.estimator.costs.syncNanoseconds, ordering: .relaxed)
+            bandwidth.store(writer.estimator.costs.bytesPerSecond, ordering: .relaxed)
             Self.complete(group) { .success(positions[$0]) }
             let now = clock.monotonicNanoseconds
             perform(intake.withLock { $0.committed(group, isShort: isShort, now: now) }) { _ in }
@@ -274,6 +278,17 @@ package final class GroupCommitWAL: Sendable {
 
     package var isPoisoned: Bool { state == .poisoned }
 
+    /// The latest measurements of the disk; takes no lock.
+    package var diskCosts: DiskCosts {
+        DiskCosts(
+            syncNanoseconds: leastSync.load(ordering: .relaxed),
+            bytesPerSecond: bandwidth.load(ordering: .relaxed)
+        )
+    }
+
+    /// Whether a batch is synced before its completion runs.
+    package var syncs: Bool { configuration.syncs }
+
     /// Has `handler` called, on any thread, once the log is poisoned.
     package func onPoisoned(_ handler: @escaping @Sendable () -> Void) {
         poisonHandler.withLock { $0.call = handler }
@@ -329,6 +344,9 @@ package final class GroupCommitWAL: Sendable {
 
     /// Size of the files it may have; see ``WritePressure/walAtLimit``.
     package var totalBytes: Int { configuration.totalBytes }
+
+    /// Size of one file.
+    package var fileBytes: Int { configuration.fileBytes }
 
     /// Size of the files in use.
     package var liveBytes: Int { inventory.liveBytes }

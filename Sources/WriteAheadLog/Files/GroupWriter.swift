@@ -25,8 +25,7 @@ final class GroupWriter: @unchecked Sendable {
     private var recordedTail: LogBounds.Tail
     /// The size of `file` as of its last sync.
     private var durableSize: Int
-    /// What an fdatasync takes, in nanoseconds, averaged over the last few.
-    private(set) var typicalSync = Int64.max
+    private(set) var estimator = DiskCostEstimator()
     /// The log has taken more of the disk since the last look.
     private var hasGrown = false
 
@@ -108,7 +107,11 @@ final class GroupWriter: @unchecked Sendable {
             let durable = clock.monotonicNanoseconds
             // If the file has grown, a cut in its new part must not pass for a torn write.
             try updateBounds()
-            observe(sync: durable - written)
+            estimator.record(
+                bytes: header.paddedLength,
+                write: written - began,
+                sync: durable - written
+            )
             nextNumber += 1
             end += header.paddedLength
             metrics.count(group: group.count, records: count, bytes: header.paddedLength)
@@ -153,14 +156,6 @@ final class GroupWriter: @unchecked Sendable {
         }
         #endif
         try file.file.sync()
-    }
-
-    private func observe(sync nanoseconds: Int64) {
-        guard typicalSync != .max else {
-            typicalSync = nanoseconds
-            return
-        }
-        typicalSync += (nanoseconds - typicalSync) / 8
     }
 
     /// Finds room for `bytes` behind the last batch: in this file, in the next, or by growing.
