@@ -32,9 +32,9 @@ public struct ByteSlice: @unchecked Sendable {
             self.init()
             return
         }
-        let storage = ByteStorage(capacity: bytes.count)
-        storage.start.copyMemory(from: source, byteCount: bytes.count)
-        self.init(owner: storage, start: UnsafeRawPointer(storage.start), count: bytes.count)
+        let block = ByteBlock(capacity: bytes.count)
+        block.start.copyMemory(from: source, byteCount: bytes.count)
+        self.init(owner: block.owner, start: UnsafeRawPointer(block.start), count: bytes.count)
     }
 
     @inlinable

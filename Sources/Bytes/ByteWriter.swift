@@ -3,7 +3,7 @@ public struct ByteWriter: ~Copyable {
     /// Below this length copying a slice is cheaper than a piece of its own.
     package static let spliceThreshold = 2048
 
-    @usableFromInline var storage: ByteStorage
+    @usableFromInline var storage: ByteBlock
     /// First byte of `storage` not yet part of a finished piece.
     @usableFromInline var pieceStart = 0
     @usableFromInline var end = 0
@@ -12,7 +12,7 @@ public struct ByteWriter: ~Copyable {
     private var discarded = 0
 
     public init(capacity: Int = 256) {
-        storage = ByteStorage(capacity: max(capacity, 64))
+        storage = ByteBlock(capacity: max(capacity, 64))
     }
 
     /// A writer that takes no more memory once it has `limit` bytes.
@@ -145,7 +145,7 @@ public struct ByteWriter: ~Copyable {
         guard count + discarded + extra <= limit else { return discard(before: extra) }
         let pending = end - pieceStart
         let doubled = min(storage.capacity * 2, limit)
-        let larger = ByteStorage(capacity: max(doubled, pending + extra, 256))
+        let larger = ByteBlock(capacity: max(doubled, pending + extra, 256))
         larger.start.copyMemory(from: storage.start + pieceStart, byteCount: pending)
         storage = larger
         pieceStart = 0
@@ -155,7 +155,7 @@ public struct ByteWriter: ~Copyable {
     private mutating func discard(before extra: Int) {
         discarded += count
         finished = ByteRope()
-        storage = ByteStorage(capacity: max(extra, 64 << 10))
+        storage = ByteBlock(capacity: max(extra, 64 << 10))
         pieceStart = 0
         end = 0
     }

@@ -57,7 +57,10 @@ import Testing
         let copy = numbers[10..<20].copied()
         #expect(copy == numbers[10..<20])
         #expect(copy.owner !== numbers.owner)
-        #expect((copy.owner as? ByteStorage)?.capacity == 10)
+        #expect((copy.owner as? InlineBytes)?.header == 10)
+        let large = ByteSlice([UInt8](repeating: 7, count: 9_000))[1..<8_193].copied()
+        #expect(large.array == [UInt8](repeating: 7, count: 8_192))
+        #expect((large.owner as? ByteStorage)?.capacity == 8_192)
     }
 
     @Test func `slices are equal by their bytes`() {

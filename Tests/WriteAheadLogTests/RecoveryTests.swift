@@ -48,7 +48,7 @@ import Testing
         let small = (0..<120).compactMap { harness.positions[$0] }.filter { $0.length < 1_000 }
         try #require(!small.isEmpty)
         for payload in try log.read(small) {
-            #expect((payload.owner as? ByteStorage)?.capacity == payload.count)
+            #expect((payload.owner as? InlineBytes)?.header == payload.count)
         }
     }
 
