@@ -138,7 +138,7 @@ final class WALContents {
     ) throws(MalformedBytes) {
         highestTerm = max(highestTerm, header.term)
         switch header.kind {
-        case .entry, .configurationEntry:
+        case .entry, .configurationEntry, .entryReference:
             let entry = GroupLog.Entry(
                 index: header.index,
                 term: header.term,

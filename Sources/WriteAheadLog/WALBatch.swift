@@ -12,6 +12,8 @@ package struct WALBatch: Sendable {
     /// Bytes the records take in the log.
     let bytes: Int
     let highestTerm: UInt64
+    /// Some of its entries have waited for a sync of another file already.
+    let hasReferences: Bool
 
     package init(
         records: [WALRecord],
@@ -23,12 +25,15 @@ package struct WALBatch: Sendable {
         self.completion = completion
         var bytes = 0
         var term: UInt64 = 0
+        var hasReferences = false
         for record in records {
             bytes += record.encodedBytes
             term = max(term, record.term)
+            if record.kind == .entryReference { hasReferences = true }
         }
         self.bytes = bytes
         highestTerm = term
+        self.hasReferences = hasReferences
     }
 }
 

@@ -90,7 +90,7 @@ extension PartitionReplica {
     /// could not serve, and nobody could be read from.
     private var isFull: Bool {
         mustWait && (try? storage.term(at: node.commit)) == node.term
-            || waitsForRoom && (walStorage?.pendingBytes ?? 0) >= Self.waitingBytes
+            || waitsForRoom && (walStorage?.staged.payloadBytes ?? 0) >= Self.waitingBytes
     }
 
     private static let waitingBytes = 1 << 20
@@ -121,5 +121,12 @@ extension Message.Body {
         case .heartbeat, .heartbeatResponse: true
         default: false
         }
+    }
+}
+
+extension [Message] {
+    /// Adds what is to be sent later; while it cannot be, each heartbeat may bring the same again.
+    mutating func add(_ later: [Message]) {
+        for message in later where message != last { append(message) }
     }
 }

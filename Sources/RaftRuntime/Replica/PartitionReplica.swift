@@ -35,6 +35,9 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Kept until the replica is stopped or its manager is freed, so a delegate may own its replica.
     package var delegate: (any ReplicaDelegate)?
 
+    /// Where large entries are written instead of the WAL; ignored unless the log is in the WAL.
+    package weak var entryStore: (any EntryStore)?
+
     /// Messages this replica refused; see `RaftStepError`.
     package internal(set) var refusedMessages = 0
     /// Entries and changes of the membership that were appended here.
@@ -106,6 +109,12 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Readies whose writes are under way, oldest first.
     private var inFlight: [Write] = []
     private var stagedNumber: UInt64 = 0
+    /// The Ready that must be durable before the ``entryStore`` may write again.
+    ///
+    /// Until then a restart may find references to entries that have left the log, whose bytes the
+    /// store would overwrite. At first it is the replica's first write, which holds what recovery
+    /// decided. It is no index and term: an entry can be replaced and come back.
+    private var storeBarrier: UInt64? = 0
     /// A snapshot the state machine is taking over, and what was wanted since.
     var installing: (ready: Ready, held: [Ready])?
     /// When a snapshot that the disk did not take is tried again.
@@ -337,7 +346,7 @@ public final class PartitionReplica: @unchecked Sendable {
     // MARK: The turn
 
     /// Takes everything the core wants done; tells how many records were added for the WAL.
-    func process(into records: inout [WALRecord]) -> (count: Int, number: UInt64)? {
+    func process(into records: inout [WALRecord]) -> StagedRecords.Prefix? {
         guard !isStopped else { return nil }
         // What it promised is kept, for the next start.
         guard !hasFailed else { return takeStaged(into: &records) }
@@ -349,6 +358,7 @@ public final class PartitionReplica: @unchecked Sendable {
             if installing != nil {
                 hold(ready)
             } else if ready.snapshot != nil {
+                raiseStoreBarrier(ready)
                 install(ready)
             } else {
                 stage(ready)
@@ -372,10 +382,16 @@ public final class PartitionReplica: @unchecked Sendable {
             manager.waitForRoom(self)
             return nil
         }
+        if let walStorage, walStorage.hasPending {
+            if walStorage.staged.waitsForStore { return nil }
+            if storeBarrier == nil, let entryStore, walStorage.offerPending(to: entryStore) {
+                return walStorage.staged.queueForStore(takingWrittenInto: &records)
+            }
+        }
         return takeStaged(into: &records)
     }
 
-    private func takeStaged(into records: inout [WALRecord]) -> (count: Int, number: UInt64)? {
+    private func takeStaged(into records: inout [WALRecord]) -> StagedRecords.Prefix? {
         let staged = storage.beginWrite(through: stagedNumber, into: &records)
         return staged > 0 ? (staged, stagedNumber) : nil
     }
@@ -385,12 +401,13 @@ public final class PartitionReplica: @unchecked Sendable {
     /// To a leader it is a slow follower then, which is sent only so much before it answers.
     private var mustWaitForRoom: Bool {
         manager.wal.pressure.admission(of: writeKind) == .buffer
-            && walStorage?.hasPendingPayload == true
+            && walStorage?.staged.hasLongEntry == true
     }
 
     /// Puts what must be written into the turn's batch.
     func stage(_ ready: Ready) {
         if ready.mustSync || !ready.entries.isEmpty {
+            if supersedesEarlierWrites(ready) { raiseStoreBarrier(ready) }
             storage.append(ready.entries)
             if let hardState = ready.hardState { storage.setHardState(hardState) }
             expect(ready)
@@ -490,6 +507,7 @@ public final class PartitionReplica: @unchecked Sendable {
     /// The records staged with Ready `number` are durable.
     func persisted(_ number: UInt64) {
         guard !isStopped && !hasFailed else { return }
+        if let barrier = storeBarrier, barrier <= number { storeBarrier = nil }
         while let first = inFlight.first, first.number <= number {
             inFlight.removeFirst()
             node.onPersisted(first.covers)
@@ -504,6 +522,46 @@ public final class PartitionReplica: @unchecked Sendable {
         guard !isStopped && !hasFailed else { return }
         node.onLogReadable()
         manager.markDirty(self)
+    }
+
+    // MARK: The entry store
+
+    /// Fixes what the store writes: all entries that wait, through the end of the log.
+    ///
+    /// - Returns: `nil` if the offer was withdrawn; then ``endStoreWrite(_:)`` need not follow.
+    package func beginStoreWrite() -> ClosedRange<LogIndex>? {
+        guard !isStopped else { return nil }
+        guard !hasFailed else {
+            manager.markDirty(self)
+            return nil
+        }
+        return walStorage?.staged.beginStoreWrite(through: stagedNumber)
+    }
+
+    /// Lets the waiting records go to the WAL, with a reference in place of each stored entry.
+    ///
+    /// - Parameter stored: Durable in the store; empty if it failed, or gives up before it began.
+    package func endStoreWrite(_ stored: [StoredEntry]) {
+        // The storage of a stopped replica may belong to a new one.
+        guard !isStopped else { return }
+        let rising = stored.sorted { $0.index < $1.index }
+        walStorage?.staged.endStoreWrite(rising, through: stagedNumber)
+        manager.markDirty(self)
+    }
+
+    /// Whether it replaces entries, or changes the term or the vote.
+    private func supersedesEarlierWrites(_ ready: Ready) -> Bool {
+        if let first = ready.entries.first, first.index <= storage.lastIndex { return true }
+        guard let state = ready.hardState else { return false }
+        return state.term != storage.hardState.term || state.vote != storage.hardState.vote
+    }
+
+    private func raiseStoreBarrier(_ ready: Ready) {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .overwriteBeforeReplacement { return }
+        #endif
+        storeBarrier = ready.number
+        walStorage?.staged.withdrawOffer()
     }
 
     // MARK: Ends
@@ -531,21 +589,5 @@ public final class PartitionReplica: @unchecked Sendable {
         let all = waiting
         waiting = []
         for waiter in all { waiter.resume(.failure(error)) }
-    }
-}
-
-/// The others have applied what this replica cannot read: it must not go on without.
-struct WrittenByLaterVersion: Error, CustomStringConvertible {
-    let index: LogIndex
-
-    var description: String {
-        "entry \(index) is of a later version of this program; start that one, nothing is damaged"
-    }
-}
-
-extension [Message] {
-    /// Adds what is to be sent later; while it cannot be, each heartbeat may bring the same again.
-    mutating func add(_ later: [Message]) {
-        for message in later where message != last { append(message) }
     }
 }

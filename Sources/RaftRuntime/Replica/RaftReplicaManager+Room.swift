@@ -40,7 +40,7 @@ extension RaftReplicaManager {
             while count < waitingForRoom.count, bytes < Self.releasedBytes {
                 let replica = waitingForRoom[count]
                 replica.waitsForRoom = false
-                bytes += replica.walStorage?.pendingBytes ?? 0
+                bytes += replica.walStorage?.staged.payloadBytes ?? 0
                 markDirty(replica)
                 count += 1
             }

@@ -22,6 +22,9 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private var generator: SeededGenerator
     private(set) var replicas: [UInt64: PartitionReplica] = [:]
     private var dirty: [PartitionReplica] = []
+    /// The dirty replicas that the turn works on; it swaps with `dirty`, so both keep their capacity.
+    private var processing: [PartitionReplica] = []
+    private var batches = TurnBatchPool()
     private var awake: [PartitionReplica] = []
     private var holders: [PartitionReplica] = []
     private(set) lazy var reclaimBacklog = ReclaimBacklog(self)
@@ -240,12 +243,6 @@ package final class RaftReplicaManager: @unchecked Sendable {
 
     // MARK: The turn
 
-    private struct Staged {
-        let replica: PartitionReplica
-        let records: Range<Int>
-        let number: UInt64
-    }
-
     /// A turn that writes more does so in several batches, which need no room all at once.
     private static let maxBatchBytes = 4 << 20
 
@@ -254,58 +251,36 @@ package final class RaftReplicaManager: @unchecked Sendable {
             outbox.flush()
             return
         }
-        var records: [WALRecord] = []
-        var staged: [Staged] = []
-        var bytes = 0
+        var next = batches.next(for: self)
         // Applying may make groups dirty again; they are taken in the same turn.
         repeat {
-            let now = dirty
-            dirty = []
-            for replica in now {
+            swap(&dirty, &processing)
+            for replica in processing {
                 replica.isDirty = false
-                let start = records.count
-                guard let work = replica.process(into: &records) else { continue }
-                staged.append(
-                    Staged(
-                        replica: replica,
-                        records: start..<start + work.count,
-                        number: work.number
-                    )
-                )
-                bytes += records[start...].reduce(0) { $0 + $1.payload.count }
-                guard bytes >= Self.maxBatchBytes else { continue }
-                submit(records, staged)
-                (records, staged, bytes) = ([], [], 0)
+                next.batch.process(replica)
+                guard next.batch.payloadBytes >= Self.maxBatchBytes else { continue }
+                submit(next)
+                next = batches.next(for: self)
             }
+            processing.removeAll(keepingCapacity: true)
             beginElections()
         } while !dirty.isEmpty
         // The others write while this node does.
         outbox.flush()
-        submit(records, staged)
+        submit(next)
     }
 
-    private func submit(_ records: [WALRecord], _ staged: [Staged]) {
-        guard !records.isEmpty else { return }
-        wal.submit(
-            WALBatch(records: records, loop: loop) { [self] result in
-                switch result {
-                case .success(let positions):
-                    for work in staged {
-                        for record in work.records {
-                            work.replica.walStorage?.recordIsDurable(
-                                records[record],
-                                at: positions[record]
-                            )
-                        }
-                        work.replica.persisted(work.number)
-                    }
-                    reclaimBacklog.scheduleAdvance()
-                case .failure(let error):
-                    for work in staged { work.replica.storageFailed(error) }
-                    if case .poisoned = error { logIsPoisoned(error) }
-                }
-            }
-        )
+    private func submit(_ item: TurnBatchPool.Item) {
+        guard !item.batch.isEmpty else { return }
+        wal.submit(WALBatch(records: item.batch.records, loop: loop, completion: item.completion))
+    }
+
+    func complete(_ batch: TurnBatch, with result: Result<[WALPosition], WALError>) {
+        batch.complete(result)
+        switch result {
+        case .success: reclaimBacklog.scheduleAdvance()
+        case .failure(let error): if case .poisoned = error { logIsPoisoned(error) }
+        }
     }
 
     /// Nothing can be written any more: no group with other replicas goes on here.
@@ -468,15 +443,16 @@ package final class RaftReplicaManager: @unchecked Sendable {
         }
         let wal = wal
         let loop = loop
+        let page = storage.entryPage(from: range.lowerBound, at: positions)
         reader.execute {
             var payloads: [ByteSlice] = []
             var problem: (any Error)?
-            do { try wal.read(positions, into: &payloads) } catch { problem = error }
+            do { try page.read(from: wal, into: &payloads) } catch { problem = error }
             let read = payloads
             let failure = problem
             loop.execute {
                 let failed = range.lowerBound + read.count
-                if let failure, case .file? = failure as? WALError,
+                if let failure, Self.mayPass(failure),
                     storage.awaits(failed, from: positions[read.count])
                 {
                     return self.tryAgain(range, read, into: storage, for: replica, after: failure)
@@ -494,6 +470,11 @@ package final class RaftReplicaManager: @unchecked Sendable {
                 self.reclaimBacklog.scheduleAdvance()
             }
         }
+    }
+
+    private static func mayPass(_ error: any Error) -> Bool {
+        if case .file? = error as? WALError { return true }
+        return error is FileError
     }
 
     /// An error of the disk may pass; one that does not ends the replica.

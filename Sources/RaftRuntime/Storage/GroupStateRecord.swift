@@ -17,6 +17,8 @@ import Raft
 /// The term is the record header's. The last such record of a group counts.
 struct GroupStateRecord: Equatable {
     private static let version: UInt8 = 3
+    /// Without the ids: three u8, ten u64 and four u16.
+    private static let fixedBytes = 3 + 10 * 8 + 4 * 2
 
     var hardState: HardState
     var base: SnapshotMetadata
@@ -26,29 +28,50 @@ struct GroupStateRecord: Equatable {
     var earlierEnd: LogPosition
 
     func encoded() -> ByteSlice {
-        var writer = ByteWriter(capacity: 128)
-        writer.write(Self.version)
-        writer.write(hardState.vote?.rawValue ?? 0)
-        writer.write(hardState.commit.rawValue)
-        writer.write(base.index.rawValue)
-        writer.write(base.term.rawValue)
-        writer.write(last.rawValue)
-        writer.write(lastTerm.rawValue)
-        writer.write(abstention?.reason.rawValue ?? 0)
-        writer.write(abstention?.until.rawValue ?? 0)
-        writer.write(abstention?.votesFor?.rawValue ?? 0)
-        writer.write(earlierEnd.term.rawValue)
-        writer.write(earlierEnd.index.rawValue)
+        var block: ByteStorage?
+        return encoded(reusing: &block)
+    }
+
+    /// Encodes into `block`, or into a new one if that is too small or a slice still uses it.
+    ///
+    /// Nearly every append carries a state record, for the commit index.
+    func encoded(reusing block: inout ByteStorage?) -> ByteSlice {
         let membership = base.membership
-        for ids in [
-            membership.voters, membership.outgoingVoters, membership.learners,
-            membership.learnersNext,
-        ] {
-            writer.write(UInt16(ids.count))
-            for id in ids { writer.write(id.rawValue) }
+        let idCount =
+            membership.voters.count + membership.outgoingVoters.count + membership.learners.count
+            + membership.learnersNext.count
+        let size = Self.fixedBytes + 8 * idCount
+        if !isKnownUniquelyReferenced(&block) || block?.capacity ?? 0 < size { block = nil }
+        let storage = block ?? ByteStorage(capacity: size)
+        block = storage
+        var end = 0
+        func write<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
+            precondition(end + MemoryLayout<T>.size <= size, "a state record over \(size) bytes")
+            storage.start.storeBytes(of: value.bigEndian, toByteOffset: end, as: T.self)
+            end += MemoryLayout<T>.size
         }
-        writer.write(UInt8(membership.autoLeave ? 1 : 0))
-        return writer.finishContiguous()
+        func write(ids: [ReplicaID]) {
+            write(UInt16(ids.count))
+            for id in ids { write(id.rawValue) }
+        }
+        write(Self.version)
+        write(hardState.vote?.rawValue ?? 0)
+        write(hardState.commit.rawValue)
+        write(base.index.rawValue)
+        write(base.term.rawValue)
+        write(last.rawValue)
+        write(lastTerm.rawValue)
+        write(abstention?.reason.rawValue ?? 0)
+        write(abstention?.until.rawValue ?? 0)
+        write(abstention?.votesFor?.rawValue ?? 0)
+        write(earlierEnd.term.rawValue)
+        write(earlierEnd.index.rawValue)
+        write(ids: membership.voters)
+        write(ids: membership.outgoingVoters)
+        write(ids: membership.learners)
+        write(ids: membership.learnersNext)
+        write(UInt8(membership.autoLeave ? 1 : 0))
+        return storage.slice(0..<end)
     }
 
     init(

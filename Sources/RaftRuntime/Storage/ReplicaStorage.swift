@@ -45,4 +45,10 @@ extension WALRaftStorage: ReplicaStorage {
     package func beginWrite(through ready: UInt64, into records: inout [WALRecord]) -> Int {
         takePending(into: &records)
     }
+
+    /// Offers the waiting entries to `store`; false if they are to go through the WAL now.
+    func offerPending(to store: any EntryStore) -> Bool {
+        let bytes = staged.bytesToOffer(inEntriesOf: store.leastEntryBytes)
+        return bytes > 0 && store.takes(bytes: bytes)
+    }
 }

@@ -42,10 +42,13 @@ extension WALRaftStorage {
         if let fence = doubt?.fence { doubt?.fence = max(fence, Term(term).fence) }
         switch kind {
         case .entry:
-            recover(index, term, .normal, keepsPayload ? payload : nil, at: position)
+            recover(index, term, .normal, payload, in: keepsPayload ? .memory : .wal, at: position)
+        case .entryReference:
+            _ = try EntryReference.decode(payload)
+            recover(index, term, .normal, payload, in: .store, at: position)
         case .configurationEntry:
             // Few and small; needed to know the membership where the log begins.
-            recover(index, term, .configuration, payload, at: position)
+            recover(index, term, .configuration, payload, in: .memory, at: position)
         case .hardState:
             let record = try GroupStateRecord(decoding: payload, term: term)
             take(record, at: position)
@@ -117,7 +120,8 @@ extension WALRaftStorage {
         _ rawIndex: UInt64,
         _ rawTerm: UInt64,
         _ kind: RaftEntry.Kind,
-        _ kept: ByteSlice?,
+        _ payload: ByteSlice,
+        in residence: Residence,
         at position: WALPosition
     ) {
         let index = LogIndex(rawIndex)
@@ -150,8 +154,8 @@ extension WALRaftStorage {
             Slot(
                 term: term,
                 kind: kind,
-                isLoaded: kept != nil,
-                payload: kept.map { RaftPayload($0.copied()) } ?? .empty,
+                residence: residence,
+                payload: residence == .wal ? .empty : RaftPayload(payload.copied()),
                 position: position
             )
         )
@@ -305,6 +309,26 @@ extension WALRaftStorage {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .refilledReplicaVotes { abstention = nil }
         #endif
+    }
+
+    /// Goes on without the entries from `index` on, because the store has lost that one's payload.
+    ///
+    /// They may have been acknowledged, so as after damage to the WAL the replica goes to the fence
+    /// and abstains. Call it after `finishRecovery`, and only if there are other voters.
+    package func loseEntries(from index: LogIndex) {
+        precondition(
+            window.contains(index),
+            "group \(group) loses entry \(index) of \(firstIndex)...\(lastIndex)"
+        )
+        let fence = max(hardState.term, lastTerm).fence
+        let other = otherOfTwo(than: replica, from: hardState.commit)
+        // Until the abstention is durable, only the references show that something is lost.
+        hold(oldestFile)
+        truncateSuffix(from: index)
+        replacedFile = nil
+        abstain(until: fence, .damagedLog, votingFor: other)
+        hardState = HardState(term: fence, vote: nil, commit: min(hardState.commit, lastIndex))
+        stageState()
     }
 
     /// A leader of `term` counts on entries that are gone, and no damage was found: it was at the end

@@ -1,3 +1,4 @@
+import Bytes
 package import Platform
 import Raft
 package import WriteAheadLog
@@ -64,10 +65,10 @@ extension WALRaftStorage {
             let slot = window[first + place]
             return WALRecord(
                 group: group,
-                kind: slot.kind == .normal ? .entry : .configurationEntry,
+                kind: slot.recordKind,
                 term: slot.term.rawValue,
                 index: (first + place).rawValue,
-                payload: payload
+                payload: slot.residence == .wal ? payload : ByteSlice(slot.payload)
             )
         }
     }

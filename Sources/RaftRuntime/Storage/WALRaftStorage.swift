@@ -8,16 +8,35 @@ package import WriteAheadLog
 /// What is appended is visible at once and goes into the turn's WAL batch; it is durable when that
 /// batch is. Entries are kept in memory until the state machine holds them durably and the prefix
 /// is dropped; those that a restart did not keep are fetched from their places in the WAL, page by
-/// page, on a worker.
+/// page, on a worker. Of an entry that an ``EntryStore`` has written, the WAL holds only a reference.
 package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     // Unchecked: filled while the node starts, then handed to the loop of its group for good.
     struct Slot {
         var term: Term
         var kind: RaftEntry.Kind
-        var isLoaded: Bool
+        var residence: Residence
+        /// The entry's payload in `memory`, its ``EntryReference`` in `store`, and empty in `wal`.
         var payload: RaftPayload
         /// Where the WAL has it; `nil` until its batch is durable.
         var position: WALPosition?
+
+        var isLoaded: Bool { residence == .memory }
+
+        /// `nil` unless the payload has to be read from the store; recovery has checked the bytes.
+        var reference: (length: Int, locator: ByteSlice)? {
+            residence == .store ? try? EntryReference.decode(ByteSlice(payload)) : nil
+        }
+
+        var recordKind: WALRecord.Kind {
+            residence == .store ? .entryReference : kind == .normal ? .entry : .configurationEntry
+        }
+    }
+
+    /// Where an entry's payload is read from.
+    enum Residence {
+        case memory
+        case wal
+        case store
     }
 
     package let group: UInt64
@@ -44,9 +63,9 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// The base that the last state record tells, or the snapshot; recovery guesses another where
     /// entries are gone with their files.
     var recordedBase: SnapshotMetadata
-    private var pending: [WALRecord] = []
-    /// How many of those may wait for the next: nothing depends on them.
-    private var resting = 0
+    var staged = StagedRecords()
+    /// The memory of the last state record, which the next one reuses if the WAL is done with it.
+    private var stateBlock: ByteStorage?
     /// The file of what the first entry replaces, until that is durable.
     var replacedFile: UInt64?
     /// A file that is needed until a state record from this base on is durable.
@@ -58,6 +77,8 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// Fetches `count` entries starting at a place the caller remembers; set by the replica.
     var fetch: ((_ range: ClosedRange<LogIndex>, _ positions: [WALPosition]) -> Void)?
     private var isFetching = false
+    /// Reads the ``storedEntries``; set before the replica starts.
+    package var storedEntryReader: (any StoredEntryReader)?
 
     /// A group that has never written anything.
     package init(group: UInt64, membership: Membership) {
@@ -102,6 +123,19 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         return RaftEntry(index: index, term: slot.term, kind: slot.kind, payload: slot.payload)
     }
 
+    /// The entry if it is in the log and in memory; starts no fetch.
+    package func loadedEntry(at index: LogIndex) -> RaftEntry? {
+        window.contains(index) && window[index].isLoaded ? entry(at: index) : nil
+    }
+
+    /// The entries that recovery found as references and that are not loaded yet, by rising index.
+    package var storedEntries: [StoredEntry] { window.indices.compactMap(storedEntry(at:)) }
+
+    private func storedEntry(at index: LogIndex) -> StoredEntry? {
+        guard window.contains(index), let reference = window[index].reference else { return nil }
+        return StoredEntry(index: index, term: window[index].term, locator: reference.locator)
+    }
+
     package func kind(at index: LogIndex) throws(RaftLogReadError) -> RaftEntry.Kind {
         try window.check(index)
         return window[index].kind
@@ -133,7 +167,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
                 Slot(
                     term: entry.term,
                     kind: entry.kind,
-                    isLoaded: true,
+                    residence: .memory,
                     payload: entry.payload,
                     position: nil
                 )
@@ -144,7 +178,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     }
 
     private func stage(_ entry: RaftEntry) {
-        pending.append(
+        staged.append(
             WALRecord(
                 group: group,
                 kind: entry.kind == .normal ? .entry : .configurationEntry,
@@ -184,13 +218,15 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         CoverageMark.entriesMoved.hit()
         room -= bytes
         isMoving = true
+        staged.expectMovedEntries()
         for index in window.indices { stage(entry(at: index)) }
         return true
     }
 
     private func byteCount(at index: LogIndex) -> Int {
         let slot = window[index]
-        return slot.isLoaded ? slot.payload.count : slot.position?.length ?? 0
+        return slot.isLoaded
+            ? slot.payload.count : slot.reference?.length ?? slot.position?.length ?? 0
     }
 
     /// Writes down that the entry is committed, without waiting for what else is to be written.
@@ -212,13 +248,13 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
             abstention: abstention,
             earlierEnd: earlierEnd
         )
-        pending.append(
+        staged.append(
             WALRecord(
                 group: group,
                 kind: kind,
                 term: hardState.term.rawValue,
                 index: base.index.rawValue,
-                payload: record.encoded()
+                payload: record.encoded(reusing: &stateBlock)
             )
         )
     }
@@ -294,7 +330,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         hardState.commit = .zero
         isRemoved = true
         // Nothing that waits to be written counts behind the record of this.
-        (pending, resting) = ([], 0)
+        staged = StagedRecords()
         stageState()
     }
 
@@ -322,40 +358,24 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     }
 
     /// Whether something waits to be written.
-    package var hasPending: Bool { pending.count > resting }
-
-    var pendingBytes: Int { pending.reduce(0) { $0 + $1.payload.count } }
-
-    /// Whether there is more among it than elections and short commands write.
-    var hasPendingPayload: Bool {
-        pending.contains { $0.kind == .entry && $0.payload.count > Self.shortBytes }
-    }
-
-    private static let shortBytes = 64
+    package var hasPending: Bool { staged.hasPending }
 
     /// What is staged goes along with whatever is staged next.
     ///
     /// For a new log that would be begun in the same way again, should the process end before: it
     /// is written together with the first thing the replica promises, a vote or an entry.
-    package func letPendingRest() { resting = pending.count }
+    package func letPendingRest() { staged.letRest() }
 
     /// What was staged since the last call, in order.
     package func takeStaged() -> [WALRecord] {
         var records: [WALRecord] = []
-        resting = 0
+        staged.wake()
         _ = takePending(into: &records)
         return records
     }
 
     /// What was staged since the last call, in order; nothing if all of it may wait.
-    func takePending(into records: inout [WALRecord]) -> Int {
-        guard hasPending else { return 0 }
-        resting = 0
-        let count = pending.count
-        records.append(contentsOf: pending)
-        pending.removeAll(keepingCapacity: count <= 64)
-        return count
-    }
+    func takePending(into records: inout [WALRecord]) -> Int { staged.takeAll(into: &records) }
 
     /// A record of this group is durable.
     func recordIsDurable(_ record: WALRecord, at position: WALPosition) {
@@ -384,7 +404,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// The lowest WAL file that holds something the group still needs.
     package var oldestFile: UInt64 {
         // Nothing of it was ever written, nor is it on its way.
-        if resting > 0 { return .max }
+        if staged.isResting { return .max }
         let needed = min(stateFile, held?.file ?? .max, replacedFile ?? .max)
         return min(needed, oldestEntryFile ?? .max)
     }
@@ -402,7 +422,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         while index < range.upperBound, !window[index].isLoaded, bytes < Self.fetchBytes {
             guard let position = window[index].position else { break }
             positions.append(position)
-            bytes += position.length
+            bytes += byteCount(at: index)
             index = index + 1
         }
         precondition(!positions.isEmpty, "group \(group): entry \(range.lowerBound) is nowhere")
@@ -411,6 +431,16 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     }
 
     private static let fetchBytes = 4 << 20
+
+    /// What a worker needs to read the entries that ``fetch`` was called for.
+    func entryPage(from first: LogIndex, at positions: [WALPosition]) -> EntryPage {
+        EntryPage(
+            first: first,
+            positions: positions,
+            stored: positions.indices.compactMap { storedEntry(at: first + $0) },
+            storeReader: storedEntryReader
+        )
+    }
 
     /// Whether the entry is wanted from there yet: one that was dropped while it was read, with its
     /// file, is not.
@@ -425,7 +455,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         for payload in payloads {
             if window.contains(index), !window[index].isLoaded {
                 window[index].payload = RaftPayload(payload)
-                window[index].isLoaded = true
+                window[index].residence = .memory
             }
             index = index + 1
         }

@@ -11,6 +11,8 @@ package struct WALRecord: Sendable {
         case truncateSuffix = 4
         case snapshotMetadata = 5
         case groupRemoved = 6
+        /// An entry whose payload is durable in another file; the record says where.
+        case entryReference = 7
     }
 
     package var group: UInt64

@@ -1,0 +1,68 @@
+import Bytes
+import WriteAheadLog
+
+/// The records that the groups of one loop submit to the WAL together, and whose they are.
+final class TurnBatch: @unchecked Sendable {
+    // Unchecked: confined to the manager's loop.
+    private struct Part {
+        let replica: PartitionReplica
+        let records: Range<Int>
+        let ready: UInt64
+    }
+
+    private static let keptCapacity = 1024
+
+    private(set) var records: [WALRecord] = []
+    private(set) var payloadBytes = 0
+    private var parts: [Part] = []
+
+    var isEmpty: Bool { parts.isEmpty }
+
+    /// Runs the replica's turn, and adds what it has to write.
+    func process(_ replica: PartitionReplica) {
+        let start = records.count
+        guard let staged = replica.process(into: &records) else { return }
+        let range = start..<start + staged.count
+        parts.append(Part(replica: replica, records: range, ready: staged.ready))
+        for place in range { payloadBytes += records[place].payload.count }
+    }
+
+    /// Passes the WAL's result to the replicas, and empties the batch.
+    func complete(_ result: Result<[WALPosition], WALError>) {
+        switch result {
+        case .success(let positions):
+            for part in parts {
+                for place in part.records {
+                    part.replica.walStorage?.recordIsDurable(records[place], at: positions[place])
+                }
+                part.replica.persisted(part.ready)
+            }
+        case .failure(let error):
+            for part in parts { part.replica.storageFailed(error) }
+        }
+        let keeps = records.count <= Self.keptCapacity
+        records.removeAll(keepingCapacity: keeps)
+        parts.removeAll(keepingCapacity: keeps)
+        payloadBytes = 0
+    }
+}
+
+/// Reuses batches and their completions, so that a turn allocates neither.
+struct TurnBatchPool {
+    typealias Item = (batch: TurnBatch, completion: WALBatch.Completion)
+
+    /// More are in flight only while the disk is slow, when allocations do not matter.
+    private static let capacity = 8
+
+    private var items: [Item] = []
+
+    /// An empty batch, which is in use from its first record until it is completed.
+    mutating func next(for manager: RaftReplicaManager) -> Item {
+        if let free = items.first(where: { $0.batch.isEmpty }) { return free }
+        let batch = TurnBatch()
+        // Weak: the manager owns the pool.
+        let item: Item = (batch, { [weak manager] in manager?.complete(batch, with: $0) })
+        if items.count < Self.capacity { items.append(item) }
+        return item
+    }
+}

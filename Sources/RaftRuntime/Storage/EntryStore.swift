@@ -1,0 +1,67 @@
+package import Bytes
+package import Raft
+
+/// Makes large entries durable outside the WAL, which then holds only a reference to each.
+///
+/// A state machine that would write the same bytes again anyway saves a write this way. The store
+/// lives on its replica's loop:
+///
+/// 1. The replica offers what waits to be written, with ``takes(bytes:)``.
+/// 2. When it can write, the store calls ``PartitionReplica/beginStoreWrite()``.
+/// 3. Once the bytes are synced, it calls ``PartitionReplica/endStoreWrite(_:)``.
+///
+/// A write may overwrite entries that are no longer in the log: it begins only when the record that
+/// replaced them is durable, so recovery cannot reach their references.
+package protocol EntryStore: AnyObject {
+    /// Smaller entries are not counted in an offer.
+    var leastEntryBytes: Int { get }
+
+    /// Whether the store will write the waiting entries; `bytes` is the size of the large ones.
+    ///
+    /// After `true`, nothing of the replica reaches the WAL until the store calls `endStoreWrite` or
+    /// gets `nil` from `beginStoreWrite`. It must do neither within this call. A replica may withdraw
+    /// its offer silently, so it may offer again while the store still has it queued.
+    func takes(bytes: Int) -> Bool
+}
+
+/// An entry whose payload is durable in an ``EntryStore``.
+package struct StoredEntry: Sendable {
+    package let index: LogIndex
+    package let term: Term
+    /// Where the store has it, in a format that only the store knows.
+    package let locator: ByteSlice
+
+    package init(index: LogIndex, term: Term, locator: ByteSlice) {
+        self.index = index
+        self.term = term
+        self.locator = locator
+    }
+}
+
+/// Reads the payloads of stored entries back after a restart.
+package protocol StoredEntryReader: Sendable {
+    /// Returns the payload, checked; blocks.
+    ///
+    /// A `FileError` is retried. Any other error ends the replica, if it still needs the entry.
+    func read(_ entry: StoredEntry) throws -> ByteSlice
+}
+
+/// The payload of a WAL record of kind `entryReference`.
+///
+///     the length of the entry's payload, u32, most significant byte first | locator
+package enum EntryReference {
+    package static func encode(length: Int, locator: ByteSlice) -> ByteSlice {
+        var writer = ByteWriter(capacity: 4 + locator.count)
+        writer.write(UInt32(length))
+        writer.write(locator)
+        return writer.finishContiguous()
+    }
+
+    package static func decode(
+        _ payload: ByteSlice
+    ) throws(MalformedBytes) -> (length: Int, locator: ByteSlice) {
+        var reader = ByteReader(payload)
+        let length = try reader.readUInt32()
+        return (Int(length), try reader.readSlice(reader.remaining))
+    }
+}

@@ -1,0 +1,145 @@
+import Bytes
+import Raft
+import WriteAheadLog
+
+/// The records of one group that no WAL batch has taken yet.
+///
+/// They leave in the order in which they were staged, also while an ``EntryStore`` writes some of
+/// the entries: a state record that passed them would name a log that a crash could lose.
+///
+/// | store write | the records | left when |
+/// |---|---|---|
+/// | idle | go into the turn's batch | the store takes an offer |
+/// | queued | wait, and more may join them | the store begins or gives up, or the offer is withdrawn |
+/// | writing | wait; later ones are not part of the write | the store ends |
+/// | written | of the write go into the turn's batch; later ones as in `idle` | they are taken |
+struct StagedRecords {
+    /// The first `count` records, which hold all writes of the Readies through `ready`.
+    typealias Prefix = (count: Int, ready: UInt64)
+
+    private enum StoreWrite {
+        case idle
+        case queued
+        case writing(Prefix)
+        case written(Prefix)
+    }
+
+    private var records: [WALRecord] = []
+    /// How many of them may wait for the next: nothing depends on them.
+    private var resting = 0
+    private var storeWrite = StoreWrite.idle
+    /// Some are older entries that move to a later WAL file, and a store takes only new ones.
+    private var hasMovedEntries = false
+
+    private static let shortBytes = 64
+    private static let keptCapacity = 64
+
+    var hasPending: Bool { records.count > resting }
+
+    var isResting: Bool { resting > 0 }
+
+    var payloadBytes: Int { records.reduce(0) { $0 + $1.payload.count } }
+
+    /// Whether there is more among them than elections and short commands write.
+    var hasLongEntry: Bool {
+        records.contains { $0.kind == .entry && $0.payload.count > Self.shortBytes }
+    }
+
+    mutating func append(_ record: WALRecord) { records.append(record) }
+
+    mutating func letRest() { resting = records.count }
+
+    mutating func wake() { resting = 0 }
+
+    /// Keeps the next records, and all that wait with them, from being offered to a store.
+    mutating func expectMovedEntries() {
+        withdrawOffer()
+        hasMovedEntries = true
+    }
+
+    // MARK: Taking
+
+    /// Takes all records, or none if all may wait; a store's write that is under way no longer counts.
+    mutating func takeAll(into batch: inout [WALRecord]) -> Int {
+        guard hasPending else { return 0 }
+        let count = records.count
+        batch.append(contentsOf: records)
+        records.removeAll(keepingCapacity: count <= Self.keptCapacity)
+        resting = 0
+        storeWrite = .idle
+        hasMovedEntries = false
+        return count
+    }
+
+    /// Takes the records of the store's last write, if any, and keeps the rest for its next.
+    mutating func queueForStore(takingWrittenInto batch: inout [WALRecord]) -> Prefix? {
+        defer { storeWrite = .queued }
+        guard case .written(let written) = storeWrite else { return nil }
+        batch.append(contentsOf: records[..<written.count])
+        records.removeFirst(written.count)
+        resting = 0
+        return written
+    }
+
+    // MARK: The store's write
+
+    var waitsForStore: Bool {
+        switch storeWrite {
+        case .queued, .writing: true
+        case .idle, .written: false
+        }
+    }
+
+    /// The size of the entries that a store could take, counting those of at least `least` bytes.
+    func bytesToOffer(inEntriesOf least: Int) -> Int {
+        guard !hasMovedEntries else { return 0 }
+        var first = 0
+        if case .written(let written) = storeWrite { first = written.count }
+        var bytes = 0
+        for place in first..<records.count where records[place].kind == .entry {
+            let length = records[place].payload.count
+            if length >= least { bytes += length }
+        }
+        return bytes
+    }
+
+    mutating func withdrawOffer() {
+        if case .queued = storeWrite { storeWrite = .idle }
+    }
+
+    /// Makes all records part of the store's write, and returns the indexes of their entries.
+    mutating func beginStoreWrite(through ready: UInt64) -> ClosedRange<LogIndex>? {
+        guard case .queued = storeWrite else { return nil }
+        let indexes = records.lazy
+            .filter { $0.kind == .entry || $0.kind == .configurationEntry }
+            .map { LogIndex($0.index) }
+        guard let first = indexes.min(), let last = indexes.last else {
+            preconditionFailure("\(records.count) records without an entry were offered to a store")
+        }
+        storeWrite = .writing((records.count, ready))
+        return first...last
+    }
+
+    /// Replaces the payloads of the stored entries by references; `stored` is by rising index.
+    mutating func endStoreWrite(_ stored: [StoredEntry], through ready: UInt64) {
+        switch storeWrite {
+        case .idle, .written: return
+        case .queued: storeWrite = .written((records.count, ready))
+        case .writing(let writing):
+            storeWrite = .written(writing)
+            var rest = stored[...]
+            for place in 0..<writing.count where records[place].kind == .entry {
+                let record = records[place]
+                rest = rest.drop { $0.index.rawValue < record.index }
+                guard let entry = rest.first, entry.index.rawValue == record.index,
+                    entry.term.rawValue == record.term
+                else { continue }
+                records[place].kind = .entryReference
+                records[place].payload = EntryReference.encode(
+                    length: record.payload.count,
+                    locator: entry.locator
+                )
+            }
+        }
+    }
+}
