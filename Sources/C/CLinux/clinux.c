@@ -50,3 +50,4 @@ int clinux_usable_processors(void) {
     cpu_set_t allowed;
     return sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : 1;
 }
+int clinux_current_processor(void) { return sched_getcpu(); }

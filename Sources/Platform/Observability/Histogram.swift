@@ -1,5 +1,3 @@
-import Synchronization
-
 /// Amounts in buckets whose bounds double, counted without a lock.
 ///
 /// The bounds are `first`, `2 × first`, … in the unit that is recorded; each bucket holds what is
@@ -9,28 +7,15 @@ public final class Histogram: Sendable {
     private let boundCount: Int
     /// How many recorded units make one that is printed.
     private let divisor: Double
-    private let cells: Cells
-
     /// Buckets, then the sum.
-    private struct Cells: @unchecked Sendable {
-        // Unchecked: atomics, freed by the histogram's end.
-        let pointer: UnsafeMutablePointer<Atomic<UInt64>>
-        let count: Int
-    }
+    private let cells: StripedCells
 
     public init(first: Int, bounds: Int, divisor: Double = 1) {
         precondition(first > 0 && (1...62).contains(bounds), "\(bounds) bounds from \(first)")
         self.first = UInt64(first)
         boundCount = bounds
         self.divisor = divisor
-        let pointer = UnsafeMutablePointer<Atomic<UInt64>>.allocate(capacity: bounds + 2)
-        for index in 0..<bounds + 2 { (pointer + index).initialize(to: Atomic(0)) }
-        cells = Cells(pointer: pointer, count: bounds + 2)
-    }
-
-    deinit {
-        cells.pointer.deinitialize(count: cells.count)
-        cells.pointer.deallocate()
+        cells = StripedCells(count: bounds + 2)
     }
 
     public func record(_ amount: Int64) {
@@ -40,9 +25,9 @@ public final class Histogram: Sendable {
             let ratio = (value - 1) / first
             bucket = min(boundCount, UInt64.bitWidth - ratio.leadingZeroBitCount)
         }
-        cells.pointer[bucket].add(1, ordering: .relaxed)
+        cells.add(1, to: bucket)
         // Idle consumers fill it in weeks; whoever scrapes takes that for a restart.
-        cells.pointer[boundCount + 1].wrappingAdd(value, ordering: .relaxed)
+        cells.add(value, to: boundCount + 1)
     }
 
     /// Upper bounds with cumulative counts, the count of all, and the sum.
@@ -50,10 +35,10 @@ public final class Histogram: Sendable {
         var total: UInt64 = 0
         var rows: [(Double, UInt64)] = []
         for index in 0...boundCount {
-            total += cells.pointer[index].load(ordering: .relaxed)
+            total += cells.sum(of: index)
             if index < boundCount { rows.append((Double(first << UInt64(index)) / divisor, total)) }
         }
-        let sum = cells.pointer[boundCount + 1].load(ordering: .relaxed)
+        let sum = cells.sum(of: boundCount + 1)
         return (rows, total, Double(sum) / divisor)
     }
 }

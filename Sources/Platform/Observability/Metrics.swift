@@ -2,10 +2,10 @@ import Synchronization
 
 /// A number that only grows.
 public final class Counter: Sendable {
-    private let value = Atomic<UInt64>(0)
+    private let value = StripedCells(count: 1)
     public init() {}
-    public func increment(by n: Int = 1) { value.add(UInt64(n), ordering: .relaxed) }
-    public var current: UInt64 { value.load(ordering: .relaxed) }
+    public func increment(by n: Int = 1) { value.add(UInt64(n), to: 0) }
+    public var current: UInt64 { value.sum(of: 0) }
 }
 
 /// A number that goes up and down.

@@ -19,3 +19,5 @@ int clinux_set_thread_name(const char *name);
 int clinux_eventfd(void);
 /* Processors in the affinity mask of the process. */
 int clinux_usable_processors(void);
+/* The processor that the calling thread runs on, or -1. */
+int clinux_current_processor(void);
