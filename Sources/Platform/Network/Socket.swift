@@ -39,6 +39,11 @@ open class Socket: @unchecked Sendable {
     /// suspended.
     open func writeNow(_ bytes: ByteSlice) -> Int { 0 }
 
+    /// The same for bytes in several pieces; it stops before a piece that lies in a file.
+    ///
+    /// By default, a rope of several pieces is left to ``write(_:)``.
+    open func writeNow(_ rope: ByteRope) -> Int { rope.contiguous.map { writeNow($0) } ?? 0 }
+
     /// Ends both directions; a suspended reader or writer gets ``NetworkError/closed``.
     open func close() { preconditionFailure("a socket without an implementation") }
 

@@ -224,22 +224,42 @@ final class RealSocket: Socket, @unchecked Sendable {
         }
     }
 
-    override func writeNow(_ bytes: ByteSlice) -> Int {
+    override func writeNow(_ bytes: ByteSlice) -> Int { sendNow(.slice(bytes)) }
+
+    override func writeNow(_ rope: ByteRope) -> Int {
+        guard let step = RopeCursor(rope).next else { return 0 }
+        if case .file = step { return 0 }
+        return sendNow(step)
+    }
+
+    private func sendNow(_ step: RopeCursor.Step) -> Int {
         precondition(loop.isCurrent, "a write outside the socket's loop")
         precondition(writer == nil, "two writers of one socket")
         guard canWrite, !isClosed else { return 0 }
-        let n = send(.slice(bytes))
+        let n = send(step)
         if n < 0 && errno == EAGAIN { canWrite = false }
         return max(n, 0)
     }
+
+    /// 1 KiB of them, the most that Swift allocates on the stack.
+    private static let maxVectors = 64
 
     private func send(_ step: RopeCursor.Step) -> Int {
         switch step {
         case .slice(let bytes):
             return Glibc.send(descriptor, bytes.start, bytes.count, Int32(MSG_NOSIGNAL))
-        case .slices(let vectors):
-            return vectors.withUnsafeBufferPointer {
-                writev(descriptor, $0.baseAddress, Int32($0.count))
+        case .slices(let pieces, let skip):
+            return withUnsafeTemporaryAllocation(of: iovec.self, capacity: Self.maxVectors) {
+                vectors in
+                var count = 0
+                for piece in pieces.prefix(Self.maxVectors) {
+                    guard case .bytes(let slice) = piece else { break }
+                    let done = count == 0 ? skip : 0
+                    let start = UnsafeMutableRawPointer(mutating: slice.start).map { $0 + done }
+                    vectors[count] = iovec(iov_base: start, iov_len: slice.count - done)
+                    count += 1
+                }
+                return writev(descriptor, vectors.baseAddress, Int32(count))
             }
         case .file(let file, let offset, let count):
             guard let source = file.descriptor else { return 0 }
@@ -376,11 +396,10 @@ private struct Transferred<T>: @unchecked Sendable {
 private struct RopeCursor {
     enum Step {
         case slice(ByteSlice)
-        case slices([iovec])
+        /// The pieces up to the next one in a file, less `skip` bytes of the first.
+        case slices(Slice<ByteRope.Pieces>, skip: Int)
         case file(File, offset: Int, count: Int)
     }
-
-    private static let maxVectors = 64
 
     private let pieces: ByteRope.Pieces
     private var index = 0
@@ -400,18 +419,7 @@ private struct RopeCursor {
         if index == pieces.count - 1, case .bytes(let slice) = pieces[index] {
             return .slice(slice.dropFirst(done))
         }
-        var vectors: [iovec] = []
-        vectors.reserveCapacity(min(pieces.count - index, Self.maxVectors))
-        var skip = done
-        for piece in pieces[index...] {
-            guard case .bytes(let slice) = piece, vectors.count < Self.maxVectors else { break }
-            let start = UnsafeMutableRawPointer(mutating: slice.start)
-            vectors.append(
-                iovec(iov_base: start.map { $0 + skip }, iov_len: slice.count - skip)
-            )
-            skip = 0
-        }
-        return .slices(vectors)
+        return .slices(pieces[index...], skip: done)
     }
 
     mutating func consume(_ n: Int) {

@@ -4,12 +4,17 @@ import Glibc
 /// A thread that sleeps until it is given something.
 final class RealWorker: Worker, @unchecked Sendable {
     // Unchecked: `queue`, `delayed` and `stopping` are guarded by `mutex`.
+    /// An array of bare closures would allocate a wrapper for each.
+    private struct Job {
+        let body: @Sendable () -> Void
+    }
+
     private let name: String
     private let clock: any Clock
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let wake = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
-    private var queue: [@Sendable () -> Void] = []
-    private var delayed: [(deadline: Int64, body: @Sendable () -> Void)] = []
+    private var queue: [Job] = []
+    private var delayed: [(deadline: Int64, job: Job)] = []
     private var stopping = false
     private var waiting = false
     private var thread = pthread_t()
@@ -46,7 +51,7 @@ final class RealWorker: Worker, @unchecked Sendable {
     override func execute(_ body: @escaping @Sendable () -> Void) {
         pthread_mutex_lock(mutex)
         precondition(!stopping, "work given to the stopped worker \(name)")
-        queue.append(body)
+        queue.append(Job(body: body))
         unlockAndWake()
     }
 
@@ -54,7 +59,7 @@ final class RealWorker: Worker, @unchecked Sendable {
         let deadline = clock.monotonicNanoseconds + nanoseconds
         pthread_mutex_lock(mutex)
         precondition(!stopping, "work given to the stopped worker \(name)")
-        delayed.append((deadline, body))
+        delayed.append((deadline, Job(body: body)))
         unlockAndWake()
     }
 
@@ -75,21 +80,21 @@ final class RealWorker: Worker, @unchecked Sendable {
 
     private func run() {
         clinux_set_thread_name(String(name.prefix(15)))
-        var batch: [@Sendable () -> Void] = []
+        var batch: [Job] = []
         while takeWork(into: &batch) {
-            for body in batch { body() }
+            for job in batch { job.body() }
             batch.removeAll(keepingCapacity: true)
         }
     }
 
     /// Waits for work and moves all there is into `batch`; false when the worker has stopped.
-    private func takeWork(into batch: inout [@Sendable () -> Void]) -> Bool {
+    private func takeWork(into batch: inout [Job]) -> Bool {
         pthread_mutex_lock(mutex)
         defer { pthread_mutex_unlock(mutex) }
         while true {
             if !delayed.isEmpty {
                 let now = clock.monotonicNanoseconds
-                batch += delayed.filter { $0.deadline <= now }.map(\.body)
+                for (deadline, job) in delayed where deadline <= now { batch.append(job) }
                 delayed.removeAll { $0.deadline <= now }
             }
             if !queue.isEmpty {
@@ -105,7 +110,7 @@ final class RealWorker: Worker, @unchecked Sendable {
     private func waitForSignal() {
         waiting = true
         defer { waiting = false }
-        guard let next = delayed.map(\.deadline).min() else {
+        guard let next = delayed.lazy.map({ $0.deadline }).min() else {
             pthread_cond_wait(wake, mutex)
             return
         }
