@@ -49,6 +49,15 @@ open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
         preconditionFailure("an event loop without an implementation")
     }
 
+    /// Runs a blocking call that usually returns within a millisecond, without waking another thread.
+    ///
+    /// Only from the loop. `call` must touch nothing of the loop, as if it ran on `worker`, where it
+    /// does run if the loop cannot afford it. A real loop runs it after the turn, and goes on
+    /// on another thread if it takes long. By default it runs at once: no simulated call blocks.
+    package func executeBlocking(orOn worker: Worker, _ call: @escaping @Sendable () -> Void) {
+        call()
+    }
+
     // MARK: What follows from it
 
     /// Takes an address on this loop, and connections from now on.

@@ -1,6 +1,6 @@
 /// A place where blocking calls are allowed: a thread that runs what it is given, in order.
 ///
-/// It keeps blocking calls off event loops, except small WAL syncs on a fast disk (decision 14).
+/// It keeps blocking calls off event loops. For small WAL syncs on a fast disk, see decision 14.
 open class Worker: @unchecked Sendable {
     // Unchecked: `execute` and `execute(after:)` may be called from any thread; implementations
     // synchronise.

@@ -4,6 +4,8 @@ import Glibc
 import Synchronization
 
 /// An event loop thread over libuv.
+///
+/// Which thread that is changes when a blocking call takes long: see ``StandbyThread``.
 final class RealEventLoop: EventLoop, @unchecked Sendable {
     // Unchecked: `inbox` is guarded; everything else is confined to the thread.
     private enum Work {
@@ -28,10 +30,13 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
     private var timers = TimerQueue()
     private var armedDeadline = Int64.max
     private var waits = ShortWaits()
-    private let thread = Mutex<pthread_t?>(nil)
-    private var threadID = pthread_t()
+    /// The thread that runs the loop; 0 during a blocking call.
+    private let threadID = Atomic<pthread_t>(0)
+    private let standby: StandbyThread
+    private var blockingCall: (@Sendable () -> Void)?
 
     override init(index: Int, clock: any Clock) {
+        standby = StandbyThread(loopIndex: index)
         super.init(index: index, clock: clock)
         precondition(uv_loop_init(uv) == 0, "no event loop could be made")
         precondition(wakeDescriptor >= 0, "no event descriptor could be made: error \(errno)")
@@ -58,14 +63,22 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
             Unmanaged.passRetained(self).toOpaque()
         )
         precondition(started == 0, "no thread for event loop \(index): error \(started)")
-        threadID = handle
     }
 
-    override var isCurrent: Bool { pthread_self() == threadID }
+    override var isCurrent: Bool { pthread_self() == threadID.load(ordering: .relaxed) }
 
     override func execute(_ body: @escaping @Sendable () -> Void) { submit(.closure(body)) }
 
     override func enqueue(_ job: consuming ExecutorJob) { submit(.job(UnownedJob(job))) }
+
+    override func executeBlocking(orOn worker: Worker, _ call: @escaping @Sendable () -> Void) {
+        precondition(isCurrent, "a blocking call from outside the loop")
+        if blockingCall == nil && standby.isAvailable(runLoop: { [self] in run() }) {
+            blockingCall = call
+        } else {
+            worker.execute(call)
+        }
+    }
 
     private func submit(_ work: Work) {
         if isCurrent {
@@ -123,8 +136,7 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
     // MARK: The turn
 
     private func run() {
-        // pthread_create returns before or after this line; both write the same value.
-        threadID = pthread_self()
+        threadID.store(pthread_self(), ordering: .relaxed)
         clinux_set_thread_name("loop-\(index)")
         while true {
             let idle = runReady()
@@ -159,7 +171,10 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
             if inboxFilled.load(ordering: .acquiring) { takeInbox() }
             if local.isEmpty {
                 endTurn()
-                if local.isEmpty && !inboxFilled.load(ordering: .acquiring) { return true }
+                if local.isEmpty && !inboxFilled.load(ordering: .acquiring) {
+                    guard blockingCall != nil else { return true }
+                    runBlockingCall()
+                }
                 continue
             }
             if waits.isWaiting { waits.ended(at: clock.monotonicNanoseconds) }
@@ -173,7 +188,18 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
             running.removeAll(keepingCapacity: true)
         }
         endTurn()
+        runBlockingCall()
         return false
+    }
+
+    /// The other thread may run any number of turns before this returns, so the callers must hold
+    /// nothing of the loop's state across it.
+    private func runBlockingCall() {
+        guard let call = blockingCall else { return }
+        blockingCall = nil
+        threadID.store(0, ordering: .relaxed)
+        standby.perform(call)
+        threadID.store(pthread_self(), ordering: .relaxed)
     }
 
     private func takeInbox() {
