@@ -204,6 +204,7 @@ struct ClusterShape {
     var codec: Codec?
     var cleaner = CleanerSettings()
     var scrubIntervalMilliseconds: Int64 = 2_000
+    var directWrites = DirectWritePlan()
     var objectStorage: ObjectStoragePlan?
     var security: SecurityPlan?
     /// Counts the clusters of a run; a restore begins the second.
@@ -248,6 +249,7 @@ struct ClusterShape {
         // The smallest holds about eight keys per loop.
         shape.cleaner.keyMapBytes = [600, 2_000, 1 << 20][generator.below(3)]
         shape.scrubIntervalMilliseconds = isLong ? 60_000 : [2_000, 20_000][generator.below(2)]
+        shape.directWrites = DirectWritePlan(plan)
         return shape
     }
 
@@ -262,6 +264,7 @@ struct ClusterShape {
         // After a start one node reads all its entries back, one some of them, and one the large.
         broker.recoveryBytes = [0, 16 << 10, nil][Int(id) % 3]
         broker.cleaner = cleaner
+        broker.directWrites = directWrites.limits(of: id)
         broker.scrubIntervalMilliseconds = scrubIntervalMilliseconds
         broker.autoCreateTopics = false
         broker.retentionCheckMilliseconds = retentionCheckMilliseconds

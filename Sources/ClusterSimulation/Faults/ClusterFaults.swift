@@ -64,6 +64,8 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let objectDamage = ClusterFaults(rawValue: 1 << 27)
     /// A cluster that is given up, and restored from its bucket on other machines.
     package static let restores = ClusterFaults(rawValue: 1 << 28)
+    /// Nodes that end or flush while a segment holds batches that were written directly.
+    package static let interruptedWrites = ClusterFaults(rawValue: 1 << 29)
 
     /// Those that need an object store.
     package static let ofStore: ClusterFaults = [
@@ -78,7 +80,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         .clogs, .resets, .partitions, .oneWay, .pauses, .kills, .powerCuts, .blackouts, .restarts,
         .syncErrors, .fullDisks, .damage, .wipes, .clocks, .upsets, .losses, .drift, .readErrors,
         .upgrades, .segmentDamage, .indexDamage, .checkpointDamage, .newestWAL, .tornFlushes,
-        .ofStore,
+        .interruptedWrites, .ofStore,
     ]
 
     package static let names: [(name: String, fault: ClusterFaults)] = [
@@ -91,6 +93,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("upgrades", .upgrades), ("segment-damage", .segmentDamage),
         ("index-damage", .indexDamage), ("checkpoint-damage", .checkpointDamage),
         ("newest-wal", .newestWAL), ("torn-flushes", .tornFlushes),
+        ("interrupted-writes", .interruptedWrites),
         ("slow-store", .slowStore), ("flaky-store", .flakyStore), ("store-outages", .storeOutages),
         ("object-damage", .objectDamage), ("restores", .restores),
     ]

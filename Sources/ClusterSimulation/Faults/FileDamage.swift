@@ -6,6 +6,8 @@ import Simulator
 ///
 /// Invariant: no record loses its last good copy. Only one node per partition is ever damaged, and
 /// only in partitions that keep three replicas. Indexes hold nothing of their own, so any will do.
+/// A batch that was written directly has no copy in the WAL, so a hit on its segment or on that
+/// directory can make the replica abstain; the partition's other replicas are still a majority.
 final class FileDamage {
     private static let root = "/data/topics/"
 

@@ -34,6 +34,11 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case walBoundsIgnored = "wal-bounds-ignored"
     case refilledReplicaVotes = "refilled-replica-votes"
     case sharedSyncSkipped = "shared-sync-skipped"
+    case referenceBeforeSync = "reference-before-sync"
+    case overwriteBeforeReplacement = "overwrite-before-replacement"
+    case adoptedByOffset = "adopted-by-offset"
+    case startDeletesReferenced = "start-deletes-referenced"
+    case flushPadsWrittenAhead = "flush-pads-written-ahead"
     case indexEntryTrusted = "index-entry-trusted"
     case retiredBeforeCheckpoint = "retired-before-checkpoint"
     case compactedPrefixKept = "compacted-prefix-kept"
@@ -126,6 +131,11 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .walBoundsIgnored: .walBoundsIgnored
         case .refilledReplicaVotes: .refilledReplicaVotes
         case .sharedSyncSkipped: .sharedSyncSkipped
+        case .referenceBeforeSync: .referenceBeforeSync
+        case .overwriteBeforeReplacement: .overwriteBeforeReplacement
+        case .adoptedByOffset: .adoptedByOffset
+        case .startDeletesReferenced: .startDeletesReferenced
+        case .flushPadsWrittenAhead: .flushPadsWrittenAhead
         case .indexEntryTrusted: .indexEntryTrusted
         case .retiredBeforeCheckpoint: .retiredBeforeCheckpoint
         case .compactedPrefixKept: .compactedPrefixKept

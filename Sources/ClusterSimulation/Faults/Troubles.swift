@@ -20,6 +20,9 @@ final class Troubles {
     private lazy var upsets = Upsets(world) { [unowned self] in self.tell($0) }
     private lazy var upgrades = Upgrades(world) { [unowned self] in self.tell($0) }
     private lazy var fileDamage = FileDamage(world) { [unowned self] in self.tell($0) }
+    private(set) lazy var interruptedWrites = InterruptedWrites(world) { [unowned self] in
+        self.tell($0)
+    }
     /// Nodes whose disk could not be written or read, and the life that met it.
     private var failed: [Int32: Int] = [:]
 
@@ -54,15 +57,19 @@ final class Troubles {
         CoverageMark.watch { troubles.value.met($0, $1, $2) }
     }
 
+    private static let marksOfDamage: [CoverageMark] = [
+        .segmentDamageFound, .partitionFileRestored, .replicaQuarantined, .referenceLost,
+    ]
+
     /// A node has come by a mark.
     private func met(_ mark: CoverageMark, _ a: UInt64, _ b: UInt64) {
         guard let node = world.nodes.first(where: \.isInTurn) else { return }
         if mark == .electionWon { world.electionWon(by: node, group: a, term: b) }
         if mark == .logEndLost { world.logEndLost(by: node, of: a) }
-        if [.segmentDamageFound, .partitionFileRestored, .replicaQuarantined].contains(mark) {
-            world.damageFound(by: node, mark, group: a)
-        }
-        if isOn { upsets.met(mark, at: node) }
+        if Self.marksOfDamage.contains(mark) { world.damageFound(by: node, mark, group: a) }
+        guard isOn else { return }
+        upsets.met(mark, at: node)
+        interruptedWrites.met(mark, at: node, group: a)
     }
 
     private func after(_ nanoseconds: Int64, _ body: @escaping () -> Void) {
@@ -136,6 +143,7 @@ final class Troubles {
             troubleDisk(fault)
         case .segmentDamage, .indexDamage, .checkpointDamage: fileDamage.begin(fault)
         case .upsets: upsets.begin()
+        case .interruptedWrites: interruptedWrites.begin()
         case .upgrades: upgrades.begin()
         default: troubleProcess(fault)
         }

@@ -14,7 +14,8 @@ final class Upsets {
         .walFileRecycled, .segmentRolled, .retentionDropped, .recordsDeleted, .coordinatorLoaded,
         .duplicateAnswered, .leadershipHandedOver, .partitionRetired, .cleaningFinished,
         .segmentDamageFound, .rangeRepaired, .replicaQuarantined, .transactionTimedOut,
-        .transactionFenced, .transactionResumed,
+        .transactionFenced, .transactionResumed, .directWritten, .writtenAheadCut,
+        .writtenAheadAdopted, .referenceRecovered,
     ]
     /// The same in a run with an object store.
     private static let storeMoments: [CoverageMark] = [

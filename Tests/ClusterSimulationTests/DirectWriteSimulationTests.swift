@@ -1,0 +1,46 @@
+import Broker
+import Platform
+import Simulator
+import Testing
+
+@testable import ClusterSimulation
+
+/// Direct writes, each scenario in a run that is sure to reach it.
+extension ClusterSimulationTests {
+    @Test(
+        arguments: [.duringWrite, .uncommittedTail, .duringOverwrite]
+            as [InterruptedWrites.Scenario]
+    )
+    func `an interrupted direct write loses nothing`(scenario: InterruptedWrites.Scenario) throws {
+        let faults = ClusterFaults.interruptedWrites
+        let seed = try #require(
+            (1...200).first { (seed: UInt64) in
+                let world = ClusterWorld(ClusterPlan(seed: seed, faults: faults), tell: nil)
+                return world.widePlaces.isEmpty && world.transactions == nil
+                    && world.topics.allSatisfy { $0.keepsReplicas }
+                    && world.nodes.allSatisfy {
+                        world.shape.directWrites.limits(of: $0.id)
+                            == .fixed(threshold: 1, leastEntryBytes: 1)
+                    }
+            }
+        )
+        let outcome = play(seed: seed, faults: faults) { world, troubles in
+            // A leader that is cut off may get no further batch; the scenario then begins again.
+            world.expect("the scenario reaches its last step", within: 300) {
+                if troubles.interruptedWrites.strikes > 0 { return true }
+                troubles.interruptedWrites.begin(scenario)
+                return false
+            }
+            world.pass(.milliseconds(200))
+        }
+        #expect(outcome.marks.contains { $0.mark == .directWritten && $0.count > 0 })
+    }
+
+    @Test func `seeds draw both ways of writing, also within one cluster`() {
+        let directNodes = (1...100).map { (seed: UInt64) -> Int in
+            let plan = DirectWritePlan(ClusterPlan(seed: seed))
+            return (1...3).count { plan.limits(of: $0) != .never }
+        }
+        #expect(Set(directNodes) == [0, 2, 3])
+    }
+}
