@@ -122,7 +122,8 @@ test-cluster: setup-tests build build-sim ## clusters of real processes: killed,
 
 test-cluster-long: setup-tests build build-sim ## the same over each transport, and 50 minutes of random faults
 	CHRONIK_CLUSTER_ROUNDS=10 CHRONIK_CLUSTER_TOPICS=2000 CHRONIK_CLUSTER_PARTITIONS=1000 \
-		CHRONIK_CLUSTER_SCHEDULES=50 CHRONIK_CLUSTER_SECONDS=60 $(PYTEST) Tests/Cluster
+		CHRONIK_CLUSTER_SCHEDULES=50 CHRONIK_CLUSTER_SECONDS=60 CHRONIK_DIRECT_WRITE_KILLS=200 \
+		$(PYTEST) Tests/Cluster
 
 test-object-storage: setup-tests build ## tiering and restores at full size, on moto and on SeaweedFS or MinIO
 	other=$${CHRONIK_S3_SERVER:-$$(.venv/bin/python scripts/s3_servers.py)} && \
