@@ -14,8 +14,9 @@ final class StandbyThread: @unchecked Sendable {
     static let checkMicroseconds: UInt32 = 2000
 
     private let loopIndex: Int
-    /// Counts the starts and ends of blocking calls, so it is odd during one. The thread that makes
-    /// it even again runs the loop.
+    /// Counts the starts and ends of blocking calls, so it is odd during one.
+    ///
+    /// The thread that makes it even again runs the loop.
     private let phase = Atomic<UInt64>(0)
     /// 0 while a thread that was replaced is still in its call.
     private let standbyCount = Atomic(0)
