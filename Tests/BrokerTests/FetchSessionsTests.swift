@@ -77,8 +77,16 @@ import Testing
         #expect(try await open(request(epoch: 0, [("u", 0, 0)])).sessionID != 0)
     }
 
+    private func opening(
+        _ request: FetchRequest,
+        usesTopicIDs: Bool = false
+    ) async -> FetchSessions.Opening {
+        var buffer: [FetchPlan.Partition] = []
+        return await sessions.open(request, usesTopicIDs: usesTopicIDs, buffer: &buffer)
+    }
+
     private func open(_ request: FetchRequest) async throws -> FetchPlan {
-        switch await sessions.open(request, usesTopicIDs: false) {
+        switch await opening(request) {
         case .plan(let plan): return plan
         case .rejected(let code): throw Rejected(code: code)
         }
@@ -87,7 +95,7 @@ import Testing
     private struct Rejected: Error, Equatable { let code: ErrorCode }
 
     private func rejection(_ request: FetchRequest) async -> ErrorCode? {
-        guard case .rejected(let code) = await sessions.open(request, usesTopicIDs: false) else {
+        guard case .rejected(let code) = await opening(request) else {
             return nil
         }
         return code
@@ -102,7 +110,7 @@ import Testing
         outcome.highWatermark = highWatermark
         outcome.logStartOffset = 0
         if !records.isEmpty { outcome.records = ByteRope(ByteSlice(records)) }
-        return FetchResult(topic: "", outcome: outcome)
+        return FetchResult(outcome: outcome)
     }
 
     private func names(_ plan: FetchPlan) -> [String] {
@@ -162,6 +170,25 @@ import Testing
         #expect(quiet.responses.isEmpty)
     }
 
+    @Test func `turns outlast the forgetting of other partitions`() async throws {
+        let full = try await open(request(epoch: 0, (0..<5).map { ("t", Int32($0), Int64(0)) }))
+        _ = await sessions.close(full, (0..<5).map { result($0) })
+        let id = full.sessionID
+        let first = try await open(request(session: id, epoch: 1))
+        _ = await sessions.close(first, (0..<5).map { result($0, records: $0 % 2 == 0 ? "x" : "") })
+        let second = try await open(
+            request(session: id, epoch: 2, [("t", 2, 7)], forgetting: [("t", 0), ("t", 3)])
+        )
+        #expect(names(second) == ["t-1@0", "t-2@7", "t-4@0"])
+        #expect(
+            answered(await sessions.close(second, [result(1), result(2), result(9)])) == ["t-4"]
+        )
+        let third = try await open(request(session: id, epoch: 3, [("t", 0, 1), ("t", 4, 8)]))
+        #expect(names(third) == ["t-1@0", "t-2@7", "t-4@8", "t-0@1"])
+        let response = await sessions.close(third, [result(1), result(2), result(9), result(0)])
+        #expect(answered(response) == ["t-0"])
+    }
+
     @Test func `an error is told again and again, and its end is told`() async throws {
         let full = try await open(request(epoch: 0, [("t", 0, 0)]))
         _ = await sessions.close(full, [result(5)])
@@ -213,7 +240,7 @@ import Testing
 
     @Test func `a session by names cannot go on by topic ids`() async throws {
         let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
-        let opening = await sessions.open(request(session: id, epoch: 1), usesTopicIDs: true)
+        let opening = await opening(request(session: id, epoch: 1), usesTopicIDs: true)
         var code = ErrorCode.none
         if case .rejected(let found) = opening { code = found }
         #expect(code == .fetchSessionTopicIdError)

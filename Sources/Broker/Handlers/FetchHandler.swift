@@ -19,20 +19,48 @@ struct FetchHandler: CallbackHandler {
         var request = request
         // Kafka's throttled response: no partitions and no session.
         if answer.pending.usage?.limit(&request) == false { return answer.give(FetchResponse()) }
-        Task.immediate(executorPreference: context.client.loop) { [request] in
-            let charge = RecordsCharge(to: context.budget)
-            let response = await self.respond(to: request, context, charging: charge)
-            answer.pending.recordBytes = response.recordBytes
-            answer.give(response)
+        let (client, budget) = (context.client, context.budget)
+        let fetch = FetchInbox.Fetch(request: request, context: context, answer: answer)
+        guard client.fetches.put(fetch) else { return }
+        Task.immediate(executorPreference: client.loop) {
+            await serve(client, budget: budget, on: broker.sessions[client.loop.index])
+        }
+    }
+
+    /// Serves the fetches of a connection until it ends.
+    ///
+    /// Isolated to the sessions of its loop, so that calls to them and to that loop's shard do not hop.
+    private func serve(
+        _ client: ClientConnection,
+        budget: MemoryBudget,
+        on sessions: isolated FetchSessions
+    ) async {
+        let signal = client.fetches.signal
+        _ = client.onEnd { signal.fire() }
+        var reader = FetchReader(broker: broker, client: client, budget: budget, signal: signal)
+        var planned: [FetchPlan.Partition] = []
+        while let fetch = await client.fetches.next(from: client) {
+            let response = await respond(
+                to: fetch.request,
+                fetch.context,
+                sessions,
+                reader: &reader,
+                planned: &planned
+            )
+            fetch.answer.pending.recordBytes = response.recordBytes
+            fetch.answer.give(response)
             // Only now does the connection count the records.
-            charge.releaseAll()
+            reader.end()
+            planned.emptyForNextFetch()
         }
     }
 
     private func respond(
         to request: FetchRequest,
         _ context: RequestContext,
-        charging charge: RecordsCharge
+        _ sessions: isolated FetchSessions,
+        reader: inout FetchReader,
+        planned: inout [FetchPlan.Partition]
     ) async -> FetchResponse {
         let version = context.apiVersion
         guard (0...1).contains(request.isolationLevel) else {
@@ -46,9 +74,8 @@ struct FetchHandler: CallbackHandler {
             // Nor may it close the session of another connection.
             request.sessionId = 0
         }
-        let sessions = broker.sessions[context.client.loop.index]
         let plan: FetchPlan
-        switch await sessions.open(request, usesTopicIDs: version >= 13) {
+        switch sessions.open(request, usesTopicIDs: version >= 13, buffer: &planned) {
         case .rejected(let code): return FetchResponse(error: code)
         case .plan(let made): plan = made
         }
@@ -62,18 +89,11 @@ struct FetchHandler: CallbackHandler {
             isFromConsumer: request.isFromConsumer,
             context.access
         )
-        var reader = FetchReader(
-            broker: broker,
-            request: request,
-            plan: authorization.allowed,
-            context: context,
-            charge: charge,
-            mayFollow: mayFollow
-        )
+        reader.begin(request, plan: authorization.allowed, mayFollow: mayFollow)
         await reader.read()
         reader.rememberReferrals()
         reader.nameLeaders(version >= 16)
-        var response = await sessions.close(plan, authorization.results(with: reader.results))
+        var response = sessions.close(plan, authorization.results(with: reader.results))
         if version < 6 { response.translateErrors() }
         response.nodeEndpoints = LeaderHints.endpoints(
             at: ClientAddresses(for: context.client, on: broker),

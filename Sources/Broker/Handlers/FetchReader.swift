@@ -6,72 +6,101 @@ import ObjectStorage
 import Platform
 import Synchronization
 
-/// One fetch, from the first look to the last.
+/// Reads the fetches of one connection, one at a time, each from the first look to the last.
+///
+/// Its arrays keep their memory from one fetch to the next, so that a steady fetch allocates none.
 struct FetchReader {
     private let broker: BrokerServices
     private let client: ClientConnection
     private let budget: MemoryBudget
     private let charge: RecordsCharge
-    private let plan: FetchPlan
-    private let maxBytes: Int
-    private let minBytes: Int
-    private let deadline: Int64
-    private(set) var results: [FetchResult]
+    private let signal: FetchSignal
+    private let timeout: FetchTimeout
+
+    private var plan = FetchPlan()
+    private var maxBytes = 0
+    private var minBytes = 0
+    private var deadline: Int64 = 0
+    private(set) var results: [FetchResult] = []
     /// The partitions that exist, as places in `plan.partitions`, in the client's order.
     private var known: [Int] = []
     /// The same by the loop of their shard.
-    private var byLoop: [(loop: Int, places: [Int])] = []
+    private var placesByLoop: [[Int]]
+    /// The loops that have any, in the client's order.
+    private var loops: [Int] = []
 
-    private let mayFollow: Bool
+    private var mayFollow = false
     /// Of a consumer that may be sent to a follower, but for the partitions at these places.
-    private let rack: String?
+    private var rack: String?
     /// Followers that lack the consumer's listener.
-    private let unreachable: [Int32]
+    private var unreachable: [Int32] = []
     private var servedHere: Set<Int> = []
     /// From its first wait for records on, its downloads go before those of fetches that do not wait.
     private var waits = false
 
+    // The arguments and results of one call to a shard.
+    private var items: [ReadItem] = []
+    private var outcomes: [ReadOutcome] = []
+    private var awaited: [AwaitedPartition] = []
+
+    /// `signal` ends a wait for records; the connection's end must fire it.
     init(
         broker: BrokerServices,
-        request: FetchRequest,
-        plan: FetchPlan,
-        context: RequestContext,
-        charge: RecordsCharge,
-        mayFollow: Bool
+        client: ClientConnection,
+        budget: MemoryBudget,
+        signal: FetchSignal
     ) {
+        self.broker = broker
+        self.client = client
+        self.budget = budget
+        self.signal = signal
+        charge = RecordsCharge(to: budget)
+        timeout = FetchTimeout(firing: signal, on: client.loop)
+        placesByLoop = broker.shards.map { _ in [] }
+    }
+
+    /// Begins a fetch; ``end()`` must follow before the next.
+    mutating func begin(_ request: FetchRequest, plan: FetchPlan, mayFollow: Bool) {
+        self.plan = plan
         self.mayFollow = mayFollow
         rack = mayFollow && !request.rackId.isEmpty ? request.rackId : nil
-        unreachable =
-            rack == nil ? [] : ClientAddresses(for: context.client, on: broker).unreachable
-        self.broker = broker
-        let client = context.client
-        self.client = client
-        budget = context.budget
-        self.charge = charge
-        self.plan = plan
+        unreachable = rack == nil ? [] : ClientAddresses(for: client, on: broker).unreachable
         maxBytes = min(max(0, Int(request.maxBytes)), broker.settings.fetchMaxBytes)
         minBytes = min(Int(request.minBytes), maxBytes)
         deadline =
             client.loop.clock.monotonicNanoseconds + .milliseconds(Int64(max(0, request.maxWaitMs)))
-        results = plan.partitions.map { _ in FetchResult(outcome: ReadOutcome(error: .none)) }
+        waits = false
+        results.reserveCapacity(plan.partitions.count)
+        known.reserveCapacity(plan.partitions.count)
         let image = broker.image
         for (place, partition) in plan.partitions.enumerated() {
             switch FetchReader.locate(partition, byID: plan.usesTopicIDs, in: image) {
-            case .success(let found):
-                results[place].topic = found.name
-                results[place].groupID = found.groupID
-                let loop = Placement.loop(of: found.groupID, of: broker.shards.count)
+            case .success(let groupID):
+                results.append(FetchResult(groupID: groupID, outcome: ReadOutcome(error: .none)))
                 known.append(place)
-                if let index = byLoop.firstIndex(where: { $0.loop == loop }) {
-                    byLoop[index].places.append(place)
-                } else {
-                    byLoop.append((loop, [place]))
-                }
+                let loop = Placement.loop(of: groupID, of: broker.shards.count)
+                if placesByLoop[loop].isEmpty { loops.append(loop) }
+                placesByLoop[loop].append(place)
             case .failure(let problem):
-                results[place].outcome = ReadOutcome(error: problem.code)
+                results.append(FetchResult(outcome: ReadOutcome(error: problem.code)))
             }
         }
         if rack != nil { findServedHere() }
+    }
+
+    /// Releases the records and their charge; call it once the connection counts the response.
+    mutating func end() {
+        charge.releaseAll()
+        plan = FetchPlan()
+        rack = nil
+        servedHere = []
+        for loop in loops { placesByLoop[loop].emptyForNextFetch() }
+        loops.emptyForNextFetch()
+        results.emptyForNextFetch()
+        known.emptyForNextFetch()
+        items.emptyForNextFetch()
+        outcomes.emptyForNextFetch()
+        awaited.emptyForNextFetch()
     }
 
     private mutating func findServedHere() {
@@ -130,7 +159,7 @@ struct FetchReader {
         _ partition: FetchPlan.Partition,
         byID: Bool,
         in image: MetadataImage
-    ) -> Result<(name: String, groupID: UInt64), Unknown> {
+    ) -> Result<UInt64, Unknown> {
         let topic = byID ? image.topic(partition.topicID) : image.topic(partition.topic)
         guard let topic else {
             return .failure(Unknown(code: byID ? .unknownTopicId : .unknownTopicOrPartition))
@@ -138,11 +167,7 @@ struct FetchReader {
         guard partition.index >= 0, Int(partition.index) < topic.partitions.count else {
             return .failure(Unknown(code: .unknownTopicOrPartition))
         }
-        return .success((topic.name, topic.partitions[Int(partition.index)].groupID))
-    }
-
-    private func id(_ place: Int) -> TopicPartition {
-        TopicPartition(topic: results[place].topic, partition: plan.partitions[place].index)
+        return .success(topic.partitions[Int(partition.index)].groupID)
     }
 
     /// Reads until there is enough, something is wrong that the client must know, time is up, or
@@ -160,7 +185,12 @@ struct FetchReader {
             } else {
                 // A request that only waits must not keep others from being read.
                 guard now < deadline, !budget.isExhausted else { return }
-                await waitForRecords(atMost: min(deadline - now, Self.longestWait))
+                if mustPromoteDownloads {
+                    waits = true
+                    await readOnce()
+                    continue
+                }
+                await waitForRecords(until: min(deadline, now + Self.longestWait))
             }
             await readOnce()
             // All there is was read again for what has come: not for every commit.
@@ -182,22 +212,49 @@ struct FetchReader {
         charge.pool.forget(signal)
     }
 
+    /// Whether downloads were started for a fetch that does not wait, and it is about to.
+    private var mustPromoteDownloads: Bool {
+        !waits && results.contains { $0.outcome.download != nil }
+    }
+
     /// Drops the records found so far: they are read again afterwards.
-    private mutating func waitForRecords(atMost nanoseconds: Int64) async {
-        let signal = FetchSignal()
-        await register(signal)
+    private mutating func waitForRecords(until end: Int64) async {
         waits = true
-        // What was committed between the look and the registration has woken nobody.
-        await readOnce()
-        if !isEnough && !lacksMemory {
-            dropRecords()
-            // A download goes on into the cache if the fetch ends first.
-            let downloads = results.compactMap(\.outcome.download)
-            let tokens = downloads.map { $0.notify { signal.fire() } }
-            await client.wait(for: signal, atMost: nanoseconds)
-            for (download, token) in zip(downloads, tokens) { download.forget(token) }
+        dropRecords()
+        signal.reset()
+        // After the reset, which may have undone the signal of its end.
+        guard !client.hasEnded else { return }
+        for loop in loops {
+            listAwaited(on: loop)
+            await broker.shards[loop].notify(signal, of: awaited)
         }
-        await unregister(signal)
+        // A download goes on into the cache if the fetch ends first.
+        var downloads: [(completion: DownloadCompletion, token: Int)] = []
+        for place in known {
+            guard let download = results[place].outcome.download else { continue }
+            downloads.append((download, download.notify { [signal] in signal.fire() }))
+        }
+        timeout.start(until: end)
+        await signal.wait()
+        timeout.stop()
+        for download in downloads { download.completion.forget(download.token) }
+        for loop in loops {
+            listAwaited(on: loop)
+            await broker.shards[loop].forget(signal, of: awaited)
+        }
+    }
+
+    private mutating func listAwaited(on loop: Int) {
+        awaited.removeAll(keepingCapacity: true)
+        awaited.reserveCapacity(placesByLoop[loop].count)
+        for place in placesByLoop[loop] {
+            awaited.append(
+                AwaitedPartition(
+                    groupID: results[place].groupID,
+                    changeCount: results[place].outcome.changeCount
+                )
+            )
+        }
     }
 
     private var isNothing: Bool { results.allSatisfy(\.outcome.records.isEmpty) }
@@ -224,7 +281,6 @@ struct FetchReader {
     private func item(_ place: Int) -> ReadItem {
         let partition = plan.partitions[place]
         return ReadItem(
-            partition: id(place),
             groupID: results[place].groupID,
             offset: partition.fetchOffset,
             maxBytes: partition.maxBytes,
@@ -242,23 +298,25 @@ struct FetchReader {
     private mutating func readOnce() async {
         dropRecords()
         let limit = min(maxBytes, charge.pool.share)
-        for (loop, places) in byLoop {
-            let (shard, items) = (broker.shards[loop], places.map(item))
-            let outcomes: [ReadOutcome]
-            if byLoop.count == 1 {
-                outcomes = await shard.read(
-                    items,
-                    maxBytes: limit,
-                    mustReturnOne: true,
-                    charging: charge
-                )
-            } else {
-                let share = limit / byLoop.count
-                outcomes = await shard.readAhead(items, maxBytes: share, charging: charge)
-            }
-            for (place, outcome) in zip(places, outcomes) { results[place].outcome = outcome }
-        }
-        if byLoop.count > 1 { await completeInOrder(within: limit) }
+        let mode: ReadMode =
+            loops.count > 1
+            ? .ahead(bytes: limit / loops.count) : .inOrder(ResponseSpace(bytes: limit))
+        for loop in loops { await read(placesByLoop[loop], on: loop, mode) }
+        if loops.count > 1 { await completeInOrder(within: limit) }
+    }
+
+    private mutating func read(
+        _ places: some Collection<Int>,
+        on loop: Int,
+        _ mode: ReadMode
+    ) async {
+        items.removeAll(keepingCapacity: true)
+        items.reserveCapacity(places.count)
+        for place in places { items.append(item(place)) }
+        await broker.shards[loop].read(items, mode, charging: charge, into: &outcomes)
+        for (place, outcome) in zip(places, outcomes) { results[place].outcome = outcome }
+        // Only the results keep records, so that dropping them there frees them.
+        outcomes.removeAll(keepingCapacity: true)
     }
 
     /// Keeps what was read ahead where it fits, and reads the other partitions one by one.
@@ -275,32 +333,20 @@ struct FetchReader {
             {
                 charge.release(outcome.records)
                 (outcome.records, outcome.isFinal) = (ByteRope(), true)
+                results[place].outcome = outcome
                 if !space.isUsedUp {
                     let loop = Placement.loop(of: item.groupID, of: broker.shards.count)
-                    outcome = await broker.shards[loop].read(
-                        [item],
-                        maxBytes: space.bytes,
-                        mustReturnOne: space.mustReturnOne,
-                        charging: charge
-                    )[0]
+                    await read(CollectionOfOne(place), on: loop, .inOrder(space))
                 }
-                results[place].outcome = outcome
             }
-            space.take(outcome, of: item)
+            space.take(results[place].outcome, of: item)
         }
     }
+}
 
-    private func register(_ signal: FetchSignal) async {
-        for (loop, places) in byLoop {
-            await broker.shards[loop].notify(signal, of: places.map(id))
-        }
-    }
-
-    private func unregister(_ signal: FetchSignal) async {
-        for (loop, places) in byLoop {
-            await broker.shards[loop].forget(signal, of: places.map(id))
-        }
-    }
+extension Array {
+    /// Keeps the memory only of a short array: an idle connection's is not counted anywhere.
+    mutating func emptyForNextFetch() { removeAll(keepingCapacity: capacity <= 64) }
 }
 
 extension ReadOutcome {

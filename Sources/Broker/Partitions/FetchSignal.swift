@@ -23,6 +23,11 @@ final class FetchSignal: Sendable {
         waiting?.resume()
     }
 
+    /// Forgets that it has fired, for the next wait; only while nobody waits.
+    ///
+    /// A late `fire` for the earlier wait ends the next one, so check what was waited for.
+    func reset() { state.withLock { $0 = .idle } }
+
     /// Returns once `fire` was called, before or after.
     func wait() async {
         await withUnsafeContinuation { continuation in

@@ -39,7 +39,7 @@ final class Partition: @unchecked Sendable {
     private let purgatory = ProducePurgatory()
     /// True while this partition is on the shard's list for produce timeouts.
     private var isSwept = false
-    private var fetchSignals: [FetchSignal] = []
+    var fetches = PartitionFetches()
     let events: PartitionEvents
 
     init(
@@ -297,7 +297,7 @@ final class Partition: @unchecked Sendable {
             // are in the log before it takes any.
             if !purgatory.isEmpty { CoverageMark.leadershipLostWhileProducing.hit() }
             purgatory.failAll(with: hasFailed ? failure : .notLeaderOrFollower)
-            wakeFetches()
+            fetches.wake()
         }
         announceLeadership()
     }
@@ -310,18 +310,6 @@ final class Partition: @unchecked Sendable {
     }
 
     // MARK: Fetching
-
-    /// Calls `signal` when there is more to read, or nobody here may be read from any more.
-    func notify(_ signal: FetchSignal) { fetchSignals.append(signal) }
-
-    func forget(_ signal: FetchSignal) { fetchSignals.removeAll { $0 === signal } }
-
-    private func wakeFetches() {
-        guard !fetchSignals.isEmpty else { return }
-        let waiting = fetchSignals
-        fetchSignals = []
-        for signal in waiting { signal.fire() }
-    }
 
     /// Checks what a client believes of the leader (KIP-320).
     func checkLeadership(clientEpoch: Int32) -> ErrorCode? {
@@ -415,7 +403,7 @@ final class Partition: @unchecked Sendable {
     private func ended(_ error: ErrorCode) {
         leaderEpoch = nil
         purgatory.failAll(with: error)
-        wakeFetches()
+        fetches.wake()
         announceLeadership()
     }
 }
@@ -448,7 +436,7 @@ extension Partition: ReplicaDelegate {
         if nextOffset < end { nextOffset = end }
         purgatory.committed(below: end)
         finishDemanding()
-        wakeFetches()
+        fetches.wake()
         events.committed(self)
     }
 

@@ -8,7 +8,6 @@ import RaftRuntime
 
 /// A partition to read, and from where.
 struct ReadItem: Sendable {
-    let partition: TopicPartition
     let groupID: UInt64
     let offset: Int64
     let maxBytes: Int
@@ -46,6 +45,8 @@ struct ReadOutcome: Sendable {
     var omission: Omission?
     /// The download that the records wait for.
     var download: DownloadCompletion?
+    /// The partition's ``PartitionFetches/changeCount`` before the read.
+    var changeCount = 0
 
     enum Omission {
         /// How much to read depends on the partitions before it, which are on other loops.
@@ -54,6 +55,37 @@ struct ReadOutcome: Sendable {
     }
 
     init(error: ErrorCode) { self.error = error }
+
+    fileprivate mutating func setOffsets(of log: PartitionLog) {
+        highWatermark = log.logEndOffset.rawValue
+        lastStableOffset = log.lastStableOffset.rawValue
+        logStartOffset = log.logStartOffset.rawValue
+    }
+}
+
+/// A partition that a fetch waits for.
+struct AwaitedPartition: Sendable {
+    let groupID: UInt64
+    /// As its last read noted it.
+    let changeCount: Int
+}
+
+/// How much a shard reads for a fetch.
+enum ReadMode: Sendable {
+    /// The partitions in their order, until the space is used up.
+    case inOrder(ResponseSpace)
+    /// Before the partitions of other loops are known: only from memory, and only if all that
+    /// the partition's own limit allows fits into so many bytes. The others are deferred.
+    case ahead(bytes: Int)
+
+    fileprivate mutating func take(_ outcome: ReadOutcome, of item: ReadItem) {
+        switch self {
+        case .inOrder(var space):
+            space.take(outcome, of: item)
+            self = .inOrder(space)
+        case .ahead(let bytes): self = .ahead(bytes: bytes - outcome.records.count)
+        }
+    }
 }
 
 /// What is left of a fetch response as its partitions are served in order (KIP-74).
@@ -88,85 +120,87 @@ extension PartitionLog {
 }
 
 extension PartitionShard {
-    private enum ReadMode {
-        case inOrder(ResponseSpace)
-        /// Before the partitions of other loops are known: only from memory, and only if all that
-        /// the partition's own limit allows fits into so many bytes.
-        case ahead(bytes: Int)
-    }
-
-    /// Reads partitions in their order until `maxBytes` are found.
+    /// Reads partitions, and replaces `outcomes` by one for each.
+    ///
+    /// The usual read, from memory, calls nothing asynchronous: for a task of another loop each such
+    /// call would cost a round of this loop.
     func read(
         _ items: [ReadItem],
-        maxBytes: Int,
-        mustReturnOne: Bool,
-        charging charge: RecordsCharge? = nil
-    ) async -> [ReadOutcome] {
-        var outcomes: [ReadOutcome] = []
-        outcomes.reserveCapacity(items.count)
-        var space = ResponseSpace(bytes: maxBytes, mustReturnOne: mustReturnOne)
-        for item in items {
-            let outcome = await read(item, .inOrder(space), charge)
-            space.take(outcome, of: item)
-            outcomes.append(outcome)
-        }
-        return outcomes
-    }
-
-    /// Reads, within `maxBytes`, the partitions that cost no disk read; the others are deferred.
-    func readAhead(
-        _ items: [ReadItem],
-        maxBytes: Int,
-        charging charge: RecordsCharge
-    ) async -> [ReadOutcome] {
-        var outcomes: [ReadOutcome] = []
-        outcomes.reserveCapacity(items.count)
-        var left = maxBytes
-        for item in items {
-            let outcome = await read(item, .ahead(bytes: left), charge)
-            left -= outcome.records.count
-            outcomes.append(outcome)
-        }
-        return outcomes
-    }
-
-    private func read(
-        _ item: ReadItem,
         _ mode: ReadMode,
-        _ charge: RecordsCharge?
-    ) async -> ReadOutcome {
-        guard let partition = partition(item.partition, of: item.groupID) else {
-            return ReadOutcome(error: .notLeaderOrFollower)
+        charging charge: RecordsCharge? = nil,
+        into outcomes: inout [ReadOutcome]
+    ) async {
+        var mode = mode
+        outcomes.removeAll(keepingCapacity: true)
+        outcomes.reserveCapacity(items.count)
+        while outcomes.count < items.count {
+            let item = items[outcomes.count]
+            var outcome = ReadOutcome(error: .notLeaderOrFollower)
+            reading: if let partition = partition(ofGroup: item.groupID) {
+                outcome = beginRead(item, of: partition)
+                if outcome.mustBeTold { break reading }
+                if partition.usesCompaction, item.offset < partition.log.logEndOffset.rawValue,
+                    !(await cleaner.mayServe(partition, from: Offset(item.offset)))
+                {
+                    outcome = ReadOutcome(error: .notLeaderOrFollower)
+                    break reading
+                }
+                outcome.setOffsets(of: partition.log)
+                redirect(item, of: partition, into: &outcome)
+                if outcome.mustBeTold { break reading }
+                let isEpochUnknown = item.lastFetchedEpoch > partition.leaderEpoch ?? .max
+                let isAhead = item.offset > outcome.highWatermark || isEpochUnknown
+                if isAhead, partition.leaderEpoch != nil {
+                    // Whoever asks may have read more than is here: from another that leads by now,
+                    // of which this one has not heard. To be told that the offset is out of range
+                    // would cost that consumer its place.
+                    guard await partition.confirmsLead() else {
+                        outcome = ReadOutcome(error: .notLeaderOrFollower)
+                        break reading
+                    }
+                    outcome.setOffsets(of: partition.log)
+                }
+                if isEpochUnknown {
+                    outcome.error = partition.outOfRange
+                } else if let cold = readRecords(partition, item, mode, charge, into: &outcome) {
+                    guard await readSegment(cold, partition, item, charge, into: &outcome) else {
+                        continue
+                    }
+                }
+            }
+            mode.take(outcome, of: item)
+            outcomes.append(outcome)
         }
-        if let error = partition.checkReadable(
+    }
+
+    /// An outcome without offsets; it has an error if the consumer may not read here.
+    private func beginRead(_ item: ReadItem, of partition: Partition) -> ReadOutcome {
+        let error = partition.checkReadable(
             clientEpoch: item.currentLeaderEpoch,
             offset: item.offset,
             mayFollow: item.mayFollow
-        ) {
-            var outcome = ReadOutcome(error: error)
-            if error == .notLeaderOrFollower || error == .fencedLeaderEpoch {
-                outcome.leader = partition.knownLeader
-            }
-            return outcome
+        )
+        var outcome = ReadOutcome(error: error ?? .none)
+        if error == .notLeaderOrFollower || error == .fencedLeaderEpoch {
+            outcome.leader = partition.knownLeader
         }
-        if partition.usesCompaction, item.offset < partition.log.logEndOffset.rawValue,
-            !(await cleaner.mayServe(partition, from: Offset(item.offset)))
-        {
-            return ReadOutcome(error: .notLeaderOrFollower)
-        }
-        var outcome = ReadOutcome(error: .none)
-        outcome.highWatermark = partition.log.logEndOffset.rawValue
-        outcome.lastStableOffset = partition.log.lastStableOffset.rawValue
-        outcome.logStartOffset = partition.log.logStartOffset.rawValue
+        partition.fetches.countRead()
+        outcome.changeCount = partition.fetches.changeCount
+        return outcome
+    }
+
+    /// Sends the consumer to a nearer replica, or back to where its log diverges, if either applies.
+    private func redirect(
+        _ item: ReadItem,
+        of partition: Partition,
+        into outcome: inout ReadOutcome
+    ) {
         let range = outcome.logStartOffset...outcome.highWatermark
         if let rack = item.rack, range.contains(item.offset),
             let near = preferredReplica(of: partition, rack: rack, except: item.unreachable)
         {
             outcome.preferredReplica = near
-            return outcome
-        }
-        let isEpochUnknown = item.lastFetchedEpoch > partition.leaderEpoch ?? .max
-        if item.lastFetchedEpoch >= 0, item.offset >= outcome.logStartOffset,
+        } else if item.lastFetchedEpoch >= 0, item.offset >= outcome.logStartOffset,
             let diverging = partition.log.divergence(
                 offset: Offset(item.offset),
                 epoch: LeaderEpoch(item.lastFetchedEpoch),
@@ -174,59 +208,68 @@ extension PartitionShard {
             )
         {
             outcome.diverging = (diverging.epoch.rawValue, diverging.endOffset.rawValue)
-            return outcome
         }
-        if partition.leaderEpoch != nil, item.offset > outcome.highWatermark || isEpochUnknown {
-            // Whoever asks may have read more than is here: from another that leads by now, of which
-            // this one has not heard. To be told that the offset is out of range would cost that
-            // consumer its place.
-            guard await partition.confirmsLead() else {
-                return ReadOutcome(error: .notLeaderOrFollower)
-            }
-            outcome.highWatermark = partition.log.logEndOffset.rawValue
-            outcome.lastStableOffset = partition.log.lastStableOffset.rawValue
-            outcome.logStartOffset = partition.log.logStartOffset.rawValue
+    }
+
+    /// Reads what is in memory or in the cache of the object store.
+    ///
+    /// - Returns: The read to perform if the records are in segments.
+    private func readRecords(
+        _ partition: Partition,
+        _ item: ReadItem,
+        _ mode: ReadMode,
+        _ charge: RecordsCharge?,
+        into outcome: inout ReadOutcome
+    ) -> ColdRead? {
+        guard item.offset >= outcome.logStartOffset, item.offset <= outcome.highWatermark else {
+            outcome.error = partition.outOfRange
+            return nil
         }
         let end = item.isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
-        if isEpochUnknown || item.offset < outcome.logStartOffset
-            || item.offset > outcome.highWatermark
-        {
-            outcome.error = partition.outOfRange
-        } else if item.offset < end, partition.log.isOnlyRemote(Offset(item.offset)) {
-            guard case .inOrder(let space) = mode else {
-                outcome.omission = .deferred
-                return outcome
-            }
-            readRemote(partition, item, within: space, charge, into: &outcome)
-        } else if item.offset < end,
-            let cold = readFromMemory(partition, item, mode, charge, into: &outcome)
-        {
-            // Counted ahead, or all reads that wait for the disk would find the same memory free.
-            let expected = ConnectionLimits.socketQueueBytes
-            charge?.add(bytes: expected)
-            // As of the segment that is read: compaction or retention may remove entries meanwhile.
-            let aborted = item.isReadCommitted ? partition.log.producers.transactions.aborted : nil
-            let buffers = environment.readBuffers
-            let found = await environment.coldReader(of: item.groupID).run {
-                Result { try cold.read(with: buffers) }
-            }
-            checkIndexes(of: cold.segment, in: partition)
-            switch found {
-            case .success(let read):
-                (outcome.records, outcome.isFinal) = (read.records, true)
-                outcome.aborted = aborted?.overlapping(Offset(item.offset)..<read.end) ?? []
-                if !outcome.aborted.isEmpty { CoverageMark.abortedReadFromSegment.hit() }
-            case .failure(let error)
-            where partition.log.isOfReplacedSegment(error)
-                || partition.log.isOnlyRemote(Offset(item.offset)):
-                charge?.add(bytes: -expected)
-                return await read(item, mode, charge)
-            case .failure(let error):
-                outcome.error = cannotRead(partition, from: Offset(item.offset), error)
-            }
-            charge?.add(bytes: outcome.records.residentBytes - expected)
+        guard item.offset < end else { return nil }
+        guard partition.log.isOnlyRemote(Offset(item.offset)) else {
+            return readFromMemory(partition, item, mode, charge, into: &outcome)
         }
-        return outcome
+        switch mode {
+        case .inOrder(let space): readRemote(partition, item, within: space, charge, into: &outcome)
+        case .ahead: outcome.omission = .deferred
+        }
+        return nil
+    }
+
+    /// - Returns: False if the segment was replaced or dropped meanwhile: the read must begin again.
+    private func readSegment(
+        _ cold: ColdRead,
+        _ partition: Partition,
+        _ item: ReadItem,
+        _ charge: RecordsCharge?,
+        into outcome: inout ReadOutcome
+    ) async -> Bool {
+        // Counted ahead, or all reads that wait for the disk would find the same memory free.
+        let expected = ConnectionLimits.socketQueueBytes
+        charge?.add(bytes: expected)
+        // As of the segment that is read: compaction or retention may remove entries meanwhile.
+        let aborted = item.isReadCommitted ? partition.log.producers.transactions.aborted : nil
+        let buffers = environment.readBuffers
+        let found = await environment.coldReader(of: item.groupID).run {
+            Result { try cold.read(with: buffers) }
+        }
+        checkIndexes(of: cold.segment, in: partition)
+        switch found {
+        case .success(let read):
+            (outcome.records, outcome.isFinal) = (read.records, true)
+            outcome.aborted = aborted?.overlapping(Offset(item.offset)..<read.end) ?? []
+            if !outcome.aborted.isEmpty { CoverageMark.abortedReadFromSegment.hit() }
+        case .failure(let error)
+        where partition.log.isOfReplacedSegment(error)
+            || partition.log.isOnlyRemote(Offset(item.offset)):
+            charge?.add(bytes: -expected)
+            return false
+        case .failure(let error):
+            outcome.error = cannotRead(partition, from: Offset(item.offset), error)
+        }
+        charge?.add(bytes: outcome.records.residentBytes - expected)
+        return true
     }
 
     /// Checks for memory, reads and counts without a suspension, so that no other read comes between.
@@ -317,12 +360,15 @@ extension PartitionShard {
             .filter { !unreachable.contains($0) }.min()
     }
 
-    /// Fires `signal` when any of the partitions has news.
-    func notify(_ signal: FetchSignal, of ids: [TopicPartition]) {
-        for id in ids { partitions[id]?.notify(signal) }
+    /// Fires `signal` when any of the partitions changes; at once if one has since it was read.
+    func notify(_ signal: FetchSignal, of awaited: [AwaitedPartition]) {
+        for one in awaited {
+            guard let partition = partition(ofGroup: one.groupID) else { return signal.fire() }
+            partition.fetches.notify(signal, ofChangeAfter: one.changeCount)
+        }
     }
 
-    func forget(_ signal: FetchSignal, of ids: [TopicPartition]) {
-        for id in ids { partitions[id]?.forget(signal) }
+    func forget(_ signal: FetchSignal, of awaited: [AwaitedPartition]) {
+        for one in awaited { partition(ofGroup: one.groupID)?.fetches.forget(signal) }
     }
 }

@@ -16,6 +16,7 @@ final class ClientConnection: Sendable {
     let referrals = Mutex(Referrals())
     /// The fetch session it opened last; 0 before there is one.
     let fetchSession = Atomic<Int32>(0)
+    let fetches = FetchInbox()
 
     private struct Waits {
         var hasEnded = false

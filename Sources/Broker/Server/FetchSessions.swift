@@ -17,13 +17,13 @@ struct FetchPlan: Sendable {
         var lastFetchedEpoch: Int32
     }
 
-    var partitions: [Partition]
+    var partitions: [Partition] = []
     /// 0 for a fetch without a session.
-    var sessionID: Int32
+    var sessionID: Int32 = 0
     /// Answer only what is new.
-    var isIncremental: Bool
-    var isReadCommitted: Bool
-    var usesTopicIDs: Bool
+    var isIncremental = false
+    var isReadCommitted = false
+    var usesTopicIDs = false
 }
 
 extension FetchRequest {
@@ -33,7 +33,6 @@ extension FetchRequest {
 
 /// What was found for one partition of a plan.
 struct FetchResult: Sendable {
-    var topic = ""
     var groupID: UInt64 = 0
     var outcome: ReadOutcome
 }
@@ -45,33 +44,13 @@ struct FetchResult: Sendable {
 actor FetchSessions: LoopActor {
     nonisolated let loop: EventLoop
 
-    private struct Key: Hashable {
-        let topic: String
-        let topicID: KafkaUUID
-        let index: Int32
-    }
-
-    private struct Entry {
-        var partition: FetchPlan.Partition
-        /// What the client was last told; `nil` before it was told anything.
-        var told: (highWatermark: Int64, lastStableOffset: Int64, logStartOffset: Int64)?
-    }
-
-    private struct Session {
-        var epoch: Int32
-        var order: [Key] = []
-        var entries: [Key: Entry] = [:]
-        var lastUsed: Int64
-        let usesTopicIDs: Bool
-    }
-
     enum Opening {
         case plan(FetchPlan)
         case rejected(ErrorCode)
     }
 
     private let capacity: Int
-    private var sessions: [Int32: Session] = [:]
+    private var sessions: [Int32: FetchSession] = [:]
     private var generator: SeededGenerator
     /// A session unused for so long gives way to a new one when there is no room.
     private static let evictableAfter = Int64.seconds(120)
@@ -90,40 +69,52 @@ actor FetchSessions: LoopActor {
         self.generator = generator
     }
 
-    func open(_ request: FetchRequest, usesTopicIDs: Bool) -> Opening {
+    /// Plans a fetch; its partitions take the memory of `buffer`, which must be empty.
+    func open(
+        _ request: FetchRequest,
+        usesTopicIDs: Bool,
+        buffer: inout [FetchPlan.Partition]
+    ) -> Opening {
+        Self.listPartitions(of: request, usesTopicIDs: usesTopicIDs, in: &buffer)
         var plan = FetchPlan(
-            partitions: Self.partitions(of: request, usesTopicIDs: usesTopicIDs),
-            sessionID: 0,
-            isIncremental: false,
             isReadCommitted: request.isolationLevel == 1,
             usesTopicIDs: usesTopicIDs
         )
         guard request.isIncremental else {
-            if request.sessionId != 0 { _ = take(request.sessionId) }
+            Self.removeDuplicates(from: &buffer)
+            plan.partitions = buffer
+            if request.sessionId != 0 { remove(request.sessionId) }
             if request.sessionEpoch == 0 { plan.sessionID = makeSession(for: plan) }
             return .plan(plan)
         }
-        guard var session = take(request.sessionId) else {
+        guard let session = sessions[request.sessionId] else {
             return .rejected(.fetchSessionIdNotFound)
         }
         guard session.epoch == request.sessionEpoch, session.usesTopicIDs == usesTopicIDs else {
-            keep(session, as: request.sessionId)
             let isInStep = session.epoch == request.sessionEpoch
             return .rejected(isInStep ? .fetchSessionTopicIdError : .invalidFetchSessionEpoch)
         }
-        session.epoch = session.epoch == Int32.max ? 1 : session.epoch + 1
-        session.lastUsed = loop.clock.monotonicNanoseconds
-        for partition in plan.partitions { Self.put(partition, into: &session) }
-        Self.forget(request.forgottenTopicsData, in: &session)
+        session.advance(at: loop.clock.monotonicNanoseconds)
+        partitionCount -= session.count
+        session.put(buffer)
+        session.forget(request.forgottenTopicsData)
+        let fits = canKeep(session.count, adding: buffer)
+        partitionCount += session.count
         // A session ends with its last partition.
-        guard !session.entries.isEmpty else { return .plan(plan) }
-        guard canKeep(session.entries.count, adding: plan.partitions) else {
+        guard session.count > 0 else {
+            remove(request.sessionId)
+            Self.removeDuplicates(from: &buffer)
+            plan.partitions = buffer
+            return .plan(plan)
+        }
+        guard fits else {
+            remove(request.sessionId)
             return .rejected(.fetchSessionIdNotFound)
         }
-        plan.partitions = session.order.compactMap { session.entries[$0]?.partition }
+        session.listPartitions(in: &buffer)
+        plan.partitions = buffer
         plan.sessionID = request.sessionId
         plan.isIncremental = true
-        keep(session, as: request.sessionId)
         return .plan(plan)
     }
 
@@ -132,39 +123,15 @@ actor FetchSessions: LoopActor {
             && added.allSatisfy { $0.topic.utf8.count <= Self.longestName }
     }
 
-    private static func forget(_ topics: [FetchRequest.ForgottenTopic], in session: inout Session) {
-        guard !topics.isEmpty else { return }
-        for topic in topics {
-            for index in topic.partitions {
-                session.entries[Key(topic: topic.topic, topicID: topic.topicId, index: index)] = nil
-            }
-        }
-        session.order = session.order.filter { session.entries[$0] != nil }
-    }
-
     /// Has the session end with the connection: a client that comes back opens another.
     nonisolated func keep(_ id: Int32, for client: ClientConnection) {
         let earlier = client.fetchSession.exchange(id, ordering: .relaxed)
         guard earlier == 0 else {
-            return loop.execute { self.onLoop { _ = $0.take(earlier) } }
+            return loop.execute { self.onLoop { $0.remove(earlier) } }
         }
         _ = client.onEnd { [unowned client, self] in
             let id = client.fetchSession.load(ordering: .relaxed)
-            loop.execute { self.onLoop { _ = $0.take(id) } }
-        }
-    }
-
-    private static func key(_ partition: FetchPlan.Partition) -> Key {
-        Key(topic: partition.topic, topicID: partition.topicID, index: partition.index)
-    }
-
-    private static func put(_ partition: FetchPlan.Partition, into session: inout Session) {
-        let key = key(partition)
-        if session.entries[key] == nil {
-            session.order.append(key)
-            session.entries[key] = Entry(partition: partition)
-        } else {
-            session.entries[key]?.partition = partition
+            loop.execute { self.onLoop { $0.remove(id) } }
         }
     }
 
@@ -179,49 +146,35 @@ actor FetchSessions: LoopActor {
                 }),
                 now - oldest.value.lastUsed > Self.evictableAfter
             else { return 0 }
-            _ = take(oldest.key)
+            remove(oldest.key)
         }
         var id: Int32
         repeat {
             id = Int32(truncatingIfNeeded: generator.next() & 0x7fff_ffff)
         } while id == 0 || sessions[id] != nil
-        var session = Session(epoch: 1, lastUsed: now, usesTopicIDs: plan.usesTopicIDs)
-        for partition in plan.partitions { Self.put(partition, into: &session) }
-        keep(session, as: id)
+        let session = FetchSession(usesTopicIDs: plan.usesTopicIDs, at: now)
+        session.put(plan.partitions)
+        sessions[id] = session
+        partitionCount += session.count
         return id
     }
 
-    private func keep(_ session: Session, as id: Int32) {
-        sessions[id] = session
-        partitionCount += session.entries.count
-    }
-
-    private func take(_ id: Int32) -> Session? {
-        let session = sessions.removeValue(forKey: id)
-        partitionCount -= session?.entries.count ?? 0
-        return session
+    private func remove(_ id: Int32) {
+        partitionCount -= sessions.removeValue(forKey: id)?.count ?? 0
     }
 
     /// The response, and in the session a note of what the client has been told.
     func close(_ plan: FetchPlan, _ results: [FetchResult]) -> FetchResponse {
         var response = FetchResponse()
         response.sessionId = plan.sessionID
-        // Taken out, so that its tables are changed in place; gone if its connection has ended.
-        var session = take(plan.sessionID)
-        var served: Set<Key> = []
+        // Gone if its connection has ended; its id may then be that of another.
+        var session = plan.sessionID == 0 ? nil : sessions[plan.sessionID]
+        if session?.count != plan.partitions.count { session = nil }
         var unknown: [Int] = []
         for (place, partition) in plan.partitions.enumerated() {
             let outcome = results[place].outcome
-            let key = Self.key(partition)
-            let offsets = (outcome.highWatermark, outcome.lastStableOffset, outcome.logStartOffset)
-            if plan.isIncremental && !outcome.records.isEmpty { served.insert(key) }
-            if plan.isIncremental, outcome.records.isEmpty, !outcome.mustBeTold,
-                let told = session?.entries[key]?.told,
-                told == offsets
-            {
-                continue
-            }
-            session?.entries[key]?.told = outcome.error == .none ? offsets : nil
+            let isNew = session?.note(outcome, at: place) ?? true
+            if plan.isIncremental && !isNew { continue }
             if outcome.isOfUnknownPartition {
                 unknown.append(place)
             } else {
@@ -232,11 +185,7 @@ actor FetchSessions: LoopActor {
         for place in unknown {
             append(plan.partitions[place], results[place].outcome, of: plan, to: &response)
         }
-        // Whoever had its turn is read last the next time, so that none waits for good.
-        if served.count < plan.partitions.count, let order = session?.order, !served.isEmpty {
-            session?.order = order.filter { !served.contains($0) } + order.filter(served.contains)
-        }
-        if let session { keep(session, as: plan.sessionID) }
+        if plan.isIncremental { session?.moveServedLast(results) }
         return response
     }
 
@@ -288,12 +237,12 @@ actor FetchSessions: LoopActor {
         response.responses.append(topic)
     }
 
-    /// Each once: a partition that is named again keeps its first place and takes its last values.
-    private static func partitions(
+    private static func listPartitions(
         of request: FetchRequest,
-        usesTopicIDs: Bool
-    ) -> [FetchPlan.Partition] {
-        var partitions: [FetchPlan.Partition] = []
+        usesTopicIDs: Bool,
+        in partitions: inout [FetchPlan.Partition]
+    ) {
+        partitions.reserveCapacity(request.topics.reduce(0) { $0 + $1.partitions.count })
         for topic in request.topics {
             for partition in topic.partitions {
                 partitions.append(
@@ -309,16 +258,20 @@ actor FetchSessions: LoopActor {
                 )
             }
         }
-        guard partitions.count > 1 else { return partitions }
-        var places = [Key: Int](minimumCapacity: partitions.count)
+    }
+
+    /// A partition that is named again keeps its first place and takes its last values.
+    private static func removeDuplicates(from partitions: inout [FetchPlan.Partition]) {
+        guard partitions.count > 1 else { return }
+        var places = [FetchSession.Key: Int](minimumCapacity: partitions.count)
         for index in partitions.indices {
             let partition = partitions[index]
-            let place = places[key(partition)] ?? places.count
-            places[key(partition)] = place
+            let key = FetchSession.Key(partition)
+            let place = places[key] ?? places.count
+            places[key] = place
             partitions[place] = partition
         }
         partitions.removeLast(partitions.count - places.count)
-        return partitions
     }
 }
 

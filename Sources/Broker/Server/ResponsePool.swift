@@ -20,6 +20,8 @@ final class ResponsePool: Sendable {
     let limit: Int
     private let used = Atomic<Int>(0)
     private let waiting = Mutex<[FetchSignal]>([])
+    /// False only while `waiting` is empty; spares a release the lock that all loops share.
+    private let mayHaveWaiters = Atomic(false)
 
     init(limit: Int) { self.limit = limit }
 
@@ -36,13 +38,18 @@ final class ResponsePool: Sendable {
     /// - Returns: By how much the part within the limit has changed.
     func add(_ count: Int) -> Int {
         let (before, after) = used.add(count, ordering: .sequentiallyConsistent)
-        if count < 0 && after < limit { wake(1 + (limit - after) / Self.bytesPerWaiter) }
+        if count < 0 && after < limit && mayHaveWaiters.load(ordering: .sequentiallyConsistent) {
+            wake(1 + (limit - after) / Self.bytesPerWaiter)
+        }
         return min(after, limit) - min(before, limit)
     }
 
     /// Fires `signal` once the pool is not full, in the order of the calls.
     func notify(_ signal: FetchSignal) {
-        waiting.withLock { $0.append(signal) }
+        waiting.withLock {
+            $0.append(signal)
+            mayHaveWaiters.store(true, ordering: .sequentiallyConsistent)
+        }
         // Memory may have been released before the signal was in the list.
         if !isFull { wake(1) }
     }
@@ -51,7 +58,9 @@ final class ResponsePool: Sendable {
 
     private func wake(_ count: Int) {
         let woken = waiting.withLock { waiting -> [FetchSignal] in
-            guard !waiting.isEmpty else { return [] }
+            if count >= waiting.count {
+                mayHaveWaiters.store(false, ordering: .sequentiallyConsistent)
+            }
             defer { waiting.removeFirst(min(count, waiting.count)) }
             return Array(waiting.prefix(count))
         }
@@ -59,7 +68,7 @@ final class ResponsePool: Sendable {
     }
 }
 
-/// The records that one fetch has read, counted in the ``ResponsePool`` until its connection has
+/// The records that a fetch has read, counted in the ``ResponsePool`` until its connection has
 /// the response.
 final class RecordsCharge: Sendable {
     private let budget: MemoryBudget

@@ -394,7 +394,6 @@ final class PartitionNode: @unchecked Sendable {
         rack: String? = nil
     ) throws -> ReadOutcome {
         let item = ReadItem(
-            partition: cluster.partition,
             groupID: PartitionCluster.group,
             offset: offset,
             maxBytes: 1 << 20,
@@ -402,7 +401,11 @@ final class PartitionNode: @unchecked Sendable {
             mayFollow: mayFollow,
             rack: rack
         )
-        return try on { await $0.read([item], maxBytes: 1 << 20, mustReturnOne: true)[0] }
+        return try on {
+            var outcomes: [ReadOutcome] = []
+            await $0.read([item], .inOrder(ResponseSpace(bytes: 1 << 20)), into: &outcomes)
+            return outcomes[0]
+        }
     }
 
     /// Everything the node has of the partition, from its start.

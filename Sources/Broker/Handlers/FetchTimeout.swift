@@ -1,0 +1,34 @@
+import Platform
+
+/// Fires a signal at the deadline of a wait, with one timer for many waits in a row.
+///
+/// Records end most waits early. The timer is then left running, and when it is due it is set again
+/// for the wait in progress. Confined to its loop.
+final class FetchTimeout {
+    private let loop: EventLoop
+    private let signal: FetchSignal
+    /// Of the wait in progress, in nanoseconds of the loop's monotonic clock.
+    private var deadline: Int64?
+    private var scheduled: (timer: LoopTimer, due: Int64)?
+
+    init(firing signal: FetchSignal, on loop: EventLoop) {
+        self.loop = loop
+        self.signal = signal
+    }
+
+    func start(until deadline: Int64) {
+        self.deadline = deadline
+        if let scheduled, scheduled.due <= deadline { return }
+        scheduled?.timer.cancel()
+        let delay = max(0, deadline - loop.clock.monotonicNanoseconds)
+        scheduled = (loop.schedule(after: delay) { [weak self] in self?.check() }, deadline)
+    }
+
+    func stop() { deadline = nil }
+
+    private func check() {
+        let due = scheduled.take()?.due ?? .max
+        guard let deadline else { return }
+        if deadline <= due { signal.fire() } else { start(until: deadline) }
+    }
+}

@@ -1,0 +1,44 @@
+import KafkaMessages
+
+/// Hands the fetches of one connection to the task that serves them.
+///
+/// The task lasts from the first fetch until the connection ends, so that its stack and its arrays
+/// are allocated once.
+final class FetchInbox: @unchecked Sendable {
+    // Unchecked: but for the signal, it is confined to the connection's loop.
+
+    struct Fetch {
+        let request: FetchRequest
+        let context: RequestContext
+        let answer: Answer<FetchRequest>
+    }
+
+    /// Wakes the task, whether it waits for a fetch or for records.
+    let signal = FetchSignal()
+    private var waiting: Fetch?
+    private var hasTask = false
+
+    /// - Returns: Whether the caller must start the task.
+    func put(_ fetch: Fetch) -> Bool {
+        precondition(waiting == nil, "fetch \(fetch.answer.correlationID) overtakes another")
+        waiting = fetch
+        signal.fire()
+        defer { hasTask = true }
+        return !hasTask
+    }
+
+    /// Waits for the next fetch; `nil` once the connection has ended, and then the task must end.
+    ///
+    /// The connection's end must fire ``signal``.
+    func next(from client: ClientConnection) async -> Fetch? {
+        while waiting == nil {
+            signal.reset()
+            if client.hasEnded {
+                hasTask = false
+                return nil
+            }
+            await signal.wait()
+        }
+        return waiting.take()
+    }
+}

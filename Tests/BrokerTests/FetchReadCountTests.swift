@@ -1,0 +1,182 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// How often a fetch reads its partitions, and that it misses nothing between a read and its wait.
+@Suite struct FetchReadCountTests {
+    private static let topic = "events"
+    private let cluster: NodeCluster
+
+    /// The two partitions are on different loops.
+    init() throws {
+        cluster = try NodeCluster(1, seed: 45)
+        try cluster.createTopic(Self.topic, on: [[1], [1]])
+    }
+
+    private struct Counts: Equatable {
+        var reads = 0
+        var waiting = 0
+    }
+
+    /// Over both partitions.
+    private func counts() throws -> Counts {
+        let shards = try #require(cluster.machine(1).node).admin.shards
+        return try cluster.perform { _ in
+            var counts = Counts()
+            for shard in shards {
+                for (id, fetches) in await shard.readEach({ $0.fetches })
+                where id.topic == Self.topic {
+                    counts.reads += fetches.readCount
+                    counts.waiting += fetches.waitingCount
+                }
+            }
+            return counts
+        }
+    }
+
+    private static func request(
+        _ partitions: [Int32],
+        from offset: Int64 = 0,
+        waitMs: Int32
+    ) -> FetchRequest {
+        var request = FetchRequest(
+            topic,
+            partitions: partitions,
+            maxBytes: .max,
+            perPartition: .max
+        )
+        for place in partitions.indices { request.topics[0].partitions[place].fetchOffset = offset }
+        request.minBytes = 1
+        request.maxWaitMs = waitMs
+        return request
+    }
+
+    private static func produce(to partition: Int32, by client: TestClient) async throws {
+        let request = ProduceRequest(ByteSlice("value"), to: topic, partition)
+        let response = try await client.call(request, version: 9)
+        #expect(response.responses.first?.partitionResponses.first?.errorCode == 0)
+    }
+
+    private func withClients(
+        _ body:
+            @escaping @Sendable (_ consumer: TestClient, _ producer: TestClient, EventLoop)
+            async throws -> Void
+    ) throws {
+        let address = cluster.machine(1).address
+        try cluster.perform { loop in
+            let consumer = try await TestClient.open(address, on: loop)
+            let producer = try await TestClient.open(address, on: loop)
+            defer { for client in [consumer, producer] { client.socket.close() } }
+            try await body(consumer, producer, loop)
+        }
+    }
+
+    @Test func `a fetch that finds records reads once`() throws {
+        try withClients { consumer, producer, _ in
+            try await Self.produce(to: 0, by: producer)
+            let response = try await consumer.call(Self.request([0], waitMs: 500), version: 11)
+            #expect(response.sizes.map { $0 > 0 } == [true])
+        }
+        #expect(try counts() == Counts(reads: 1))
+    }
+
+    @Test(arguments: [[0], [1], [0, 1]] as [[Int32]], [false, true])
+    func `a fetch that waits for records reads twice`(partitions: [Int32], inSession: Bool) throws {
+        let rounds = 3
+        try withClients { consumer, producer, loop in
+            var session: Int32 = 0
+            for round in 0..<rounds {
+                var request = Self.request(partitions, waitMs: 900)
+                request.topics[0].partitions[0].fetchOffset = Int64(round)
+                request.sessionId = session
+                request.sessionEpoch = inSession ? Int32(round) : -1
+                let producing = Task(executorPreference: loop) {
+                    await loop.sleep(nanoseconds: .milliseconds(400))
+                    try await Self.produce(to: partitions[0], by: producer)
+                }
+                let response = try await consumer.call(request, version: 11)
+                try await producing.value
+                #expect(response.sizes.count { $0 > 0 } == 1)
+                session = response.sessionId
+                #expect((session != 0) == inSession)
+            }
+        }
+        // The third wait outlasts the timer of the first, which must not wake it.
+        #expect(try counts() == Counts(reads: 2 * rounds * partitions.count))
+    }
+
+    @Test(arguments: [100, 700] as [Int32])
+    func `a fetch that finds nothing waits for its own time, and reads twice`(waitMs: Int32) throws
+    {
+        try withClients { consumer, producer, loop in
+            // This fetch leaves a timer behind that is due 500 ms into the next.
+            let producing = Task(executorPreference: loop) {
+                await loop.sleep(nanoseconds: .milliseconds(100))
+                try await Self.produce(to: 0, by: producer)
+            }
+            _ = try await consumer.call(Self.request([0], waitMs: 600), version: 11)
+            try await producing.value
+            let began = loop.clock.monotonicNanoseconds
+            let request = Self.request([0], from: 1, waitMs: waitMs)
+            #expect(try await consumer.call(request, version: 11).sizes == [0])
+            let late = loop.clock.monotonicNanoseconds - began - .milliseconds(Int64(waitMs))
+            #expect(late >= 0 && late < .milliseconds(50))
+        }
+        #expect(try counts() == Counts(reads: 4))
+    }
+
+    @Test func `a client that hangs up leaves no waiter behind`() throws {
+        let frame = try TestClient.frame(
+            Self.request([0, 1], waitMs: .max),
+            version: 11,
+            correlationID: 1
+        )
+        let address = cluster.machine(1).address
+        let client = try cluster.perform { loop in
+            let client = try await TestClient.open(address, on: loop)
+            try await client.send(frame)
+            await loop.sleep(nanoseconds: .milliseconds(100))
+            return client
+        }
+        #expect(try counts() == Counts(reads: 2, waiting: 2))
+        try cluster.perform { loop in
+            client.socket.close()
+            await loop.sleep(nanoseconds: .milliseconds(100))
+        }
+        #expect(try counts().waiting == 0)
+    }
+
+    @Test func `a commit or a removal between a read and the wait ends the wait at once`() throws {
+        let group = try #require(cluster.machine(1).partition(Self.topic)).groupID
+        let shards = try #require(cluster.machine(1).node).admin.shards
+        let shard = shards[Placement.loop(of: group, of: shards.count)]
+        let awaited = try cluster.perform { _ in
+            var outcomes: [ReadOutcome] = []
+            let item = ReadItem(groupID: group, offset: 0, maxBytes: .max)
+            await shard.read([item], .inOrder(ResponseSpace(bytes: .max)), into: &outcomes)
+            return outcomes.map { AwaitedPartition(groupID: group, changeCount: $0.changeCount) }
+        }
+        func firesAtOnce() throws -> Bool {
+            try cluster.perform { _ in
+                let signal = FetchSignal()
+                await shard.notify(signal, of: awaited)
+                await shard.forget(signal, of: awaited)
+                return signal.hasFired
+            }
+        }
+        #expect(try !firesAtOnce())
+        try withClients { _, producer, _ in try await Self.produce(to: 0, by: producer) }
+        #expect(try firesAtOnce())
+        try cluster.deleteTopic(Self.topic)
+        try cluster.eventually("its files are gone") {
+            !cluster.machine(1).hasFiles(of: Self.topic)
+        }
+        #expect(try firesAtOnce())
+    }
+}
