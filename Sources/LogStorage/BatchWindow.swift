@@ -54,16 +54,22 @@ struct BatchWindow {
             place = min(place + 1, slots.count - 1)
         }
         #endif
-        var out = ByteWriter(capacity: 64)
-        var left = maxBytes
-        var mustTake = minOneBatch
-        while place < slots.count, slots[place].bytes.count <= left || mustTake {
-            // Small batches are gathered into one piece, large ones go as they are.
-            out.write(slots[place].bytes)
-            left -= slots[place].bytes.count
-            mustTake = false
-            place += 1
+        var (after, count, copied) = (place, 0, 0)
+        while after < slots.count {
+            let length = slots[after].bytes.count
+            guard count + length <= maxBytes || (minOneBatch && after == place) else { break }
+            count += length
+            if length < ByteWriter.spliceThreshold { copied += length }
+            after += 1
         }
+        guard copied > 0, after - place > 1 else {
+            var rope = ByteRope()
+            for slot in slots[place..<after] { rope.append(slot.bytes) }
+            return rope
+        }
+        // Small batches are gathered into one piece, large ones go as they are.
+        var out = ByteWriter(capacity: copied)
+        for slot in slots[place..<after] { out.write(slot.bytes) }
         return out.finish()
     }
 
@@ -114,6 +120,10 @@ struct BatchWindow {
 
     var unflushed: [RecordBatch] {
         slots[firstUnflushed...].map { RecordBatch(committed: $0.bytes) }
+    }
+
+    var unflushedNewestFirst: some Sequence<RecordBatch> {
+        slots[firstUnflushed...].reversed().lazy.map { RecordBatch(committed: $0.bytes) }
     }
 
     /// Everything below `offset` is in segments; returns how many bytes that newly are.

@@ -16,9 +16,16 @@ package struct FlushRound: Sendable {
     private static let mostSyncedAlone = 8
 
     private let work: [FlushWork]
+    private let isPaced: Bool
 
     /// The partitions' directories have the same parent.
-    package init(_ work: [FlushWork]) { self.work = work }
+    ///
+    /// A paced round takes longer, and keeps the syncs of the write-ahead log short: it writes in
+    /// small pieces and syncs between them. Partitions that share their syncs are not paced.
+    package init(_ work: [FlushWork], isPaced: Bool = false) {
+        self.work = work
+        self.isPaced = isPaced
+    }
 
     /// Blocks; returns a result per partition, in their order.
     package func perform() -> [FlushResult] {
@@ -66,7 +73,12 @@ package struct FlushRound: Sendable {
                 live = []
             }
         }
-        each { (place) throws(FileError) in staged[place] = try work[place].stage(scope) }
+        var pace = SegmentWriter.Pace.full
+        if isPaced, case .file = scope { pace = .yielding }
+        each { (place) throws(FileError) in
+            try work[place].prepare(&results[place])
+            staged[place] = try work[place].stage(scope, pace: pace, lost: results[place].lost)
+        }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce != .sharedSyncSkipped { syncVolume() }
         #else

@@ -10,6 +10,11 @@ package struct FlushWork: Sendable {
     /// The aborted transactions of the last checkpoint, whose files exist.
     let storedAborted: AbortedIndex
     var batches: [RecordBatch] = []
+    /// For each batch, the segment that ends with it if a direct write has put it there.
+    var places: [Segment?] = []
+    var remains: WrittenAhead.Remains?
+    /// Whether live batches may lie beyond the newest segment's size.
+    var hasWrittenAhead = false
     /// Whether the batches begin a new segment, whatever the newest could still take.
     var sealsNewest = false
     var end: SegmentWriter.SegmentEnd?
@@ -26,20 +31,54 @@ package struct FlushWork: Sendable {
         let checkpoint: Checkpoint
         let appended: [Segment]
         let end: SegmentWriter.SegmentEnd?
-        /// The files of the new segments.
+        /// The files of the new segments; none that was adopted.
         let begun: [SegmentFiles]
     }
 
-    package var byteCount: Int { batches.reduce(0) { $0 + $1.bytes.count } }
+    /// Bytes of the batches that are not in place yet.
+    package var byteCount: Int { byteCount(without: places) }
+
+    private func byteCount(without places: [Segment?]) -> Int {
+        zip(batches, places).reduce(0) { $0 + ($1.1 == nil ? $1.0.bytes.count : 0) }
+    }
 
     private var home: SegmentDirectory {
         directory.place.segments(ofSnapshot: checkpoint.snapshotIndex)
     }
 
+    /// Removes the ``remains`` and the files that have lost batches which were in place.
+    ///
+    /// The result says how far it came, because the flush may give their names to new files.
+    func prepare(_ result: inout FlushResult) throws(FileError) {
+        try remains?.remove(from: home)
+        result.hasRemovedRemains = remains != nil
+        var checked: SegmentFiles?
+        for case let segment? in places.reversed() where segment.files !== checked {
+            checked = segment.files
+            guard try size(of: segment.files) < segment.size else { continue }
+            result.lost.append(segment.files)
+            if segment.files !== checkpoint.segments.last?.files { try? segment.files.remove() }
+        }
+    }
+
+    private func size(of files: SegmentFiles) throws(FileError) -> Int {
+        do {
+            return try directory.files.open(files.logPath, .read).size()
+        } catch {
+            guard error.reason == .notFound else { throw error }
+            return 0
+        }
+    }
+
     /// Writes the batches, and the checkpoint under its temporary name.
     ///
-    /// After an error the segments are as they were at the last checkpoint.
-    func stage(_ scope: SyncScope) throws(FileError) -> Staged {
+    /// Batches in place are adopted, unless their file is `lost`. After an error the segments are as
+    /// they were at the last checkpoint, and what is written ahead is intact.
+    func stage(
+        _ scope: SyncScope,
+        pace: SegmentWriter.Pace,
+        lost: [SegmentFiles]
+    ) throws(FileError) -> Staged {
         try directory.stage(scope)
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .retiredBeforeCheckpoint {
@@ -50,10 +89,11 @@ package struct FlushWork: Sendable {
             in: home,
             configuration: configuration,
             scope: scope,
+            pace: pace,
             created: now
         )
         do {
-            let end = try write(with: writer)
+            let end = try write(with: writer, lost: lost)
             try checkpoint.transactions.aborted.writeFiles(in: home, beyond: storedAborted, scope)
             var written = checkpoint
             written.segments = SegmentManifest.appending(writer.segments, to: checkpoint.segments)
@@ -69,25 +109,40 @@ package struct FlushWork: Sendable {
             // The next attempt may roll at other offsets, and nothing would explain these files.
             writer.abandon()
             // Other partitions need what is left of the disk for their checkpoints.
-            if error.reason == .noSpace, let newest = checkpoint.segments.last {
+            if error.reason == .noSpace, !hasWrittenAhead, let newest = checkpoint.segments.last {
                 SegmentWriter.trim(newest)
             }
             throw error
         }
     }
 
-    private func write(with writer: SegmentWriter) throws(FileError) -> SegmentWriter.SegmentEnd? {
-        guard !batches.isEmpty else { return end }
-        try writer.requireFreeSpace(byteCount)
-        if let newest = checkpoint.segments.last {
-            try writer.resume(newest, at: end)
-            let isOld = abs(now - newest.created) > configuration.segmentMilliseconds
-            if newest.size > 0, sealsNewest || isOld {
-                CoverageMark.segmentRolled.hit()
-                try writer.seal()
-            }
+    private func write(
+        with writer: SegmentWriter,
+        lost: [SegmentFiles]
+    ) throws(FileError) -> SegmentWriter.SegmentEnd? {
+        let places = places.map { place in
+            lost.contains { $0 === place?.files } ? nil : place
         }
-        for batch in batches { try writer.append(batch) }
+        let count = byteCount(without: places)
+        if count > 0 { try writer.requireFreeSpace(count) }
+        let newest = checkpoint.segments.last
+        // The segment that the next batch follows, while the writer has none open.
+        var last = newest
+        for (batch, place) in zip(batches, places) {
+            if let place {
+                // After a restart a flush may have written and padded the segment before it.
+                if let last, last.files !== place.files { SegmentWriter.trim(last) }
+                try writer.adopt(place)
+                last = place
+                continue
+            }
+            if let last = last.take() {
+                let isSealed = sealsNewest && last.files === newest?.files
+                try writer.resume(last, at: end, sealing: isSealed)
+            }
+            try writer.append(batch)
+        }
+        guard count > 0 else { return end }
         // Release 0.1.0 cannot rebuild an index.
         return try writer.finish(syncingIndexes: format == .initial)
     }
@@ -127,6 +182,9 @@ package struct FlushResult: Sendable {
     var error: FileError?
     /// Retired files that are still there.
     var retired: [SegmentFiles]
-    /// Why some of those could not be removed; the next flush tries again.
+    var hasRemovedRemains = false
+    /// Files that were to be adopted, and are missing or short.
+    var lost: [SegmentFiles] = []
+    /// Why some of the retired files could not be removed; the next flush tries again.
     package internal(set) var removalError: FileError?
 }

@@ -11,7 +11,7 @@ package struct Leftovers: Sendable {
 
     /// Left by retention, a rewrite, a snapshot or a removal, finished or not.
     package private(set) var obsolete: [String] = []
-    /// Segments beyond the checkpoint, as an interrupted flush leaves them.
+    /// Segments beyond the checkpoint, as a direct write or an interrupted flush leaves them.
     package private(set) var unflushed: [String] = []
     /// Nothing that the log does explains them.
     package private(set) var unknown: [String] = []
@@ -54,6 +54,14 @@ package struct Leftovers: Sendable {
 
     /// Adds the `partition.metadata` of another topic, whose removal did not finish.
     mutating func add(foreignIdentity path: String) { obsolete.append(path) }
+
+    /// Takes out the files of a segment that references in the write-ahead log name.
+    mutating func keep(_ files: SegmentFiles) {
+        let paths = [files.logPath, files.indexPath, files.timeIndexPath]
+        obsolete.removeAll(where: paths.contains)
+        unflushed.removeAll(where: paths.contains)
+        unknown.removeAll(where: paths.contains)
+    }
 
     package var isEmpty: Bool { obsolete.isEmpty && unflushed.isEmpty && unknown.isEmpty }
 

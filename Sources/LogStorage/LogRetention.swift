@@ -21,8 +21,8 @@ struct LogRetention {
         var flushes: Bool
     }
 
-    /// A check that is due once no flush is under way: one that had to spare the segment being
-    /// appended to, or one that an upload or a flush has made worthwhile.
+    /// A check that is due once the newest segment is not held: one that had to spare that
+    /// segment, or one that an upload or a flush has made worthwhile.
     var deferred: Check?
     /// Milliseconds since 1970 at which retention first met what is in memory alone.
     var unflushedSince: Int64?
@@ -36,8 +36,7 @@ struct LogRetention {
         if log.unflushedBytes > 0, unflushedSince == nil { unflushedSince = now }
         var drop = segmentsToDrop(of: log, limits, now: now)
         if isTiered { drop = min(drop, Self.segmentsNotNeeded(of: log)) }
-        // The flush may append to the newest.
-        let isDeferred = log.isFlushing && drop == log.segments.count
+        let isDeferred = log.isNewestHeld && drop == log.segments.count
         if isDeferred { drop = max(0, drop - 1) }
         deferred = isDeferred ? check : nil
         logGrowth.observe(log.logEndOffset, at: now)

@@ -4,9 +4,9 @@ package import Platform
 
 /// The committed records of a partition: the newest in memory, the rest in segments.
 ///
-/// Confined to its event loop. Only committed batches come in, so nothing here is ever truncated
-/// at the end. Batches go to segments later, in large writes; until then the write-ahead log has
-/// them too.
+/// Confined to its event loop. Only committed batches are appended, so nothing that is read is ever
+/// truncated. Flushes take them to segments later, in large writes; until then the write-ahead log
+/// has them too, or references to where a ``DirectWrite`` has put them (``WrittenAhead``).
 package final class PartitionLog: @unchecked Sendable {
     // Unchecked: confined to the loop of its partition once it is opened.
     package var configuration: LogConfiguration
@@ -45,20 +45,22 @@ package final class PartitionLog: @unchecked Sendable {
     private enum Flush {
         case idle(SegmentWriter.SegmentEnd?)
         case underWay
+        case writingDirectly
         case failed
     }
 
     let directory: ClaimedDirectory
     private let cache: TailCache
-    private var manifest: SegmentManifest
+    private(set) var manifest: SegmentManifest
     private var lifecycle = Lifecycle.open
     private var flush = Flush.idle(nil)
+    private(set) var writtenAhead = WrittenAhead()
     private var rewrite: SegmentRewrite?
     private var lastGeneration: UInt32
     private var retention = LogRetention()
     private var needsCheckpoint = false
-    /// As found when the log was opened; to be cleared before the first flush.
-    package let leftovers: Leftovers
+    /// As found when the log was opened; to be cleared before anything is written.
+    package private(set) var leftovers: Leftovers
     private(set) var tail = BatchWindow()
     /// The last checkpoint that was written.
     private(set) var checkpoint: Checkpoint
@@ -240,66 +242,8 @@ package final class PartitionLog: @unchecked Sendable {
         tail = BatchWindow()
         retention.unflushedSince = nil
         manifest = SegmentManifest()
+        writtenAhead = WrittenAhead()
         checkpoint.segments = []
-    }
-
-    // MARK: Reading
-
-    package enum ReadResult {
-        case bytes(ByteRope)
-        case cold(ColdRead)
-        case offsetOutOfRange
-    }
-
-    package var segments: [Segment] { manifest.segments }
-
-    /// Whole batches from the first that ends at or after `offset`, up to `maxBytes`, at least one
-    /// if asked; none at or after `end`, where a batch begins.
-    package func read(
-        from offset: Offset,
-        before end: Offset? = nil,
-        maxBytes: Int,
-        minOneBatch: Bool
-    ) -> ReadResult {
-        guard offset >= logStartOffset, offset <= logEndOffset else { return .offsetOutOfRange }
-        if offset >= end ?? logEndOffset { return .bytes(ByteRope()) }
-        if let first = tail.firstOffset, offset >= first {
-            let limit = min(maxBytes, end.map { bytesInMemory(from: offset, before: $0) } ?? .max)
-            return .bytes(tail.read(from: offset, maxBytes: limit, minOneBatch: minOneBatch))
-        }
-        // The first local batch must not pass for the next after records that are in the bucket.
-        guard offset >= localStartOffset || !remote.isTiered,
-            let segment = manifest.segment(reaching: offset)
-        else { return .offsetOutOfRange }
-        CoverageMark.coldRead.hit()
-        return .cold(
-            ColdRead(
-                segment: segment,
-                epochs: epochs,
-                offset: offset,
-                end: end ?? logEndOffset,
-                maxBytes: maxBytes,
-                minOneBatch: minOneBatch
-            )
-        )
-    }
-
-    /// Bytes of the batches from the one that holds `offset` to `end`, as far as they are in memory.
-    package func bytesInMemory(from offset: Offset, before end: Offset? = nil) -> Int {
-        max(0, tail.bytes(from: offset) - (end.map(tail.bytes(from:)) ?? 0))
-    }
-
-    /// The offset after a read of `byteCount` bytes from memory.
-    package func endOfRead(from offset: Offset, byteCount: Int) -> Offset {
-        tail.endOfRead(from: offset, byteCount: byteCount)
-    }
-
-    /// Bytes in segments and not yet in them.
-    package var byteCount: Int { manifest.byteCount + tail.unflushedBytes }
-
-    /// Everything in segments, to be read where blocking is allowed.
-    package var replay: SegmentReplay {
-        SegmentReplay(segments: segments, epochs: epochs, logStart: logStartOffset)
     }
 
     // MARK: Damage
@@ -321,7 +265,8 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Flushing
 
-    var isFlushing: Bool { if case .underWay = flush { true } else { false } }
+    /// Whether a flush or a direct write is under way; never both are.
+    var isFlushing: Bool { if case .underWay = flush { true } else { isWritingDirectly } }
 
     private var mayFlush: Bool { !isFlushing && lifecycle == .open }
 
@@ -331,7 +276,7 @@ package final class PartitionLog: @unchecked Sendable {
     /// Has the next flush write a checkpoint, even if nothing has changed.
     package func requireCheckpoint() { needsCheckpoint = true }
 
-    /// What is to be written now; `nil` when there is nothing, or a flush is under way.
+    /// What is to be written now; `nil` when there is nothing, or a write is under way.
     ///
     /// `membership` is that of the group as of ``appliedRaftIndex``.
     package func beginFlush(
@@ -347,7 +292,11 @@ package final class PartitionLog: @unchecked Sendable {
         var work = begin(checkpoint, format, now: now)
         work.batches = tail.unflushed
         // What was deleted before it got to a segment never does, where that leaves no gap.
-        if segments.isEmpty { work.batches.removeAll { $0.nextOffset <= logStartOffset } }
+        if segments.isEmpty, !hasWrittenAhead {
+            work.batches.removeAll { $0.nextOffset <= logStartOffset }
+        }
+        work.places = writtenAhead.planFlush(of: work.batches, checkpoint)
+        work.remains = writtenAhead.remains(newest: segments.last)
         work.sealsNewest = manifest.isNewestSealed
         return work
     }
@@ -371,6 +320,7 @@ package final class PartitionLog: @unchecked Sendable {
             directory: directory,
             checkpoint: checkpoint,
             storedAborted: self.checkpoint.transactions.aborted,
+            hasWrittenAhead: hasWrittenAhead,
             end: end,
             retired: manifest.retired,
             configuration: configuration,
@@ -388,6 +338,8 @@ package final class PartitionLog: @unchecked Sendable {
         flush = result.error == nil ? .idle(result.written?.end) : .failed
         if lifecycle != .discarded {
             manifest.retired += result.retired
+            if result.hasRemovedRemains { writtenAhead.remainsRemoved() }
+            writtenAhead.lose(result.lost)
             if let written = result.written { take(written) }
         }
         if let error = result.error {
@@ -401,6 +353,7 @@ package final class PartitionLog: @unchecked Sendable {
     private func take(_ written: FlushWork.Staged) {
         checkpoint = written.checkpoint
         manifest.apply(.append(written.appended))
+        writtenAhead.adopted(before: checkpoint.logEndOffset)
         // A restore moves it while a flush of the empty log may be under way.
         flushedOffset = max(flushedOffset, checkpoint.logEndOffset)
         let memory = tail.unflushedMemory
@@ -418,24 +371,76 @@ package final class PartitionLog: @unchecked Sendable {
     /// Work that cuts the padding off the newest segment, so that Kafka's tools can read it.
     ///
     /// It must be given to the worker that performs the flushes, before another is begun. `nil`
-    /// while one is under way, whose batches it would cut off.
+    /// while one is under way or batches are written ahead: it would cut those off.
     package func beginTrim() -> (@Sendable () -> Void)? {
-        guard mayFlush, let newest = segments.last else { return nil }
+        guard mayFlush, !hasWrittenAhead, let newest = segments.last else { return nil }
         return { SegmentWriter.trim(newest) }
+    }
+
+    // MARK: Direct writes
+
+    package var isWritingDirectly: Bool { if case .writingDirectly = flush { true } else { false } }
+
+    /// A write of all batches that the segments lack; `nil` if the entries must go through the
+    /// write-ahead log.
+    ///
+    /// It overwrites batches that are no longer in the Raft log, so what replaced those must be
+    /// durable. The batches begin with the Raft log's last, and may end early at an unloaded entry.
+    package func beginDirectWrite(
+        unappliedNewestFirst: some Sequence<RecordBatch>,
+        reserveBytes: Int,
+        now: Int64
+    ) -> DirectWrite? {
+        let newest = segments.last
+        // A new file would take the name of an empty segment, which the checkpoint may still have.
+        guard case .idle(let end) = flush, lifecycle == .open, newest?.size != 0,
+            !manifest.retired.contains(where: { $0.baseOffset >= flushedOffset }),
+            let batches = writtenAhead.planWrite(
+                unapplied: unappliedNewestFirst,
+                unflushed: tail.unflushedNewestFirst,
+                flushedOffset: flushedOffset,
+                newest: newest
+            )
+        else { return nil }
+        flush = .writingDirectly
+        return DirectWrite(batches, to: self, at: end, reserveBytes: reserveBytes, now: now)
+    }
+
+    /// Takes in what a direct write has done; after an error no batch of it is in place.
+    package func finishDirectWrite(_ result: DirectWriteResult) throws(DirectWriteError) {
+        flush = .idle(result.end)
+        if case .file = result.error { (flush, needsCheckpoint) = (.failed, true) }
+        if lifecycle != .discarded, result.homePath == home.path {
+            if result.hasRemovedRemains { writtenAhead.remainsRemoved() }
+            writtenAhead.append(result.written)
+        }
+        if let error = result.error { throw error }
+    }
+
+    /// Takes in the intact batches, whose files are then no ``leftovers``.
+    package func finishScan(_ found: RecoveredWrittenAhead) {
+        precondition(!hasWrittenAhead, "a second scan of \(directory.path)")
+        writtenAhead.append(found.batches)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .startDeletesReferenced { return }
+        #endif
+        for batch in found.batches where batch.baseOffset == batch.segment.baseOffset {
+            leftovers.keep(batch.segment.files)
+        }
     }
 
     // MARK: Rewriting
 
-    /// Later flushes begin a new segment; false while one under way may still append to the newest.
+    /// Later writes begin a new segment; false while the newest may still grow.
     @discardableResult
     package func sealNewestSegment() -> Bool {
         defer { manifest.sealNewest() }
-        return !isFlushing
+        return !isNewestHeld
     }
 
     /// Begins to replace the segments that overlap a range; only from feature level 2 on.
     ///
-    /// `nil` if there are none, and while another rewrite, a snapshot or a flush into one of them
+    /// `nil` if there are none, and while another rewrite, a snapshot or a write into one of them
     /// is under way. ``finishRewrite(_:)`` or ``cancelRewrite(_:)`` must follow.
     package func beginRewrite(of offsets: Range<Offset>) -> SegmentRewrite? {
         let sources = segments.filter { $0.offsets.overlaps(offsets) }
@@ -503,22 +508,6 @@ package final class PartitionLog: @unchecked Sendable {
 
     // MARK: Snapshots
 
-    /// What segments and checkpoint hold now, which stays readable whatever the log does next.
-    package func snapshot(format: LogFormat = .level2) -> LogSnapshot {
-        LogSnapshot(Checkpoint(forSnapshotOf: self), format: format)
-    }
-
-    /// What of the log may stay when a snapshot takes its place.
-    package var prefix: LogPrefix {
-        guard LogPrefix.isPossible(with: sections) else { return .none }
-        let end = damage.first?.offsets.lowerBound ?? flushedOffset
-        return LogPrefix(segments.prefix { $0.nextOffset <= end }, epochs: checkpoint.epochs)
-    }
-
-    /// Who belonged to the group as of the last flush or the snapshot that the log came as; empty
-    /// before.
-    package var membership: ByteSlice { checkpoint.membership }
-
     /// From now on nothing is flushed, until ``finishReplacing(with:)``.
     package func beginReplacing() {
         if lifecycle == .open { lifecycle = .replacing }
@@ -568,6 +557,8 @@ package final class PartitionLog: @unchecked Sendable {
         guard lifecycle == .open else { return false }
         let decision = retention.decide(for: self, now: now, expires ? .all : .withoutExpiry)
         if expires { producers.expire(before: now - configuration.producerMilliseconds) }
+        // Direct writes could otherwise hold the segment that has to go until it is full.
+        if retention.deferred != nil, isWritingDirectly || hasWrittenAhead { manifest.sealNewest() }
         manifest.apply(.dropPrefix(count: decision.drop))
         let hasDropped = decision.drop > 0 || decision.logStart > logStartOffset
         deleteRecords(before: decision.logStart)
@@ -579,7 +570,7 @@ package final class PartitionLog: @unchecked Sendable {
     }
 
     /// Whether ``applyDeferredRetention(now:)`` has something to check.
-    package var isRetentionDue: Bool { retention.deferred != nil && !isFlushing }
+    package var isRetentionDue: Bool { retention.deferred != nil && !isNewestHeld }
 
     /// Makes a check that a flush had limited, or that an upload or a flush of a tiered log calls
     /// for; returns whether another flush is due.

@@ -28,7 +28,9 @@ struct SegmentManifest {
 
     var byteCount: Int { segments.reduce(0) { $0 + $1.size } }
 
-    var isNewestSealed: Bool { segments.last.map { $0.baseOffset < sealedBefore } ?? false }
+    var isNewestSealed: Bool { segments.last.map(isSealed) ?? false }
+
+    func isSealed(_ segment: Segment) -> Bool { segment.baseOffset < sealedBefore }
 
     mutating func sealNewest() {
         if let newest = segments.last { sealedBefore = max(sealedBefore, newest.baseOffset + 1) }

@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Writes batches into segments, for a flush, a rewrite or a snapshot; blocks.
+/// Writes batches into segments, for a flush, a direct write, a rewrite or a snapshot; blocks.
 ///
 /// Batches are copied into a buffer aligned for direct I/O and written in large pieces. The last
 /// block of an unsealed segment is padded with zeros, and written again with what follows.
@@ -15,6 +15,18 @@ final class SegmentWriter {
         /// The bytes of the unfinished last block.
         fileprivate let partialBlock: [UInt8]
         fileprivate let bytesSinceIndexEntry: Int
+    }
+
+    /// How much goes to the disk at once.
+    struct Pace {
+        let writeBytes: Int
+        /// Bytes after which the file is synced, before its end.
+        let syncBytes: Int
+
+        static let full = Pace(writeBytes: bufferBytes, syncBytes: .max)
+        /// A sync of the write-ahead log waits for all that the disk has queued or cached, so
+        /// this leaves little there.
+        static let yielding = Pace(writeBytes: 256 << 10, syncBytes: 512 << 10)
     }
 
     /// As much as the write-ahead log writes at once: on a busy disk the two take turns.
@@ -33,6 +45,7 @@ final class SegmentWriter {
     private let generation: UInt32
     private let configuration: LogConfiguration
     private let scope: SyncScope
+    private let pace: Pace
     private var open: OpenSegment?
 
     init(
@@ -40,13 +53,35 @@ final class SegmentWriter {
         generation: UInt32 = 0,
         configuration: LogConfiguration,
         scope: SyncScope = .file,
+        pace: Pace = .full,
         created: Int64
     ) {
         self.directory = directory
         self.generation = generation
         self.configuration = configuration
         self.scope = scope
+        self.pace = pace
         self.created = created
+    }
+
+    /// Continues a log's last segment, or seals it if that is asked for or it is too old.
+    func resume(_ segment: Segment, at end: SegmentEnd?, sealing: Bool) throws(FileError) {
+        try resume(segment, at: end)
+        let isOld = abs(created - segment.created) > configuration.segmentMilliseconds
+        guard segment.size > 0, sealing || isOld else { return }
+        CoverageMark.segmentRolled.hit()
+        try seal()
+    }
+
+    /// Takes a segment whose batches are durable already as the last; seals the current one.
+    func adopt(_ segment: Segment) throws(FileError) {
+        try seal()
+        record(segment)
+    }
+
+    private func record(_ segment: Segment) {
+        if segments.last?.files === segment.files { segments.removeLast() }
+        segments.append(segment)
     }
 
     /// Continues an existing segment, unless its file is missing or short: that is for a repair.
@@ -76,6 +111,7 @@ final class SegmentWriter {
             segment,
             log: log,
             partialBlock: partialBlock,
+            pace: pace,
             indexes: SegmentIndexBuilder(
                 intervalBytes: configuration.indexIntervalBytes,
                 bytesSinceEntry: known?.bytesSinceIndexEntry ?? 0
@@ -84,7 +120,10 @@ final class SegmentWriter {
     }
 
     /// Appends a batch, to a new segment where the current one cannot take it.
-    func append(_ batch: RecordBatch) throws(FileError) {
+    ///
+    /// - Returns: The segment that now ends with it.
+    @discardableResult
+    func append(_ batch: RecordBatch) throws(FileError) -> Segment {
         if let segment = open?.segment, segment.size > 0, !fits(batch, segment) {
             CoverageMark.segmentRolled.hit()
             try seal()
@@ -92,6 +131,7 @@ final class SegmentWriter {
         let current: OpenSegment
         if let open { current = open } else { current = try begin(at: batch.baseOffset) }
         try current.append(batch)
+        return current.segment
     }
 
     private func fits(_ batch: RecordBatch, _ segment: Segment) -> Bool {
@@ -107,6 +147,7 @@ final class SegmentWriter {
             Segment(files: files, created: created),
             log: try directory.files.open(files.logPath, .replace, direct: true),
             partialBlock: [],
+            pace: pace,
             indexes: SegmentIndexBuilder(intervalBytes: configuration.indexIntervalBytes)
         )
         open = segment
@@ -120,7 +161,7 @@ final class SegmentWriter {
         try current.log.truncate(to: current.segment.size)
         try scope.sync(current.log)
         try current.writeIndexes(syncing: scope)
-        segments.append(current.segment)
+        record(current.segment)
         open = nil
     }
 
@@ -138,7 +179,7 @@ final class SegmentWriter {
                 bytesSinceIndexEntry: current.indexes.bytesSinceEntry
             )
             try current.writeIndexes(syncing: syncingIndexes ? scope : nil)
-            segments.append(current.segment)
+            record(current.segment)
             open = nil
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .checkpointBeforeSync { return end }
@@ -181,11 +222,20 @@ private final class OpenSegment {
     private(set) var indexes: SegmentIndexBuilder
     private let before: Segment
     private let buffer = TransferBuffer()
+    private let pace: SegmentWriter.Pace
     private var filled: Int
+    private var unsyncedBytes = 0
     /// Where the buffer's first byte belongs in the file; a multiple of the block.
     private var bufferPosition: Int
 
-    init(_ segment: Segment, log: File, partialBlock: [UInt8], indexes: SegmentIndexBuilder) {
+    init(
+        _ segment: Segment,
+        log: File,
+        partialBlock: [UInt8],
+        pace: SegmentWriter.Pace,
+        indexes: SegmentIndexBuilder
+    ) {
+        self.pace = pace
         self.segment = segment
         self.log = log
         self.indexes = indexes
@@ -200,11 +250,11 @@ private final class OpenSegment {
         let bytes = batch.bytes
         var done = 0
         while done < bytes.count, let source = bytes.start {
-            let count = min(bytes.count - done, SegmentWriter.bufferBytes - filled)
+            let count = min(bytes.count - done, pace.writeBytes - filled)
             (buffer.start + filled).copyMemory(from: source + done, byteCount: count)
             done += count
             filled += count
-            guard filled == SegmentWriter.bufferBytes else { continue }
+            guard filled == pace.writeBytes else { continue }
             try write(filled)
             bufferPosition += filled
             filled = 0
@@ -226,17 +276,26 @@ private final class OpenSegment {
     }
 
     private func write(_ count: Int) throws(FileError) {
+        if unsyncedBytes >= pace.syncBytes {
+            try log.sync()
+            unsyncedBytes = 0
+        }
+        unsyncedBytes += count
         try log.write(UnsafeRawBufferPointer(start: buffer.start, count: count), at: bufferPosition)
     }
 
     func writeIndexes(syncing scope: SyncScope?) throws(FileError) {
-        let files = segment.files
+        try indexes.write(after: before, syncing: scope)
+    }
+}
+
+extension SegmentIndexBuilder {
+    /// Writes the entries behind those that the segment had before; blocks.
+    func write(after before: Segment, syncing scope: SyncScope?) throws(FileError) {
+        let files = before.files
         for (path, entries, position) in [
-            (files.indexPath, indexes.index, before.indexEntries * SegmentIndex.entryBytes),
-            (
-                files.timeIndexPath, indexes.timeIndex,
-                before.timeIndexEntries * SegmentIndex.timeEntryBytes
-            ),
+            (files.indexPath, index, before.indexEntries * SegmentIndex.entryBytes),
+            (files.timeIndexPath, timeIndex, before.timeIndexEntries * SegmentIndex.timeEntryBytes),
         ] where !entries.isEmpty || before.size == 0 || scope != nil {
             let file = try files.directory.files.open(path, before.size == 0 ? .replace : .create)
             if !entries.isEmpty { try file.write(ByteSlice(entries), at: position) }

@@ -1,0 +1,126 @@
+import Bytes
+import KafkaProtocol
+package import Platform
+
+/// Writes the batches that a log's segments lack, committed or not, where a flush would put them.
+///
+/// It writes no checkpoint: the batches join the log's ``WrittenAhead``. It is captured on the
+/// partition's loop, and performed on the worker that performs the flushes.
+package struct DirectWrite: Sendable {
+    private let directory: ClaimedDirectory
+    private let home: SegmentDirectory
+    private let batches: [RecordBatch]
+    /// The segment that they follow, and whether they must begin a new one.
+    private let last: Segment?
+    private let sealsLast: Bool
+    private let end: SegmentWriter.SegmentEnd?
+    private let remains: WrittenAhead.Remains?
+    private let configuration: LogConfiguration
+    /// Free space that must be left afterwards.
+    private let reserveBytes: Int
+    private let now: Int64
+
+    init(
+        _ batches: [RecordBatch],
+        to log: PartitionLog,
+        at end: SegmentWriter.SegmentEnd?,
+        reserveBytes: Int,
+        now: Int64
+    ) {
+        let newest = log.segments.last
+        (directory, home, configuration) = (log.directory, log.home, log.configuration)
+        (self.batches, self.end, self.reserveBytes, self.now) = (batches, end, reserveBytes, now)
+        last = log.writtenAhead.lastSegment(or: newest)
+        remains = log.writtenAhead.remains(newest: newest)
+        // A start would not know a rewritten segment that no checkpoint names yet.
+        let isUnnamed =
+            !log.hasWrittenAhead && newest?.files !== log.checkpoint.segments.last?.files
+        sealsLast = isUnnamed || last.map(log.manifest.isSealed) == true
+    }
+
+    package var byteCount: Int { batches.reduce(0) { $0 + $1.bytes.count } }
+
+    /// Blocks; if it succeeds, the batches are durable and so are the names of their files.
+    package func perform() -> DirectWriteResult {
+        var result = DirectWriteResult(homePath: home.path, end: end)
+        guard !batches.isEmpty else { return result }
+        do throws(FileError) {
+            guard try availableBytes(home.path) - byteCount >= reserveBytes else {
+                result.error = .lowOnSpace
+                return result
+            }
+            try directory.make()
+            try remains?.remove(from: home)
+            result.hasRemovedRemains = true
+            (result.written, result.end) = try write()
+        } catch {
+            result.error = .file(error)
+        }
+        return result
+    }
+
+    /// The directory is made only once there is space for the batches.
+    private func availableBytes(_ path: String) throws(FileError) -> Int {
+        do {
+            return try home.files.availableBytes(path)
+        } catch {
+            let parent = FileSystem.parent(of: path)
+            guard error.reason == .notFound, parent.utf8.count < path.utf8.count else {
+                throw error
+            }
+            return try availableBytes(parent)
+        }
+    }
+
+    private func write() throws(FileError) -> ([WrittenAhead.Batch], SegmentWriter.SegmentEnd?) {
+        let writer = SegmentWriter(
+            in: home,
+            configuration: configuration,
+            scope: scope,
+            created: now
+        )
+        var written: [WrittenAhead.Batch] = []
+        written.reserveCapacity(batches.count)
+        do {
+            if let last { try writer.resume(last, at: end, sealing: sealsLast) }
+            for batch in batches {
+                written.append(WrittenAhead.Batch(batch, endOf: try writer.append(batch)))
+            }
+            return (written, try writer.finish())
+        } catch {
+            CoverageMark.segmentNotWritten.hit()
+            writer.abandon()
+            // No live batch lies beyond it, and the write-ahead log needs the space.
+            if error.reason == .noSpace, let last { SegmentWriter.trim(last) }
+            throw error
+        }
+    }
+
+    private var scope: SyncScope {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .referenceBeforeSync,
+            let volume = home.files.openVolume(of: home.path)
+        {
+            return .volume(volume)
+        }
+        #endif
+        return .file
+    }
+}
+
+/// What came of a direct write; give it back to the log it came from.
+package struct DirectWriteResult: Sendable {
+    let homePath: String
+    var end: SegmentWriter.SegmentEnd?
+    var written: [WrittenAhead.Batch] = []
+    var hasRemovedRemains = false
+    var error: DirectWriteError?
+}
+
+/// Why the entries of a direct write must go through the write-ahead log.
+package enum DirectWriteError: Error, Equatable {
+    /// Nothing was written.
+    case lowOnSpace
+    /// The log begins no other direct write until a flush has succeeded.
+    case file(FileError)
+}

@@ -1,0 +1,193 @@
+import Bytes
+package import KafkaProtocol
+import Platform
+
+/// The batches that are durable in a log's segments beyond its checkpoint, committed or not.
+///
+/// A ``DirectWrite`` adds them, and a flush adopts those that are committed. The write-ahead log may
+/// hold only a reference to one, so nothing may trim, pad, remove or rewrite a file that is named
+/// here. Only its log changes it, on the partition's loop.
+///
+/// The batches of one file follow each other, from its start or from the end of the manifest's
+/// newest segment. After a restart, batches that the write-ahead log holds itself may be missing
+/// before a file.
+struct WrittenAhead: Sendable {
+    struct Batch: Sendable {
+        let baseOffset: Offset
+        let epoch: LeaderEpoch
+        let byteCount: Int
+        let checksum: UInt32
+        /// Its segment, as it is with this batch as its last.
+        let segment: Segment
+
+        init(_ batch: RecordBatch, endOf segment: Segment) {
+            baseOffset = batch.baseOffset
+            epoch = batch.partitionLeaderEpoch
+            byteCount = batch.bytes.count
+            checksum = batch.checksum
+            self.segment = segment
+        }
+
+        /// The epoch is the term of the batch's entry, so by Raft's log matching all batches before
+        /// a matching one match too.
+        func matches(_ batch: RecordBatch) -> Bool {
+            baseOffset == batch.baseOffset && epoch == batch.partitionLeaderEpoch
+                && byteCount == batch.bytes.count && checksum == batch.checksum
+        }
+    }
+
+    /// What batches that were cut have left on the disk; the next writer removes it first.
+    struct Remains: Sendable {
+        /// Files without a live batch; they are not retired, for a new file may need such a name.
+        let files: [SegmentFiles]
+        /// The segment with the last live batch.
+        let last: Segment?
+
+        /// Blocks.
+        func remove(from home: SegmentDirectory) throws(FileError) {
+            for dead in files { try dead.remove() }
+            if !files.isEmpty { try home.files.syncDirectory(home.path) }
+            // A repair without a checkpoint would take what follows for committed.
+            if let last { SegmentWriter.trim(last) }
+        }
+    }
+
+    private var batches: [Batch] = []
+    /// The files of ``Remains``; `nil` if nothing was cut since those were removed.
+    private var deadFiles: [SegmentFiles]?
+
+    var isEmpty: Bool { batches.isEmpty }
+
+    /// Whether the manifest's newest segment has batches beyond its size.
+    func continues(_ newest: Segment) -> Bool { batches.first?.segment.files === newest.files }
+
+    private func place(of batch: RecordBatch) -> Int? {
+        let place = batches.firstPlace { $0.baseOffset >= batch.baseOffset }
+        return place < batches.count && batches[place].matches(batch) ? place : nil
+    }
+
+    func location(of batch: RecordBatch) -> BatchLocation? {
+        place(of: batch).map { BatchLocation(of: batches[$0]) }
+    }
+
+    /// Where the next batch goes: behind those here, or else behind the manifest's newest segment.
+    func lastSegment(or newest: Segment?) -> Segment? { batches.last?.segment ?? newest }
+
+    func remains(newest: Segment?) -> Remains? {
+        deadFiles.map { Remains(files: $0, last: lastSegment(or: newest)) }
+    }
+
+    // MARK: Planning
+
+    /// The batches that a direct write must add, oldest first; cuts those that they replace.
+    ///
+    /// `unapplied` runs from the Raft log's end back to the last applied entry, and `unflushed` from
+    /// there back to `flushedOffset`.
+    ///
+    /// - Returns: `nil`, with nothing cut, if batches are missing between them and the segments.
+    mutating func planWrite(
+        unapplied: some Sequence<RecordBatch>,
+        unflushed: some Sequence<RecordBatch>,
+        flushedOffset: Offset,
+        newest: Segment?
+    ) -> [RecordBatch]? {
+        var (unapplied, unflushed) = (unapplied.makeIterator(), unflushed.makeIterator())
+        // Without the log's last batch, those that follow the committed ones would pass for dead.
+        guard var batch = unapplied.next() else { return nil }
+        var missing: [RecordBatch] = []
+        var isApplied = false
+        var kept = 0
+        while true {
+            if let place = place(of: batch) {
+                kept = place + 1
+                break
+            }
+            missing.append(batch)
+            if batch.baseOffset == flushedOffset { break }
+            var before = isApplied ? nil : unapplied.next()
+            if before == nil { (before, isApplied) = (unflushed.next(), true) }
+            guard let before, before.nextOffset == batch.baseOffset else { return nil }
+            batch = before
+        }
+        if !missing.isEmpty { cut(from: kept, newest: newest) }
+        return missing.reversed()
+    }
+
+    /// For each batch of a flush, its segment if it is in place; cuts those that cannot commit.
+    ///
+    /// What is applied is durable in the write-ahead log, so no recovery reaches their references.
+    mutating func planFlush(of committed: [RecordBatch], _ checkpoint: Checkpoint) -> [Segment?] {
+        var head = 0
+        let places = committed.map { batch -> Segment? in
+            guard head < batches.count else { return nil }
+            let next = batches[head]
+            var isInPlace = next.matches(batch)
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .adoptedByOffset {
+                isInPlace =
+                    next.baseOffset == batch.baseOffset
+                    && next.segment.nextOffset == batch.nextOffset
+            }
+            #endif
+            if isInPlace {
+                head += 1
+                #if CHRONIK_PLANT
+                if PlantedMistake.inForce == .flushPadsWrittenAhead { return nil }
+                #endif
+                return next.segment
+            }
+            if next.baseOffset < batch.nextOffset || next.epoch < batch.partitionLeaderEpoch {
+                cut(from: head, newest: checkpoint.segments.last)
+            }
+            return nil
+        }
+        // Otherwise a truncated tail would hold the segment of an idle partition for ever.
+        if head < batches.count, batches[head].epoch < checkpoint.raftTerm {
+            cut(from: head, newest: checkpoint.segments.last)
+        }
+        return places
+    }
+
+    private mutating func cut(from place: Int, newest: Segment?) {
+        guard place < batches.count else { return }
+        CoverageMark.writtenAheadCut.hit()
+        var dead = deadFiles ?? []
+        var previous = place > 0 ? batches[place - 1].segment.files : newest?.files
+        for batch in batches[place...] where batch.segment.files !== previous {
+            dead.append(batch.segment.files)
+            previous = batch.segment.files
+        }
+        deadFiles = dead
+        batches.removeSubrange(place...)
+    }
+
+    // MARK: What workers have done
+
+    mutating func append(_ written: [Batch]) { batches += written }
+
+    mutating func remainsRemoved() { deadFiles = nil }
+
+    /// The manifest has taken over the batches below an offset.
+    mutating func adopted(before end: Offset) {
+        let count = batches.firstPlace { $0.baseOffset >= end }
+        if count > 0 { CoverageMark.writtenAheadAdopted.hit() }
+        batches.removeFirst(count)
+    }
+
+    /// These files are missing or short.
+    mutating func lose(_ lost: [SegmentFiles]) {
+        for files in lost { batches.removeAll { $0.segment.files === files } }
+    }
+}
+
+extension PartitionLog {
+    package var hasWrittenAhead: Bool { !writtenAhead.isEmpty }
+
+    /// Whether the newest segment has, or may be getting, batches beyond its size in the manifest.
+    var isNewestHeld: Bool { isFlushing || segments.last.map(writtenAhead.continues) == true }
+
+    /// Where a batch is durable beyond the checkpoint; `nil` if it is not.
+    package func location(of batch: RecordBatch) -> BatchLocation? {
+        writtenAhead.location(of: batch)
+    }
+}

@@ -1,0 +1,180 @@
+import Bytes
+package import KafkaProtocol
+package import Platform
+
+/// Finds at a start what direct writes have left, from the references in the write-ahead log.
+///
+/// A reference is written only after its bytes are durable, so one that fails its check is damage
+/// and never a torn write. Each file is checked from the checkpoint's end through its last
+/// reference; no batch is kept in memory.
+package struct WrittenAheadScan: Sendable {
+    /// The part of one file that has passed.
+    private struct Run {
+        let start: Segment
+        var segment: Segment
+        var indexes: SegmentIndexBuilder
+        var reader: WrittenAheadReader
+
+        mutating func add(_ batch: RecordBatch, to batches: inout [WrittenAhead.Batch]) {
+            indexes.add(batch, to: &segment)
+            batches.append(WrittenAhead.Batch(batch, endOf: segment))
+        }
+    }
+
+    let home: SegmentDirectory
+    let checkpoint: Checkpoint
+    /// With the terms of their entries, in the order of those.
+    let references: [(BatchLocation, LeaderEpoch)]
+    let cutsRest: Bool
+    let indexIntervalBytes: Int
+    let now: Int64
+
+    /// Blocks; changes no file if it finds damage, and may be performed again.
+    package func perform() throws(FileError) -> RecoveredWrittenAhead {
+        var finished: [(start: Segment, segment: Segment, indexes: SegmentIndexBuilder)] = []
+        var current: Run?
+        var batches: [WrittenAhead.Batch] = []
+        for (count, (location, epoch)) in references.enumerated() {
+            if current.map({ location.isIn($0.segment) }) != true {
+                if let run = current { finished.append((run.start, run.segment, run.indexes)) }
+                current = try begin(at: location, after: current?.segment)
+            }
+            let intactBatches = batches.count
+            if let damage = try check(through: location, epoch, &current, &batches) {
+                batches.removeSubrange(intactBatches...)
+                return RecoveredWrittenAhead(intactCount: count, batches: batches, found: damage)
+            }
+        }
+        if let run = current { finished.append((run.start, run.segment, run.indexes)) }
+        for (place, run) in finished.enumerated() {
+            // An index that is missing or wrong is rebuilt when a read finds that.
+            let isSealed = place < finished.count - 1
+            try? run.indexes.write(after: run.start, syncing: isSealed ? .file : nil)
+        }
+        if cutsRest {
+            if let newest = checkpoint.segments.last, newest.files !== finished.first?.start.files {
+                try cutRest(of: newest)
+            }
+            for run in finished { try cutRest(of: run.segment) }
+        }
+        return RecoveredWrittenAhead(intactCount: references.count, batches: batches, found: nil)
+    }
+
+    /// `nil` for a file that no direct write since the checkpoint can have written.
+    private func begin(
+        at location: BatchLocation,
+        after previous: Segment?
+    ) throws(FileError) -> Run? {
+        let start: Segment
+        if previous == nil, let newest = checkpoint.segments.last, location.isIn(newest) {
+            start = newest
+        } else if location.generation == 0,
+            location.segmentOffset >= previous?.nextOffset ?? checkpoint.logEndOffset
+        {
+            start = Segment(files: home.segment(at: location.segmentOffset), created: now)
+        } else {
+            return nil
+        }
+        return Run(
+            start: start,
+            segment: start,
+            indexes: SegmentIndexBuilder(
+                intervalBytes: indexIntervalBytes,
+                bytesSinceEntry: start.size > 0 ? 0 : nil
+            ),
+            reader: try WrittenAheadReader(start.files.logPath, home.files)
+        )
+    }
+
+    /// Checks the batches of the current file up to a referenced one, and that one.
+    private func check(
+        through location: BatchLocation,
+        _ epoch: LeaderEpoch,
+        _ current: inout Run?,
+        _ batches: inout [WrittenAhead.Batch]
+    ) throws(FileError) -> SegmentDamage? {
+        var leastEpoch: LeaderEpoch { min(batches.last?.epoch ?? checkpoint.raftTerm, epoch) }
+        guard var run = current.take() else { return misplaced(location) }
+        defer { current = run }
+        while run.segment.size < location.bytes.lowerBound,
+            run.segment.nextOffset < location.offsets.lowerBound
+        {
+            let epochs = leastEpoch...epoch
+            switch try run.reader.batch(after: run.segment, before: location, epochs: epochs) {
+            case .success(let batch): run.add(batch, to: &batches)
+            case .failure(let damage): return damage
+            }
+        }
+        guard run.segment.size == location.bytes.lowerBound,
+            run.segment.nextOffset == location.offsets.lowerBound
+        else { return misplaced(location) }
+        switch try run.reader.batch(at: location, epoch: epoch) {
+        case .success(let batch): run.add(batch, to: &batches)
+        case .failure(let damage): return damage
+        }
+        return nil
+    }
+
+    private func misplaced(_ location: BatchLocation) -> SegmentDamage {
+        SegmentDamage(
+            path: location.path(in: home),
+            offsets: location.offsets,
+            position: location.bytes.lowerBound,
+            reason: "the write-ahead log names a batch that does not continue the segments"
+        )
+    }
+
+    /// Removes what follows a segment's last batch, unless that is only padding.
+    ///
+    /// Other records may be acknowledged at the offsets of a batch that was never referenced, and a
+    /// repair without a checkpoint would take that batch for them.
+    private func cutRest(of segment: Segment) throws(FileError) {
+        let path = segment.files.logPath
+        var file = try UncachedFile(path, expectedSize: .max, home.files)
+        let count = file.size - segment.size
+        guard count > 0 else { return }
+        if count < FileSystem.directAlignment,
+            let rest = try file.bytes(at: segment.size, count: count),
+            rest.withUnsafeBytes({ $0.allSatisfy { $0 == 0 } })
+        {
+            return
+        }
+        let log = try home.files.open(path, .readWrite)
+        try log.truncate(to: segment.size)
+        try log.sync()
+    }
+}
+
+/// What a ``WrittenAheadScan`` has found; give it back to the log it came from.
+package struct RecoveredWrittenAhead: Sendable {
+    /// How many references, from the first on, have their bytes.
+    package let intactCount: Int
+    let batches: [WrittenAhead.Batch]
+    fileprivate let found: SegmentDamage?
+
+    /// What is wrong with the next reference.
+    package var damage: String? { found?.description }
+
+    /// The damage is a read that the device refused, which it may not do again.
+    package var isReadError: Bool { found?.isReadError ?? false }
+}
+
+extension PartitionLog {
+    /// Checks the references of the entries after the checkpoint, before ``leftovers`` are cleared.
+    ///
+    /// `cutsRest` removes the bytes that follow them, and is wrong if the checkpoint may be old.
+    package func beginScan(
+        of references: [(BatchLocation, LeaderEpoch)],
+        cutsRest: Bool,
+        now: Int64
+    ) -> WrittenAheadScan {
+        WrittenAheadScan(
+            home: home,
+            checkpoint: checkpoint,
+            references: references,
+            cutsRest: cutsRest && damage.isEmpty,
+            indexIntervalBytes: configuration.indexIntervalBytes,
+            now: now
+        )
+    }
+}

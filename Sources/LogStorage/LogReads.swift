@@ -1,0 +1,87 @@
+package import Bytes
+package import KafkaProtocol
+import Platform
+
+/// What consumers and other replicas read of a log: only committed batches, and of a segment only
+/// what the manifest names.
+extension PartitionLog {
+    package enum ReadResult {
+        case bytes(ByteRope)
+        case cold(ColdRead)
+        case offsetOutOfRange
+    }
+
+    package var segments: [Segment] { manifest.segments }
+
+    /// The directory of the segments.
+    package var home: SegmentDirectory {
+        directory.place.segments(ofSnapshot: checkpoint.snapshotIndex)
+    }
+
+    /// Whole batches from the first that ends at or after `offset`, up to `maxBytes`, at least one
+    /// if asked; none at or after `end`, where a batch begins.
+    package func read(
+        from offset: Offset,
+        before end: Offset? = nil,
+        maxBytes: Int,
+        minOneBatch: Bool
+    ) -> ReadResult {
+        guard offset >= logStartOffset, offset <= logEndOffset else { return .offsetOutOfRange }
+        if offset >= end ?? logEndOffset { return .bytes(ByteRope()) }
+        if let first = tail.firstOffset, offset >= first {
+            let limit = min(maxBytes, end.map { bytesInMemory(from: offset, before: $0) } ?? .max)
+            return .bytes(tail.read(from: offset, maxBytes: limit, minOneBatch: minOneBatch))
+        }
+        // The first local batch must not pass for the next after records that are in the bucket.
+        guard offset >= localStartOffset || !remote.isTiered,
+            let segment = manifest.segment(reaching: offset)
+        else { return .offsetOutOfRange }
+        CoverageMark.coldRead.hit()
+        return .cold(
+            ColdRead(
+                segment: segment,
+                epochs: epochs,
+                offset: offset,
+                end: end ?? logEndOffset,
+                maxBytes: maxBytes,
+                minOneBatch: minOneBatch
+            )
+        )
+    }
+
+    /// Bytes of the batches from the one that holds `offset` to `end`, as far as they are in memory.
+    package func bytesInMemory(from offset: Offset, before end: Offset? = nil) -> Int {
+        max(0, tail.bytes(from: offset) - (end.map(tail.bytes(from:)) ?? 0))
+    }
+
+    /// The offset after a read of `byteCount` bytes from memory.
+    package func endOfRead(from offset: Offset, byteCount: Int) -> Offset {
+        tail.endOfRead(from: offset, byteCount: byteCount)
+    }
+
+    /// Bytes in segments and not yet in them.
+    package var byteCount: Int { manifest.byteCount + tail.unflushedBytes }
+
+    /// Everything in segments, to be read where blocking is allowed.
+    package var replay: SegmentReplay {
+        SegmentReplay(segments: segments, epochs: epochs, logStart: logStartOffset)
+    }
+
+    // MARK: Snapshots
+
+    /// What segments and checkpoint hold now, which stays readable whatever the log does next.
+    package func snapshot(format: LogFormat = .level2) -> LogSnapshot {
+        LogSnapshot(Checkpoint(forSnapshotOf: self), format: format)
+    }
+
+    /// What of the log may stay when a snapshot takes its place.
+    package var prefix: LogPrefix {
+        guard LogPrefix.isPossible(with: sections) else { return .none }
+        let end = damage.first?.offsets.lowerBound ?? flushedOffset
+        return LogPrefix(segments.prefix { $0.nextOffset <= end }, epochs: checkpoint.epochs)
+    }
+
+    /// Who belonged to the group as of the last flush or the snapshot that the log came as; empty
+    /// before.
+    package var membership: ByteSlice { checkpoint.membership }
+}
