@@ -303,11 +303,12 @@ package struct ProducerTable: Sendable, Equatable {
     /// The leader has appended a batch, whose offset is assigned.
     package mutating func stage(_ batch: RecordBatch, now: Int64) {
         guard batch.hasProducer else { return }
-        refused[batch.producerID] = nil
-        strangers[batch.producerID] = nil
+        if !refused.isEmpty { refused[batch.producerID] = nil }
+        if !strangers.isEmpty { strangers[batch.producerID] = nil }
+        // Entries are taken out to be changed, here and in `commit`, or their arrays would be copied.
         // An accepted batch that is not transactional has no open transaction before it.
         var entry =
-            staged[batch.producerID]
+            staged.removeValue(forKey: batch.producerID)
             ?? Staged(
                 epoch: batch.producerEpoch,
                 isInTransaction: batch.isTransactional && isInTransaction(batch.producerID)
@@ -341,14 +342,16 @@ package struct ProducerTable: Sendable, Equatable {
         guard batch.hasProducer else { return }
         // A producer's own clock says little about how long it has been idle.
         let heard = now()
-        let active =
-            staged[batch.producerID]?.lastActive ?? (heard > .min ? heard : batch.maxTimestamp)
-        if var entry = staged[batch.producerID] {
-            entry.batches.removeAll { $0.baseOffset <= batch.baseOffset }
-            staged[batch.producerID] = entry.lastOffset <= batch.baseOffset ? nil : entry
+        var active = heard > .min ? heard : batch.maxTimestamp
+        if var entry = staged.removeValue(forKey: batch.producerID) {
+            active = entry.lastActive
+            if entry.lastOffset > batch.baseOffset {
+                entry.batches.removeAll { $0.baseOffset <= batch.baseOffset }
+                staged[batch.producerID] = entry
+            }
         }
         var producer =
-            producers[batch.producerID]
+            producers.removeValue(forKey: batch.producerID)
             ?? Producer(epoch: batch.producerEpoch, lastActive: active)
         if producer.epoch != batch.producerEpoch {
             (producer.epoch, producer.recent, producer.lastActive) = (
