@@ -35,14 +35,16 @@ final class FrameReader {
             }
         }
         guard let buffer else { preconditionFailure("bytes without a buffer") }
-        let prefix = buffer.slice(start..<end)
-        let length = try FrameLength.check(prefix, limit: limit)
-        if end - start >= 4 + length {
-            defer { consume(4 + length) }
-            return prefix[4..<4 + length].copied()
+        let length = try FrameLength.check(buffer.slice(start..<end), limit: limit)
+        guard 4 + length <= buffer.capacity else {
+            start += 4
+            return try await large(length, from: socket)
         }
-        start += 4
-        return try await large(length, from: socket)
+        while end - start < 4 + length {
+            guard try await fill(from: socket) else { throw FrameProblem.cutShort }
+        }
+        defer { consume(4 + length) }
+        return buffer.slice(start + 4..<start + 4 + length).copied()
     }
 
     /// Reads the stream's next bytes unframed, and none beyond `target`; 0 once the peer has closed.
@@ -57,7 +59,7 @@ final class FrameReader {
         return count
     }
 
-    /// Reads a frame of which the buffer holds only the beginning.
+    /// Reads a frame that is too large for the buffer, which holds its beginning.
     private func large(_ length: Int, from socket: Socket) async throws -> ByteSlice {
         guard let buffer else { preconditionFailure("bytes without a buffer") }
         let arrival = ArrivalPool.Arrival(length: length)
