@@ -8,6 +8,12 @@ import Testing
 
 /// Produces between their append and their response.
 @Suite struct ProducePurgatoryTests {
+    private final class Wait: ProduceWait {
+        var done: (AppendResult) -> Void = { _ in }
+
+        override func completed() { done(results[0]) }
+    }
+
     private final class Responses {
         var all: [String] = []
 
@@ -16,12 +22,13 @@ import Testing
             deadline: Int64 = .max,
             then next: @escaping () -> Void = {}
         ) -> ProducePurgatory.Produce {
-            let wait = ProduceWait(count: 1, deadline: deadline)
+            let wait = Wait(count: 1, deadline: deadline)
             wait.expect(0, AppendResult(error: .none))
-            wait.whenDone { [self] results in
-                all.append(results[0].error == .none ? "\(lastOffset)" : "\(lastOffset) failed")
+            wait.done = { [self] result in
+                all.append(result.error == .none ? "\(lastOffset)" : "\(lastOffset) failed")
                 next()
             }
+            wait.release()
             return .init(wait: wait, slot: 0, lastOffset: lastOffset, deadline: deadline)
         }
     }

@@ -24,74 +24,90 @@ final class AppendPlan: @unchecked Sendable {
         var place: Place?
         /// Checked, for a shard; other nodes check for themselves.
         var item: AppendItem?
-        /// Of those with a place: those that go together have the same.
-        var way = 0
+        /// The first of the targets that go to their place together; `nil` without a place.
+        var way: Int?
+        /// What its way takes to another node, up to and including this target.
+        var wayBytes = 0
     }
 
-    /// Where targets go together, in their order.
-    private struct Way {
-        let place: Place
-        /// Of what goes to another node.
-        var bytes = 0
-    }
-
-    /// In versions that name topics by id, ``prepare(_:passing:)`` fills in their names.
+    /// In versions that name topics by id, ``start()`` fills in their names.
     private(set) var request: ProduceRequest
     private let version: Int16
     /// What the ``ProduceGate`` decided.
     private let isAdmitted: Bool
     private let loop: EventLoop
-    private var targets: [Target] = []
+    private let broker: BrokerServices
+    private let sender: ProduceSender
+    private var targets = InlineList<Target>()
     /// `nil` without a transactional id, and below the feature level that has transactions.
     private var transaction: ProducedTransaction?
-    private var unanswered = 0
-    private var done: ((AppendPlan) -> Void)?
+    /// The ways that are under way, and one for ``start()`` itself.
+    private var unanswered = 1
 
-    init(_ request: ProduceRequest, version: Int16, isAdmitted: Bool, on loop: EventLoop) {
+    init(
+        _ request: ProduceRequest,
+        version: Int16,
+        isAdmitted: Bool,
+        on loop: EventLoop,
+        of broker: BrokerServices,
+        from sender: ProduceSender
+    ) {
         self.isAdmitted = isAdmitted
         self.request = request
         self.version = version
         self.loop = loop
-        for (topic, data) in request.topicData.enumerated() {
-            for partition in data.partitionData.indices {
+        self.broker = broker
+        self.sender = sender
+    }
+
+    /// Hands the batches over, in one call a shard, and responds when all have answered.
+    ///
+    /// All are asked before this returns, and so before the connection's next request. The sender
+    /// gets its response on this plan's loop, maybe at once.
+    func start() {
+        for topic in request.topicData.indices {
+            for partition in request.topicData[topic].partitionData.indices {
                 targets.append(Target(topic: topic, partition: partition))
             }
         }
+        if (-1...1).contains(request.acks) {
+            prepare()
+            assignWays()
+            handOver()
+        } else {
+            for index in targets.indices {
+                targets[index].result = AppendResult(error: .invalidRequiredAcks)
+            }
+        }
+        answered()
     }
 
-    func settleAll(_ result: AppendResult) {
-        for index in targets.indices { targets[index].result = result }
-    }
+    private var proxy: ProduceProxy? { if case .client = sender { broker.proxy } else { nil } }
 
     // MARK: Where to
 
     /// Checks every batch; what is wrong with one partition does not stop the others.
-    func prepare(_ broker: BrokerServices, passing proxy: ProduceProxy?) {
+    private func prepare() {
         let bytes = targets.indices.reduce(0) { $0 + (part($1).records?.count ?? 0) }
-        if version >= Self.topicIDVersion { nameTopics(broker.image) }
         let level = request.transactionalId.map { _ in broker.localStatus(of: .level2) }
         if let id = request.transactionalId, level == .reached {
             transaction = ProducedTransaction(id: id, version: version)
         }
+        var known: MetadataImage.Topic?
         for index in targets.indices {
-            let topic = request.topicData[targets[index].topic]
-            let (name, part) = (topic.name, part(index))
-            let group = broker.group(of: name, part.index)
-            // The name may have passed to another topic since it was looked up.
-            if version >= Self.topicIDVersion,
-                name.isEmpty || group.map({ $0.topicID != topic.topicId }) == true
-            {
-                targets[index].result = AppendResult(error: .unknownTopicId)
+            if targets[index].partition == 0 { known = resolveTopic(targets[index].topic) }
+            let part = part(index)
+            guard let topic = known, topic.partitions.indices.contains(Int(part.index)) else {
+                let isUnknownID = known == nil && version >= Self.topicIDVersion
+                targets[index].result = AppendResult(
+                    error: isUnknownID ? .unknownTopicId : .unknownTopicOrPartition
+                )
                 continue
             }
-            guard let group else {
-                targets[index].result = AppendResult(error: .unknownTopicOrPartition)
-                continue
-            }
-            guard !group.isInternal else {
+            guard !topic.isInternal else {
                 targets[index].result = AppendResult(
                     error: .invalidTopicException,
-                    message: "'\(name)' is the broker's own topic"
+                    message: "'\(topic.name)' is the broker's own topic"
                 )
                 continue
             }
@@ -99,8 +115,8 @@ final class AppendPlan: @unchecked Sendable {
                 targets[index].result = AppendResult(error: .unsupportedCompressionType)
                 continue
             }
-            let id = TopicPartition(topic: name, partition: part.index)
-            if proxy != nil, let leader = broker.otherLeader(of: id) {
+            if proxy != nil, let leader = broker.otherLeader(of: topic.partitions[Int(part.index)])
+            {
                 targets[index].place = .node(leader)
                 continue
             }
@@ -116,17 +132,16 @@ final class AppendPlan: @unchecked Sendable {
                     targets[index].result = refusal
                     continue
                 }
+                let groupID = topic.partitions[Int(part.index)].groupID
                 targets[index].item = AppendItem(
-                    partition: id,
-                    groupID: group.id,
+                    partition: TopicPartition(topic: topic.name, partition: part.index),
+                    groupID: groupID,
                     batch: batch,
-                    firstNewProducerID: group.firstNewProducerID,
+                    firstNewProducerID: topic.firstNewProducerID,
                     isAdmitted: isAdmitted,
                     transaction: batch.isTransactional ? transaction?.context : nil
                 )
-                targets[index].place = .loop(
-                    Placement.loop(of: group.id, of: broker.shards.count)
-                )
+                targets[index].place = .loop(Placement.loop(of: groupID, of: broker.shards.count))
             } catch .transactional where level == .unknown {
                 targets[index].result = AppendResult(
                     error: .notEnoughReplicas,
@@ -141,11 +156,18 @@ final class AppendPlan: @unchecked Sendable {
     private static let zstdVersion: Int16 = 7
     private static let topicIDVersion: Int16 = 13
 
-    private func nameTopics(_ image: MetadataImage) {
-        for index in request.topicData.indices {
-            request.topicData[index].name =
-                image.topic(request.topicData[index].topicId)?.name ?? ""
+    private func resolveTopic(_ index: Int) -> MetadataImage.Topic? {
+        let isByID = version >= Self.topicIDVersion
+        let key: ConnectionCache.TopicKey =
+            isByID ? .id(request.topicData[index].topicId) : .name(request.topicData[index].name)
+        let topic: MetadataImage.Topic?
+        if case .client(_, let answer) = sender, let cache = answer.pending.cache {
+            topic = cache.topic(key, in: broker.published)
+        } else {
+            topic = key.topic(in: broker.published)
         }
+        if isByID { request.topicData[index].name = topic?.name ?? "" }
+        return topic
     }
 
     private static func isZstd(_ records: ByteRope?) -> Bool {
@@ -153,22 +175,19 @@ final class AppendPlan: @unchecked Sendable {
     }
 
     /// One a shard, and one or several to each other node: short ones go together.
-    private func makeWays(_ proxy: ProduceProxy?) -> [Way] {
+    private func assignWays() {
         let longest = (proxy?.limits.callBytes ?? 0) / 2
-        var ways: [Way] = []
         for index in targets.indices {
             guard let place = targets[index].place else { continue }
             let bytes = if case .node = place { part(index).records?.count ?? 0 } else { 0 }
-            let known = ways.lastIndex { $0.place == place }
-            if let known, bytes == 0 || ways[known].bytes + bytes <= longest {
-                targets[index].way = known
-                ways[known].bytes += bytes
-            } else {
-                targets[index].way = ways.count
-                ways.append(Way(place: place, bytes: bytes))
+            let last = (0..<index).last { targets[$0].place == place }
+            var (way, wayBytes) = (Optional(index), bytes)
+            if let last, bytes == 0 || targets[last].wayBytes + bytes <= longest {
+                (way, wayBytes) = (targets[last].way, targets[last].wayBytes + bytes)
             }
+            targets[index].way = way
+            targets[index].wayBytes = wayBytes
         }
-        return ways
     }
 
     private func part(_ index: Int) -> ProduceRequest.PartitionProduceData {
@@ -177,32 +196,23 @@ final class AppendPlan: @unchecked Sendable {
 
     // MARK: There and back
 
-    /// Hands the batches over, in one call a shard, and calls `done` when all have answered.
-    ///
-    /// All are asked before this returns, and so before the connection's next request. `done` is
-    /// called on this plan's loop, maybe at once.
-    func append(
-        _ broker: BrokerServices,
-        passing proxy: ProduceProxy?,
-        done: @escaping (AppendPlan) -> Void
-    ) {
-        let ways = makeWays(proxy)
-        self.done = done
-        unanswered = ways.count + 1
-        let verification = transaction == nil ? nil : Self.sharedVerification(among: ways)
-        for (way, end) in ways.enumerated() {
-            switch end.place {
+    private func handOver() {
+        let verification = transaction == nil ? nil : sharedVerification()
+        for way in targets.indices where targets[way].way == way {
+            unanswered += 1
+            let place = targets[way].place
+            switch place {
             case .loop(let index): append(way, to: broker.shards[index], sharing: verification)
             case .node(let node):
                 guard let proxy else { preconditionFailure("a batch for node \(node), no proxy") }
                 pass(way, to: node, proxy)
+            case nil: preconditionFailure("a way to no place")
             }
         }
-        answered()
     }
 
-    private static func sharedVerification(among ways: [Way]) -> SharedVerification? {
-        let shards = ways.count { if case .loop = $0.place { true } else { false } }
+    private func sharedVerification() -> SharedVerification? {
+        let shards = targets.indices.count { targets[$0].way == $0 && targets[$0].item != nil }
         return shards > 1 ? SharedVerification(shards: shards) : nil
     }
 
@@ -211,35 +221,25 @@ final class AppendPlan: @unchecked Sendable {
         to shard: PartitionShard,
         sharing verification: SharedVerification?
     ) {
-        let items = targets.compactMap { $0.way == way ? $0.item : nil }
-        let acks = request.acks
-        let point: AppendPoint = acks == -1 ? .committed : .written
-        let timeout = request.effectiveTimeoutMs
-        if shard.loop === loop {
-            shard.onLoop { shard in
-                shard.append(
-                    items,
-                    until: point,
-                    timeoutMilliseconds: timeout,
-                    sharing: verification
-                ) {
-                    self.settle(way, $0)
-                }
-            }
-        } else {
-            shard.loop.execute { [self] in
-                shard.onLoop { shard in
-                    shard.append(
-                        items,
-                        until: point,
-                        timeoutMilliseconds: timeout,
-                        sharing: verification
-                    ) { results in
-                        self.loop.execute { self.settle(way, results) }
-                    }
-                }
-            }
+        var items = InlineList<AppendItem>()
+        for index in way..<targets.count where targets[index].way == way {
+            if let item = targets[index].item { items.append(item) }
         }
+        let call = AppendCall(
+            items,
+            to: shard,
+            until: request.acks == -1 ? .committed : .written,
+            timeoutMilliseconds: request.effectiveTimeoutMs,
+            sharing: verification
+        ) { self.finished($0) }
+        call.tag = way
+        if shard.loop === loop { call.start() } else { shard.loop.execute { call.start() } }
+    }
+
+    /// Called on the loop of the call's shard.
+    private func finished(_ call: AppendCall) {
+        guard call.shard.loop !== loop else { return settle(call.tag, call.results) }
+        loop.execute { self.settle(call.tag, call.results) }
     }
 
     private func pass(_ way: Int, to node: Int32, _ proxy: ProduceProxy) {
@@ -250,7 +250,7 @@ final class AppendPlan: @unchecked Sendable {
             ? ForwardedProduce.version : min(version, ForwardedProduce.newestVersion)
         Task.immediate(executorPreference: loop) {
             let outcome = await proxy.pass(passed, version: version, to: node)
-            self.settle(way, Self.results(outcome, passed))
+            self.settle(way, InlineList(Self.results(outcome, passed)))
         }
     }
 
@@ -262,7 +262,7 @@ final class AppendPlan: @unchecked Sendable {
         // An answer may be lost without anybody noticing, and would be waited for.
         passed.timeoutMs = min(request.effectiveTimeoutMs, 60_000)
         var topic: Int?
-        for index in targets.indices where goes(index, way) {
+        for index in way..<targets.count where targets[index].way == way {
             if targets[index].topic != topic {
                 topic = targets[index].topic
                 var data = ProduceRequest.TopicProduceData()
@@ -274,13 +274,9 @@ final class AppendPlan: @unchecked Sendable {
         return passed
     }
 
-    private func goes(_ index: Int, _ way: Int) -> Bool {
-        targets[index].way == way && targets[index].place != nil
-    }
-
-    private func settle(_ way: Int, _ results: [AppendResult]) {
+    private func settle(_ way: Int, _ results: InlineList<AppendResult>) {
         var next = 0
-        for index in targets.indices where goes(index, way) {
+        for index in way..<targets.count where targets[index].way == way {
             targets[index].result = results[next]
             if let transaction { targets[index].result = transaction.translated(results[next]) }
             next += 1
@@ -291,9 +287,7 @@ final class AppendPlan: @unchecked Sendable {
 
     private func answered() {
         unanswered -= 1
-        guard unanswered == 0, let done else { return }
-        self.done = nil
-        done(self)
+        if unanswered == 0 { sender.respond(to: self, on: broker) }
     }
 
     // MARK: The answer

@@ -6,7 +6,7 @@ enum LeaderHints {
     /// Where the brokers that lead are, each once; `addresses` is looked at only if there are any.
     static func endpoints<Outcome, Endpoint: LeaderEndpoint>(
         at addresses: @autoclosure () -> ClientAddresses?,
-        among outcomes: [Outcome],
+        among outcomes: some Sequence<Outcome>,
         leader: (Outcome) -> KnownLeader?
     ) -> [Endpoint] {
         var ids: [Int32] = []

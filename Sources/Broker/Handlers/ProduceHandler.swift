@@ -26,19 +26,11 @@ struct ProduceHandler: CallbackHandler {
             request,
             version: context.apiVersion,
             isAdmitted: answer.pending.isAdmitted,
-            on: context.client.loop
+            on: context.client.loop,
+            of: broker,
+            from: .client(context.client, answer)
         )
-        append(plan, passing: broker.proxy) { [broker] plan in
-            if request.acks != 0 {
-                var response = plan.response(ClientAddresses(for: context.client, on: broker))
-                if context.apiVersion < 4 { response.translateErrors() }
-                answer.give(response)
-            } else if let failure = plan.firstFailure {
-                answer.close(ConnectionEnd(reason: failure))
-            } else {
-                answer.give(nil)
-            }
-        }
+        plan.start()
     }
 
     /// Appends what another node passes on, and tells it what came of it whatever `acks` says.
@@ -55,25 +47,36 @@ struct ProduceHandler: CallbackHandler {
                 request,
                 version: version,
                 isAdmitted: isAdmitted,
-                on: loop
+                on: loop,
+                of: broker,
+                from: .node(continuation)
             )
-            append(plan, passing: nil) { plan in
-                continuation.resume(returning: plan.response(nil))
-            }
+            plan.start()
         }
     }
+}
 
-    private func append(
-        _ plan: AppendPlan,
-        passing proxy: ProduceProxy?,
-        done: @escaping (AppendPlan) -> Void
-    ) {
-        guard (-1...1).contains(plan.request.acks) else {
-            plan.settleAll(AppendResult(error: .invalidRequiredAcks))
-            return done(plan)
+/// Who sent a produce, and waits for its response.
+enum ProduceSender {
+    case client(ClientConnection, Answer<ProduceRequest>)
+    /// A node that passed it on; it is not passed on again.
+    case node(UnsafeContinuation<ProduceResponse, Never>)
+
+    /// Call it once, when every batch of the plan has its result.
+    func respond(to plan: AppendPlan, on broker: BrokerServices) {
+        switch self {
+        case .node(let continuation): continuation.resume(returning: plan.response(nil))
+        case .client(let client, let answer):
+            if plan.request.acks != 0 {
+                var response = plan.response(ClientAddresses(for: client, on: broker))
+                if answer.version < 4 { response.translateErrors() }
+                answer.give(response)
+            } else if let failure = plan.firstFailure {
+                answer.close(ConnectionEnd(reason: failure))
+            } else {
+                answer.give(nil)
+            }
         }
-        plan.prepare(broker, passing: proxy)
-        plan.append(broker, passing: proxy, done: done)
     }
 }
 

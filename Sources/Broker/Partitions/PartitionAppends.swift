@@ -29,36 +29,27 @@ extension PartitionShard {
         timeoutMilliseconds: Int32
     ) async -> [AppendResult] {
         await withUnsafeContinuation { continuation in
-            append(items, until: point, timeoutMilliseconds: timeoutMilliseconds) {
-                continuation.resume(returning: $0)
-            }
+            let call = AppendCall(
+                InlineList(items),
+                to: self,
+                until: point,
+                timeoutMilliseconds: timeoutMilliseconds
+            ) { continuation.resume(returning: Array($0.results)) }
+            append(call)
         }
     }
 
-    /// Appends batches in their order, and calls `done` once all are where `point` says.
-    ///
-    /// `done` is called on this loop, and before this returns if there is nothing to wait for.
     /// Other batches may overtake one that waits for its transaction's verification.
-    func append(
-        _ items: [AppendItem],
-        until point: AppendPoint,
-        timeoutMilliseconds: Int32,
-        sharing verification: SharedVerification? = nil,
-        done: @escaping @Sendable ([AppendResult]) -> Void
-    ) {
-        let timeout = Int64.milliseconds(Int64(max(0, timeoutMilliseconds)))
-        let wait = ProduceWait(
-            count: items.count,
-            deadline: loop.clock.monotonicNanoseconds + timeout
-        )
+    func append(_ call: AppendCall) {
         var inlineBatches = BatchIntake.inlineBatchesPerRequest
         var unverified: [VerificationQueue.Backlog] = []
-        for (slot, item) in items.enumerated() {
+        for slot in call.items.indices {
+            let item = call.items[slot]
             guard let partition = partition(item.partition, of: item.groupID) else {
-                wait.settle(slot, AppendResult(error: .notLeaderOrFollower))
+                call.settle(slot, AppendResult(error: .notLeaderOrFollower))
                 continue
             }
-            let entry = BatchIntake.Entry(item: item, point: point, wait: wait, slot: slot)
+            let entry = BatchIntake.Entry(item: item, point: call.point, wait: call, slot: slot)
             if let transaction = item.transaction,
                 verifications.holds(entry, of: transaction, for: partition, unverified: &unverified)
             {
@@ -66,10 +57,10 @@ extension PartitionShard {
             }
             submit(entry, to: partition, &inlineBatches)
         }
-        if verification != nil || !unverified.isEmpty {
-            verifications.verify(unverified, sharing: verification)
+        if call.verification != nil || !unverified.isEmpty {
+            verifications.verify(unverified, sharing: call.verification)
         }
-        wait.whenDone { done(self.resultsWithLeaders($0, items)) }
+        call.release()
     }
 
     /// Has a batch's records checked, and then appends it.
@@ -128,17 +119,13 @@ extension PartitionShard {
     }
 
     /// Tells those who came to the wrong node where to go.
-    private func resultsWithLeaders(
-        _ results: [AppendResult],
-        _ items: [AppendItem]
-    ) -> [AppendResult] {
-        guard results.contains(where: { $0.error == .notLeaderOrFollower }) else { return results }
-        var results = results
-        for slot in results.indices where results[slot].error == .notLeaderOrFollower {
-            results[slot].leader =
-                partition(items[slot].partition, of: items[slot].groupID)?.knownLeader
+    func addLeaders(to call: AppendCall) {
+        for slot in call.items.indices where call.results[slot].error == .notLeaderOrFollower {
+            let item = call.items[slot]
+            var result = call.results[slot]
+            result.leader = partition(item.partition, of: item.groupID)?.knownLeader
+            call.settle(slot, result)
         }
-        return results
     }
 
     /// Why nothing may be appended now; what is appended must have room in the log and later in

@@ -4,25 +4,24 @@ import Platform
 /// A produce request waiting for its batches to be committed.
 ///
 /// Confined to the loop of the shard that appended them. One object a request and shard, however
-/// many partitions it has.
-final class ProduceWait {
+/// many partitions it has. It begins as held: ``release()`` it once all its batches are handed over.
+class ProduceWait {
     /// Added to the deadline of a batch that waits for this node's own disk and for no other replica.
     static let diskTimeout = Int64.seconds(5)
 
-    private(set) var results: [AppendResult]
-    private var remaining = 0
-    private var done: (([AppendResult]) -> Void)?
+    private(set) var results = InlineList<AppendResult>()
+    private var remaining = 1
     let deadline: Int64
     private(set) lazy var allowance = CodecWorker.Allowance()
     private var charged: (bytes: Int, budget: MemoryBudget)?
 
     init(count: Int, deadline: Int64) {
-        // `Array(repeating:count:)` is not specialized here, and copies through the runtime.
-        results = (0..<count).map { _ in AppendResult(error: .unknownServerError) }
         self.deadline = deadline
+        for _ in 0..<count { results.append(AppendResult(error: .unknownServerError)) }
     }
 
-    var isDone: Bool { remaining == 0 }
+    /// Called once, when nothing is waited for any more.
+    func completed() {}
 
     /// The outcome of a batch that nobody has to wait for.
     func settle(_ slot: Int, _ result: AppendResult) { results[slot] = result }
@@ -44,31 +43,16 @@ final class ProduceWait {
 
     func release() {
         remaining -= 1
-        guard remaining == 0, let done else { return }
-        self.done = nil
-        complete(done)
+        guard remaining == 0 else { return }
+        if let charged { charged.budget.add(-charged.bytes) }
+        charged = nil
+        completed()
     }
 
     /// Counts memory that the request's own bytes do not cover, until it is done.
     func charge(_ bytes: Int, to budget: MemoryBudget) {
         budget.add(bytes)
         charged = ((charged?.bytes ?? 0) + bytes, budget)
-    }
-
-    private func complete(_ done: ([AppendResult]) -> Void) {
-        if let charged { charged.budget.add(-charged.bytes) }
-        charged = nil
-        done(results)
-    }
-
-    /// Calls `done` once nothing is waited for any more; only held batches may be added later.
-    func whenDone(_ done: @escaping ([AppendResult]) -> Void) {
-        if isDone { complete(done) } else { self.done = done }
-    }
-
-    func wait() async {
-        guard !isDone else { return }
-        await withUnsafeContinuation { continuation in whenDone { _ in continuation.resume() } }
     }
 }
 

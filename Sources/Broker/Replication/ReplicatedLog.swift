@@ -94,14 +94,13 @@ final class ReplicatedLog: @unchecked Sendable {
                 transaction: transaction
             )
         }
-        shard.onLoop {
-            $0.append(
-                items,
-                until: point,
-                timeoutMilliseconds: timeoutMilliseconds,
-                done: pending.finish
-            )
-        }
+        let call = AppendCall(
+            InlineList(items),
+            to: shard,
+            until: point,
+            timeoutMilliseconds: timeoutMilliseconds
+        ) { pending.finish($0.results) }
+        call.start()
         return pending
     }
 
@@ -163,7 +162,7 @@ final class PendingAppend: @unchecked Sendable {
     private(set) var result: AppendResult?
     private var waiter: UnsafeContinuation<AppendResult, Never>?
 
-    @Sendable fileprivate func finish(_ results: [AppendResult]) {
+    fileprivate func finish(_ results: some Collection<AppendResult>) {
         let first =
             results.first { $0.error != .none } ?? results.first ?? AppendResult(error: .none)
         result = first

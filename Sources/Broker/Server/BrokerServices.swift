@@ -26,7 +26,7 @@ final class BrokerServices: Sendable {
     let sessions: [FetchSessions]
     /// Passes on what other nodes lead; `nil` if clients are to go there themselves.
     let proxy: ProduceProxy?
-    private let published: PublishedImage
+    let published: PublishedImage
     /// Whether this node hears too few of the others to be part of a majority.
     private let isCutOff: @Sendable () -> Bool
 
@@ -106,12 +106,10 @@ final class BrokerServices: Sendable {
     }
 
     /// Who leads a partition, if it is another node.
-    func otherLeader(of id: TopicPartition) -> Int32? {
-        let image = image
-        guard let topic = image.topic(id.topic),
-            topic.partitions.indices.contains(Int(id.partition))
-        else { return nil }
-        let leader = leaders.leader(of: topic.partitions[Int(id.partition)], in: image)
+    func otherLeader(of partition: MetadataImage.Partition) -> Int32? {
+        // A replica on this node knows, and spares the copy of the image.
+        let leader =
+            leaders.leader(of: partition.groupID)?.id ?? leaders.leader(of: partition, in: image)
         return leader == nodeID ? nil : leader
     }
 

@@ -17,6 +17,7 @@ actor Connection: LoopActor, ResponseOwner {
     private let limits: ConnectionLimits
     private let client: ClientConnection
     private let frames: FrameReader
+    private let cache = ConnectionCache()
     /// Made by the first request that finds a quota in the cluster.
     private var throttle: ConnectionThrottle?
 
@@ -149,6 +150,7 @@ actor Connection: LoopActor, ResponseOwner {
         )
         response.isAdmitted = isAdmitted
         response.usage = usage
+        response.cache = cache
         slots.append(response)
         activeAPI = api
         inFlightBytes += frame.count
@@ -358,10 +360,10 @@ actor Connection: LoopActor, ResponseOwner {
     /// Nothing more is in progress that could share a write: a short response need not wait for
     /// the writer's turn.
     private func writeNow() {
-        guard waitingWriter != nil, let bytes = output.contiguous, !bytes.isEmpty else { return }
-        let written = socket.writeNow(bytes)
+        guard waitingWriter != nil, !output.isEmpty else { return }
+        let written = socket.writeNow(output.queued)
         router.traffic.sent.increment(by: written)
-        output.wrote(written, of: bytes)
+        output.wrote(written)
     }
 
     private func writeResponses() async {

@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 
 /// The responses of one connection that its socket has not taken yet, and the memory they keep.
 ///
@@ -13,7 +14,8 @@ struct OutputQueue {
     private static let leastCharge = 4 << 10
 
     private let budget: MemoryBudget
-    private var queued = ByteRope()
+    /// The responses that are next to be sent.
+    private(set) var queued = ByteRope()
     private var queuedBytes = 0
     private var takenBytes = 0
     private var charged = 0
@@ -27,9 +29,6 @@ struct OutputQueue {
     var isCharged: Bool { charged > 0 }
     var isBeingWritten: Bool { takenBytes > 0 }
 
-    /// What is queued, if it is one piece of memory.
-    var contiguous: ByteSlice? { queued.contiguous }
-
     /// Counts a response that is complete; ``append(_:)`` follows when those before it are.
     mutating func reserve(_ response: ByteRope) { bytes += Self.memory(of: response) }
 
@@ -42,9 +41,9 @@ struct OutputQueue {
         queued.append(response)
     }
 
-    /// The socket has taken the first `count` bytes of ``contiguous``.
-    mutating func wrote(_ count: Int, of slice: ByteSlice) {
-        queued = ByteRope(slice.dropFirst(count))
+    /// The socket has taken the first `count` bytes of ``queued``.
+    mutating func wrote(_ count: Int) {
+        queued = queued.remainder(after: count)
         guard queued.isEmpty else { return }
         bytes -= queuedBytes
         queuedBytes = 0

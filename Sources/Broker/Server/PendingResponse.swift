@@ -16,6 +16,8 @@ final class PendingResponse: @unchecked Sendable {
     var isAdmitted = true
     /// `nil` unless a quota applies to the request.
     var usage: RequestUsage?
+    /// That of its connection; `nil` during a login.
+    var cache: ConnectionCache?
     /// Known once the header is read.
     var origin: RequestOrigin?
     /// Of the response, the bytes that are fetched records: they are counted already.
@@ -102,6 +104,7 @@ struct Answer<Request: KafkaRequest>: Sendable {
             version: version,
             headerVersion: Request.apiKey.responseHeaderVersion(for: version),
             correlationID: correlationID,
+            recordBytes: pending.recordBytes,
             limit: maxResponseBytes + pending.recordBytes
         )
     }

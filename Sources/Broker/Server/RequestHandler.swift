@@ -110,10 +110,13 @@ enum ResponseFrame {
         version: Int16,
         headerVersion: Int16,
         correlationID: Int32,
+        recordBytes: Int = 0,
         limit: Int = .max
     ) -> RequestOutcome {
         let limit = min(limit, Int(Int32.max))
-        var writer = begin(correlationID: correlationID, limit: limit)
+        // Fetched records are copied while they are few, and spliced in otherwise.
+        let copied = recordBytes < ByteWriter.spliceThreshold ? recordBytes : 0
+        var writer = begin(correlationID: correlationID, capacity: 256 + copied, limit: limit)
         // Response header v1 ends in an empty set of tagged fields.
         if headerVersion >= 1 { writer.writeUnsignedVarint(0) }
         do {
@@ -125,8 +128,8 @@ enum ResponseFrame {
     }
 
     /// A frame up to its header, to be ended by ``finish(_:limit:)``.
-    static func begin(correlationID: Int32, limit: Int) -> ByteWriter {
-        var writer = ByteWriter(capacity: 256, limit: limit)
+    static func begin(correlationID: Int32, capacity: Int = 256, limit: Int) -> ByteWriter {
+        var writer = ByteWriter(capacity: capacity, limit: limit)
         writer.write(Int32(0))
         writer.write(correlationID)
         return writer

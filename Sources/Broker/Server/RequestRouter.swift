@@ -101,10 +101,13 @@ final class RequestRouter: Sendable {
             version: handler.api.requestHeaderVersion(for: version)
         )
         let identity = client.identity
+        let cached = accessControl.flatMap {
+            pending.cache?.access($0, client: identity, api: handler.api)
+        }
         let context = RequestContext(
             client: client,
             identity: identity,
-            access: Access(accessControl, client: identity, api: handler.api),
+            access: cached ?? Access(accessControl, client: identity, api: handler.api),
             clientID: header.clientId ?? "",
             apiVersion: version,
             correlationID: correlationID,

@@ -3,6 +3,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import Security
+import Synchronization
 
 /// The authorizer and the audit log of a node that has any security setting.
 final class AccessControl: Sendable {
@@ -62,12 +63,32 @@ struct Access: Sendable {
         let client: ClientIdentity
         let api: APIKey
         let permissions: Permissions
+        /// The resource that was checked last: a connection's requests mostly name the same.
+        private let last = Mutex<(resource: AclResource, operations: AclOperations)?>(nil)
+        /// As long as a topic's name; a longer one is not kept, as no budget counts it.
+        private static let longestKeptName = 249
 
         init(_ control: AccessControl, _ client: ClientIdentity, _ api: APIKey) {
             self.control = control
             self.client = client
             self.api = api
             permissions = control.authorizer.permissions(of: client)
+        }
+
+        func operations(on resource: AclResource) -> AclOperations {
+            last.withLock { last in
+                // ACLs compare names by their bytes, which `==` does not.
+                if let last, last.resource.type == resource.type,
+                    last.resource.name.utf8.elementsEqual(resource.name.utf8)
+                {
+                    return last.operations
+                }
+                let operations = permissions.operations(on: resource.type, resource.name)
+                if resource.name.utf8.count <= Self.longestKeptName {
+                    last = (resource, operations)
+                }
+                return operations
+            }
         }
     }
 
@@ -86,6 +107,11 @@ struct Access: Sendable {
     }
 
     var isAudited: Bool { subject != nil }
+
+    /// Whether it was made for this client and API.
+    func isOf(_ client: ClientIdentity, _ api: APIKey) -> Bool {
+        subject?.api == api && subject?.client == client
+    }
 
     // MARK: Checks
 
@@ -117,7 +143,7 @@ struct Access: Sendable {
     }
 
     private func operations(on resource: AclResource) -> AclOperations {
-        subject?.permissions.operations(on: resource.type, resource.name) ?? .every
+        subject?.operations(on: resource) ?? .every
     }
 
     // MARK: Authorized operations (KIP-430)
