@@ -27,10 +27,7 @@ struct GatherPolicy {
     }
 
     init(_ profile: WALProfile) {
-        self.init(
-            maxWaitNanoseconds: profile.maxWaitNanoseconds,
-            enoughBytes: profile.maxGroupBytes / 4
-        )
+        self.init(maxWaitNanoseconds: profile.maxWaitNanoseconds, enoughBytes: profile.gatherBytes)
     }
 
     func isEnough(records: Int, bytes: Int) -> Bool {

@@ -6,8 +6,8 @@ internal import Synchronization
 ///
 /// Whatever was submitted while one fdatasync ran is written with one write and made durable with
 /// one more. What blocks runs on the worker it is given, except that on a fast disk a small group is
-/// written by the event loop that submits it; making and recycling files runs on another worker, the
-/// preparer.
+/// written by the thread of the event loop that submits it (decision 14); making and recycling files
+/// runs on another worker, the preparer.
 ///
 /// | state | batches | left when |
 /// |---|---|---|
@@ -39,6 +39,7 @@ package final class GroupCommitWAL: Sendable {
     /// The names of damaged files without records, which were deleted when the log was opened.
     package let discardedFiles: [String]
     private let intake: Mutex<Intake>
+    private let completions = CompletionQueues()
     private let visibleState = Atomic(State.writing.rawValue)
     private let inlineSync: Int64
     private let typicalSync = Atomic(Int64.max)
@@ -152,8 +153,8 @@ package final class GroupCommitWAL: Sendable {
             return
         }
         let action = intake.withLock { $0.accept(batch) }
-        if case .run(let ticket, _) = action, mayWriteInline(batch) {
-            runInline(ticket, on: batch.loop)
+        if case .runNow = action, mayWriteInline(batch) {
+            runInline(nil, on: batch.loop)
             return
         }
         perform(action) { error in
@@ -166,6 +167,8 @@ package final class GroupCommitWAL: Sendable {
     private func perform(_ action: Intake.Action, orRefuse refuse: (WALError) -> Void) {
         switch action {
         case .nothing: return
+        // A closure that captures one object and nothing else is not allocated.
+        case .runNow: worker.execute { [self] in run(nil) }
         case .run(let ticket, 0): worker.execute { [self] in run(ticket) }
         case .run(let ticket, let delay):
             worker.execute(after: delay) { [self] in run(ticket) }
@@ -173,13 +176,13 @@ package final class GroupCommitWAL: Sendable {
         }
     }
 
-    private func run(_ ticket: UInt64) {
+    private func run(_ ticket: UInt64?) {
         let now = clock.monotonicNanoseconds
         switch intake.withLock({ $0.next(ticket, now: now) }) {
         case .nothing: return
-        case .wait(let nanoseconds):
+        case .wait(let ticket, let nanoseconds):
             worker.execute(after: nanoseconds) { [self] in run(ticket) }
-        case .commit(let group): commit(group)
+        case .commit: commit()
         case .close: finishClosing()
         }
     }
@@ -187,31 +190,27 @@ package final class GroupCommitWAL: Sendable {
     // MARK: Writing on the loop
 
     private func mayWriteInline(_ batch: WALBatch) -> Bool {
-        typicalSync.load(ordering: .relaxed) < inlineSync
+        typicalSync.load(ordering: .relaxed) < inlineSync && !batch.hasReferences
             && batch.bytes <= WALConfiguration.maxInlineBytes && batch.loop.isCurrent
     }
 
     /// Like ``run(_:)``, on a loop; what would hold the loop up for long goes to the worker.
-    private func runInline(_ ticket: UInt64, on loop: EventLoop) {
+    private func runInline(_ ticket: UInt64?, on loop: EventLoop) {
         let now = clock.monotonicNanoseconds
         switch intake.withLock({ $0.next(ticket, now: now) }) {
         case .nothing: return
-        case .wait(let nanoseconds):
+        case .wait(let ticket, let nanoseconds):
             _ = loop.schedule(after: nanoseconds) { [self] in runInline(ticket, on: loop) }
-        case .commit(let group):
-            let bytes = group.reduce(0) { $0 + $1.bytes }
-            if bytes <= WALConfiguration.maxInlineBytes {
-                commit(group)
-            } else {
-                worker.execute { [self] in commit(group) }
-            }
+        case .commit(isSmall: true): loop.executeBlocking(orOn: worker) { [self] in commit() }
+        case .commit(isSmall: false): worker.execute { [self] in commit() }
         case .close: worker.execute { [self] in finishClosing() }
         }
     }
 
-    private func commit(_ group: [WALBatch]) {
+    private func commit() {
+        var group = intake.withLock { $0.takeGroup() }
         switch writer.commit(group) {
-        case .durable(let positions):
+        case .durable:
             let isShort = !writer.hasReserve { intake.withLock { $0.bytes } }
             // The writer is the next one's as soon as the intake knows.
             let mustAsk = writer.takeHasGrown() || (isShort && pressure < .diskLow)
@@ -219,9 +218,19 @@ package final class GroupCommitWAL: Sendable {
             typicalSync.store(writer.estimator.typicalSync, ordering: .relaxed)
             leastSync.store(writer.estimator.costs.syncNanoseconds, ordering: .relaxed)
             bandwidth.store(writer.estimator.costs.bytesPerSecond, ordering: .relaxed)
-            Self.complete(group) { .success(positions[$0]) }
+            var records = 0
+            for index in group.indices {
+                completions.add(.success(writer.positions[index]), for: group[index])
+                records += group[index].gatheredRecords
+            }
+            // First, so that whoever submitted a batch can use its array again without a copy.
+            group.removeAll(keepingCapacity: true)
+            completions.deliver()
             let now = clock.monotonicNanoseconds
-            perform(intake.withLock { $0.committed(group, isShort: isShort, now: now) }) { _ in }
+            let next = intake.withLock {
+                $0.committed(records: records, emptied: group, isShort: isShort, now: now)
+            }
+            perform(next) { _ in }
             if mustAsk { askForSpace() }
         case .full(let error):
             let mustAsk = pressure < .diskLow
@@ -243,31 +252,10 @@ package final class GroupCommitWAL: Sendable {
     private func fail(_ group: [WALBatch], _ error: WALError) {
         if case .poisoned = error { setState(.poisoned) } else { setState(.closed) }
         let all = group + intake.withLock { $0.end(error) }
-        Self.complete(all) { _ in .failure(error) }
+        for batch in all { completions.add(.failure(error), for: batch) }
+        completions.deliver()
         if isPoisoned, let handler = poisonHandler.withLock({ $0.call }) { handler() }
         finishClose(error)
-    }
-
-    /// Runs the completions, waking each loop once.
-    private static func complete(
-        _ group: [WALBatch],
-        _ result: (Int) -> Result<[WALPosition], WALError>
-    ) {
-        typealias Completed = (completion: WALBatch.Completion, Result<[WALPosition], WALError>)
-        var byLoop: [(loop: EventLoop, completed: [Completed])] = []
-        for (index, batch) in group.enumerated() {
-            let completed = (batch.completion, result(index))
-            if let at = byLoop.firstIndex(where: { $0.loop === batch.loop }) {
-                byLoop[at].completed.append(completed)
-            } else {
-                byLoop.append((batch.loop, [completed]))
-            }
-        }
-        for (loop, completed) in byLoop {
-            loop.execute {
-                for (completion, result) in completed { completion(result) }
-            }
-        }
     }
 
     // MARK: State

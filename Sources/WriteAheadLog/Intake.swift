@@ -11,7 +11,8 @@ internal import Platform
 /// | short | planned for a look at the disk | something is submitted, or the disk has room again |
 /// | ended | not planned | never |
 ///
-/// Every plan has a ticket, and a later plan makes an earlier one void.
+/// A plan for later has a ticket, and the next plan makes it void. While the phase is `scheduled`
+/// no other plan is made, so that run needs no ticket.
 struct Intake {
     enum Phase: Equatable {
         case idle
@@ -25,6 +26,7 @@ struct Intake {
     /// What to do after something changed.
     enum Action {
         case nothing
+        case runNow
         case run(ticket: UInt64, after: Int64)
         case refuse(WALError)
     }
@@ -32,9 +34,9 @@ struct Intake {
     /// What a run does.
     enum Step {
         case nothing
-        /// Without a batch it is only seen whether there is room.
-        case commit([WALBatch])
-        case wait(nanoseconds: Int64)
+        /// Commit ``takeGroup()``; without a batch it is only seen whether there is room.
+        case commit(isSmall: Bool)
+        case wait(ticket: UInt64, nanoseconds: Int64)
         case close
     }
 
@@ -45,6 +47,8 @@ struct Intake {
     private(set) var policy: GatherPolicy
     private let maxGroupBytes: Int
     private var pending: [WALBatch] = []
+    /// The last group's array, emptied.
+    private var spare: [WALBatch] = []
     private var records = 0
     private(set) var bytes = 0
     private var ticket: UInt64 = 0
@@ -62,10 +66,11 @@ struct Intake {
         if case .ended(let error) = phase { return .refuse(error) }
         guard !isClosing else { return .refuse(.closed) }
         pending.append(batch)
-        records += batch.records.count
+        records += batch.gatheredRecords
         bytes += batch.bytes
         switch phase {
         case .idle, .short: return plan()
+        case .gathering where batch.hasReferences: return plan()
         case .gathering where policy.isEnough(records: records, bytes: bytes): return plan()
         default: return .nothing
         }
@@ -90,7 +95,7 @@ struct Intake {
     private mutating func plan() -> Action {
         phase = .scheduled
         ticket += 1
-        return .run(ticket: ticket, after: 0)
+        return .runNow
     }
 
     private mutating func planLook(after delay: Int64) -> Action {
@@ -101,44 +106,47 @@ struct Intake {
 
     // MARK: From the worker
 
-    mutating func next(_ ticket: UInt64, now: Int64) -> Step {
-        guard ticket == self.ticket else { return .nothing }
+    mutating func next(_ ticket: UInt64?, now: Int64) -> Step {
+        guard ticket == nil || ticket == self.ticket else { return .nothing }
         guard !pending.isEmpty else {
             if phase == .short {
                 phase = .scheduled
-                return .commit([])
+                return .commit(isSmall: false)
             }
             phase = .idle
             return isClosing ? .close : .nothing
         }
+        let hasReferences = pending.contains { $0.hasReferences }
         switch phase {
         case .idle, .short, .ended: return .nothing
         case .gathering: policy.timedOut(records: records)
         case .stalled: break
         case .scheduled:
             let decision = policy.decide(records: records, bytes: bytes, now: now)
-            if case .wait(let nanoseconds) = decision, !isClosing {
+            if case .wait(let nanoseconds) = decision, !isClosing, !hasReferences {
                 phase = .gathering
-                return .wait(nanoseconds: nanoseconds)
+                return .wait(ticket: self.ticket, nanoseconds: nanoseconds)
             }
         }
         phase = .scheduled
-        return .commit(takeGroup())
+        // The sync of references may queue behind the next large write to a segment.
+        return .commit(isSmall: bytes <= WALConfiguration.maxInlineBytes && !hasReferences)
     }
 
     /// The oldest batches, up to the bound of a group but at least one.
-    private mutating func takeGroup() -> [WALBatch] {
+    mutating func takeGroup() -> [WALBatch] {
         var taken = 0
         var end = 0
         while end < pending.count && (end == 0 || taken + pending[end].bytes <= maxGroupBytes) {
             taken += pending[end].bytes
-            records -= pending[end].records.count
+            records -= pending[end].gatheredRecords
             end += 1
         }
         bytes -= taken
         guard end < pending.count else {
             let group = pending
-            pending = []
+            pending = spare
+            spare = []
             return group
         }
         let group = Array(pending[..<end])
@@ -148,13 +156,15 @@ struct Intake {
 
     /// A group is durable; the answer plans the next run, if there is something to do.
     ///
-    /// `isShort`: of the disk only the reserve is left.
-    mutating func committed(_ group: [WALBatch], isShort: Bool, now: Int64) -> Action {
-        policy.committed(
-            records: group.reduce(0) { $0 + $1.records.count },
-            pending: records,
-            now: now
-        )
+    /// `isShort`: of the disk only the reserve is left. `emptied` is the group's array.
+    mutating func committed(
+        records count: Int,
+        emptied: [WALBatch],
+        isShort: Bool,
+        now: Int64
+    ) -> Action {
+        policy.committed(records: count, pending: records, now: now)
+        spare = emptied
         retryDelay = Self.firstRetry
         guard pending.isEmpty && !isClosing else { return plan() }
         if isShort { return planLook(after: Self.lastRetry) }
@@ -166,7 +176,7 @@ struct Intake {
     mutating func stall(_ group: [WALBatch]) -> Action {
         pending.insert(contentsOf: group, at: 0)
         for batch in group {
-            records += batch.records.count
+            records += batch.gatheredRecords
             bytes += batch.bytes
         }
         phase = .stalled
@@ -186,4 +196,11 @@ struct Intake {
         phase = .ended(error)
         return left
     }
+}
+
+extension WALBatch {
+    /// The records that count for the ``GatherPolicy``.
+    ///
+    /// References come at the pace of their segments' syncs, so no group should wait for as many.
+    var gatheredRecords: Int { hasReferences ? 0 : records.count }
 }

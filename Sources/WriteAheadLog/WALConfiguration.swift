@@ -29,6 +29,11 @@ package enum WALProfile: String, Sendable, CaseIterable {
         }
     }
 
+    /// A group of this size waits for nothing more.
+    ///
+    /// On a fast disk, writing 128 KiB takes as long as the sync that waiting could save.
+    var gatherBytes: Int { self == .medium ? 128 << 10 : maxGroupBytes / 4 }
+
     var maxWriteBytes: Int { min(maxGroupBytes, 2 << 20) }
 }
 

@@ -15,19 +15,18 @@ struct BatchEncoder: ~Copyable {
         capacity = WALBlock.roundedUp(max(maxWriteBytes, 2 * WALBlock.size))
     }
 
-    /// Writes the batch at `offset` of `file`; returns where each record of each part came to lie.
+    /// Writes the batch at `offset` of `file`, and appends where each part's records came to lie.
     mutating func write(
         _ group: [WALBatch],
         as header: inout BatchHeader,
         to file: WALFile,
-        at offset: Int
-    ) throws(FileError) -> [[WALPosition]] {
+        at offset: Int,
+        positions: inout [[WALPosition]]
+    ) throws(FileError) {
         fileOffset = offset
         header.encode(into: buffer.start, fileChecksum: file.header.checksum)
         filled = BatchHeader.size
         let seed = header.checksum
-        var positions: [[WALPosition]] = []
-        positions.reserveCapacity(group.count)
         for batch in group {
             var places: [WALPosition] = []
             places.reserveCapacity(batch.records.count)
@@ -52,7 +51,6 @@ struct BatchEncoder: ~Copyable {
         )
         filled = padded
         try flush(to: file.file)
-        return positions
     }
 
     private mutating func append(

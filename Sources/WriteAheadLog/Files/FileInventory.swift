@@ -67,7 +67,7 @@ final class FileInventory: Sendable {
     ) {
         precondition(!found.live.isEmpty, "a log without a file")
         self.configuration = configuration
-        self.maker = maker
+        self.maker = FileMaker(files: maker.files, directory: maker.directory, isPaced: true)
         self.bounds = bounds
         self.preparer = preparer
         self.clock = clock
@@ -151,9 +151,13 @@ final class FileInventory: Sendable {
         let (first, sequence) = state.withLock { ($0.free.first, $0.nextSequence) }
         let name = first ?? FileName.new(sequence)
         var filled: Int?
-        if (try? checkRoom()) != nil { filled = try? maker.fill(name, to: size) }
-        if first == nil && filled == nil { try? maker.files.remove(maker.path(name)) }
+        let hasRoom = (try? checkRoom()) != nil
+        if hasRoom { filled = try? maker.fill(name, to: size) }
+        // A sync may have failed, and a later one would not report it.
+        let isDiscarded = filled == nil && (hasRoom || first == nil)
+        if isDiscarded { try? maker.files.remove(maker.path(name)) }
         state.withLock { state in
+            if isDiscarded { state.free.removeAll { $0 == name } }
             if first == nil && filled != nil { state.free.append(name) }
             (state.filled, state.isPreparing) = (filled ?? .max, false)
         }

@@ -11,6 +11,8 @@ internal import Platform
 struct FileMaker: Sendable {
     let files: FileSystem
     let directory: String
+    /// Whether commits share the disk with it.
+    var isPaced = false
 
     func path(_ name: String) -> String { directory + "/" + name }
 
@@ -33,7 +35,7 @@ struct FileMaker: Sendable {
             let existing = WALBlock.roundedDown(try file.size())
             let size = max(size, min(existing, limit))
             if existing > size { try file.truncate(to: size) }
-            try ZeroFill.run(file, from: existing, to: size)
+            try ZeroFill.run(file, from: existing, to: size, isPaced: isPaced)
             let header = try begin(file, sequence: sequence, salt: salt)
             let final = path(FileName.log(sequence))
             try files.rename(path(name), to: final)
@@ -50,7 +52,7 @@ struct FileMaker: Sendable {
     func fill(_ name: String, to size: Int) throws(FileError) -> Int {
         let file = try files.open(path(name), .create, direct: true)
         let existing = WALBlock.roundedDown(try file.size())
-        try ZeroFill.run(file, from: existing, to: size)
+        try ZeroFill.run(file, from: existing, to: size, isPaced: isPaced)
         return max(existing, size)
     }
 

@@ -4,8 +4,8 @@ internal import Platform
 final class GroupWriter: @unchecked Sendable {
     // Unchecked: confined to the run that the intake has planned, of which there is one at a time.
     enum Outcome {
-        /// Durable, with a place for each record of each batch.
-        case durable([[WALPosition]])
+        /// See ``GroupWriter/positions``.
+        case durable
         /// The disk has no room; nothing was written.
         case full(FileError)
         /// What reached the disk is unknown.
@@ -25,6 +25,8 @@ final class GroupWriter: @unchecked Sendable {
     private var recordedTail: LogBounds.Tail
     /// The size of `file` as of its last sync.
     private var durableSize: Int
+    /// After a durable commit, the place of each record of each batch.
+    private(set) var positions: [[WALPosition]] = []
     private(set) var estimator = DiskCostEstimator()
     /// The log has taken more of the disk since the last look.
     private var hasGrown = false
@@ -68,7 +70,11 @@ final class GroupWriter: @unchecked Sendable {
 
     func commit(_ group: [WALBatch]) -> Outcome {
         let count = group.reduce(0) { $0 + $1.records.count }
-        guard count > 0 else { return .durable(group.map { _ in [] }) }
+        positions.removeAll(keepingCapacity: true)
+        guard count > 0 else {
+            positions += group.map { _ in [] }
+            return .durable
+        }
         let length = group.reduce(BatchHeader.size) { $0 + $1.bytes }
         do {
             try makeRoom(for: WALBlock.roundedUp(length))
@@ -88,11 +94,10 @@ final class GroupWriter: @unchecked Sendable {
             highestTerm: highestTerm
         )
         let began = clock.monotonicNanoseconds
-        let positions: [[WALPosition]]
         do {
             try updateBounds()
             var encoder = BatchEncoder(maxWriteBytes: configuration.maxWriteBytes)
-            positions = try encoder.write(group, as: &header, to: file, at: end)
+            try encoder.write(group, as: &header, to: file, at: end, positions: &positions)
         } catch {
             // Where blocks are copied when they are written, a disk can be full for filled ones, too.
             // The same place is written again.
@@ -121,7 +126,7 @@ final class GroupWriter: @unchecked Sendable {
             }
             metrics.commitLatency.record(durable - began)
             inventory.written(end, of: file.capacity)
-            return .durable(positions)
+            return .durable
         } catch {
             return .failed(error)
         }

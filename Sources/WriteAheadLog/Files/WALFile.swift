@@ -42,7 +42,17 @@ enum ZeroFill {
     /// Small, because a commit waits for the piece that is under way.
     static let pieceBytes = 256 << 10
 
-    static func run(_ file: File, from start: Int, to end: Int) throws(FileError) {
+    /// A paced run syncs after this many bytes: a commit's sync also waits for the zeros in the
+    /// disk's write cache.
+    static let unsyncedBytes = 2 * pieceBytes
+
+    /// After an error of a paced run the file must be discarded, because a sync may have failed.
+    static func run(
+        _ file: File,
+        from start: Int,
+        to end: Int,
+        isPaced: Bool = false
+    ) throws(FileError) {
         guard start < end else { return }
         let piece = TransferBuffer()
         defer { extendLifetime(piece) }
@@ -56,6 +66,7 @@ enum ZeroFill {
             let count = min(pieceBytes, end - at)
             try file.write(UnsafeRawBufferPointer(start: piece.start, count: count), at: at)
             at += count
+            if isPaced && at < end && (at - start).isMultiple(of: unsyncedBytes) { try file.sync() }
         }
     }
 }

@@ -154,7 +154,8 @@ enum TestRecord {
 
     private static func make(_ number: Int) -> WALRecord {
         var generator = SeededGenerator(seed: UInt64(number) &* 7_919)
-        let kinds = WALRecord.Kind.allCases
+        // References are scheduled differently: see `CommitLatencyTests`.
+        let kinds = WALRecord.Kind.allCases.filter { $0 != .entryReference }
         let kind = kinds[generator.below(kinds.count)]
         let length =
             switch generator.below(20) {

@@ -1,0 +1,101 @@
+import Bytes
+import Platform
+import Testing
+
+@testable import WriteAheadLog
+
+/// What a commit must not wait for: other batches, and the zeros of the next file.
+@Suite struct CommitLatencyTests {
+    private let harness = LogHarness.roomy()
+
+    private func submit(_ kind: WALRecord.Kind, count: Int = 1, bytes: Int = 40) {
+        let payload = ByteSlice([UInt8](repeating: 1, count: bytes))
+        let record = WALRecord(group: 1, kind: kind, term: 1, index: 1, payload: payload)
+        let records = [WALRecord](repeating: record, count: count)
+        harness.log?.submit(WALBatch(records: records, loop: harness.machine.loop) { _ in })
+    }
+
+    /// The records that are durable after all work that waits for no timer.
+    private func durableAtOnce() -> UInt64? {
+        harness.machine.drain()
+        return harness.log?.metrics.records.current
+    }
+
+    @Test func `a reference ends the gathering`() throws {
+        try harness.open()
+        submit(.entry, count: 64)
+        #expect(durableAtOnce() == 64)
+        submit(.entry)
+        #expect(durableAtOnce() == 64)
+        submit(.entryReference)
+        #expect(durableAtOnce() == 66)
+    }
+
+    @Test func `nothing gathers because there were many references`() throws {
+        try harness.open()
+        submit(.entryReference, count: 64)
+        #expect(durableAtOnce() == 64)
+        submit(.entry)
+        #expect(durableAtOnce() == 65)
+    }
+
+    @Test func `a group of 128 KiB does not gather`() throws {
+        try harness.open()
+        submit(.entry, count: 64)
+        #expect(durableAtOnce() == 64)
+        submit(.entry, count: 7, bytes: 16 << 10)
+        #expect(durableAtOnce() == 64)
+        submit(.entry, bytes: 16 << 10)
+        #expect(durableAtOnce() == 72)
+    }
+
+    @Test func `on a fast disk the loop writes an entry, and the worker a reference`() throws {
+        harness.configuration.inlineSyncNanoseconds = 300_000
+        let log = try harness.open()
+        submit(.entry)
+        #expect(durableAtOnce() == 1)
+        submit(.entry)
+        #expect(log.metrics.records.current == 2)
+        submit(.entryReference)
+        #expect(log.metrics.records.current == 2)
+        #expect(durableAtOnce() == 3)
+    }
+
+    /// One commit makes about 2 MiB of the next file due.
+    private func makeZerosDue() throws {
+        harness.configuration.fileBytes = 2 << 20
+        try harness.open()
+        submit(.entry, bytes: 480 << 10)
+    }
+
+    @Test func `a long run of zeros is synced on the way`() throws {
+        try makeZerosDue()
+        var (unsynced, most, syncs) = (0, 0, 0)
+        harness.files.failure = { operation, path in
+            guard path.hasSuffix(".new") else { return nil }
+            if operation == .write { unsynced += ZeroFill.pieceBytes }
+            if operation == .sync { (unsynced, syncs) = (0, syncs + 1) }
+            most = max(most, unsynced)
+            return nil
+        }
+        harness.machine.settle()
+        #expect(most == ZeroFill.unsyncedBytes && syncs == 3)
+    }
+
+    @Test(arguments: [false, true])
+    func `zeros whose sync failed never enter the log`(isBegun: Bool) throws {
+        harness.configuration.fileBytes = 2 << 20
+        let log = try harness.open()
+        if isBegun { submit(.entry, bytes: 80 << 10) }
+        harness.machine.settle()
+        try #require(harness.sizes(".new").count == (isBegun ? 1 : 0))
+        harness.files.failure = { $0 == .sync && $1.hasSuffix(".new") ? .other(errno: 5) : nil }
+        submit(.entry, bytes: 400 << 10)
+        harness.machine.settle()
+        #expect(harness.sizes(".new").isEmpty && log.state == .writing)
+        harness.files.failure = { _, _ in nil }
+        submit(.entry, bytes: 200 << 10)
+        harness.machine.settle()
+        #expect(harness.logSizes == [1 << 20, 2 << 20])
+    }
+}
