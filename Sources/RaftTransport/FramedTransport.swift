@@ -44,6 +44,8 @@ package final class FramedTransport: RaftTransport {
     private let metrics: TransportMetrics
     private let log: Logger
     private let state: Mutex<State>
+    /// Mirrors `state.peers`, and changes under that lock.
+    private let table = StreamTable()
 
     /// - Parameters:
     ///   - configuration: Who the node is, and limits.
@@ -67,12 +69,11 @@ package final class FramedTransport: RaftTransport {
     // MARK: Sending
 
     package func send(_ frame: PeerFrame, to peer: ReplicaID) {
-        let stream = frame.stream
-        guard let peer = state.withLock({ $0.peers[peer] }) else {
-            metrics[stream].framesDropped.increment()
+        guard let stream = table.stream(frame.stream, to: peer) else {
+            metrics[frame.stream].framesDropped.increment()
             return
         }
-        peer.streams[Int(stream.rawValue)].send(frame)
+        stream.send(frame)
     }
 
     // MARK: Life
@@ -124,6 +125,7 @@ package final class FramedTransport: RaftTransport {
         let (running, peers) = state.withLock { state in
             defer {
                 state.running = nil
+                for peer in state.peers.keys { table.set(nil, to: peer) }
                 state.peers = [:]
                 state.addresses = [:]
             }
@@ -149,6 +151,7 @@ package final class FramedTransport: RaftTransport {
                 return (nil as Running?, [PeerStreams](), [(PeerStreams, SocketAddress)]())
             }
             let gone = Self.sorted(state.peers.filter { addresses[$0.key] == nil })
+            for peer in state.peers.keys where addresses[peer] == nil { table.set(nil, to: peer) }
             state.peers = state.peers.filter { addresses[$0.key] != nil }
             var moved: [(PeerStreams, SocketAddress)] = []
             for (peer, address) in addresses.sorted(by: { $0.key < $1.key }) {
@@ -197,6 +200,7 @@ package final class FramedTransport: RaftTransport {
                 context: context
             )
         }
+        table.set(streams, to: peer)
         for stream in streams { Task(executorPreference: stream.loop) { await stream.run() } }
         return PeerStreams(streams: streams)
     }

@@ -296,10 +296,10 @@ actor OutgoingStream: LoopActor {
             return
         }
         while take(for: link) {
-            guard let (batch, rope) = unsent, let bytes = rope.contiguous else { break }
-            let written = link.socket.writeNow(bytes)
-            guard written == bytes.count else {
-                unsent = (batch, ByteRope(bytes.dropFirst(written)))
+            guard let (batch, rope) = unsent else { break }
+            let written = link.socket.writeNow(rope)
+            guard written == rope.count else {
+                unsent = (batch, rope.remainder(after: written))
                 break
             }
             ended(batch, isSent: true)

@@ -33,5 +33,7 @@ final class ReplayedSocket: Socket, @unchecked Sendable {
 
     override func writeNow(_ bytes: ByteSlice) -> Int { rest.writeNow(bytes) }
 
+    override func writeNow(_ rope: ByteRope) -> Int { rest.writeNow(rope) }
+
     override func close() { rest.close() }
 }
