@@ -185,6 +185,29 @@ import Testing
         }
     }
 
+    /// More pieces than one system call takes, and more bytes than the kernel takes.
+    @Test(arguments: [(3, 100), (100, 10), (5, 1_600_001)])
+    func `a rope is written at once as far as it goes, and its remainder can follow`(
+        pieces: Int,
+        bytes: Int
+    ) async throws {
+        try await Machine.on {
+            let (near, far, listener) = try await Self.pair()
+            var rope = ByteRope()
+            for piece in 0..<pieces {
+                rope.append(ByteSlice([UInt8](repeating: UInt8(piece), count: bytes)))
+            }
+            let count = rope.count
+            let written = near.writeNow(rope)
+            #expect(written > 0 && (written == count) == (pieces == 3), "\(written)")
+            async let received = Self.read(count, from: far)
+            try await near.write(rope.remainder(after: written))
+            #expect(try await ByteSlice(received) == rope.joined())
+            for end in [near, far] { end.close() }
+            listener.close()
+        }
+    }
+
     @Test func `a file shorter than was promised ends the connection, not the broker`() async throws
     {
         let path = "/var/tmp/chronik-short-\(getpid())"

@@ -1,0 +1,25 @@
+import Testing
+
+@testable import Platform
+
+@Suite struct StripedCellsTests {
+    @Test func `what many threads count adds up`() async {
+        let (counter, histogram) = (Counter(), Histogram(first: 1, bounds: 20))
+        await withTaskGroup(of: Void.self) { group in
+            for _ in 0..<8 {
+                group.addTask {
+                    for _ in 0..<2_000 {
+                        counter.increment(by: 3)
+                        histogram.record(1)
+                        histogram.record(1 << 21)
+                    }
+                }
+            }
+        }
+        #expect(counter.current == 48_000)
+        let found = histogram.snapshot
+        #expect(found.buckets.allSatisfy { $0.count == 16_000 })
+        #expect(found.total == 32_000)
+        #expect(found.sum == Double(16_000 * (1 + (1 << 21))))
+    }
+}
