@@ -105,7 +105,7 @@ struct NodeBoot {
             wal: wal,
             segmentWriter: platform.makeWorker(name: "segments"),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
-            coldReaders: (0..<2).map { _ in platform.makeWorker(name: "cold-reads") },
+            coldReaders: Self.makeColdReaders(on: platform),
             readBuffers: ReadBuffers(
                 limit: max(2, settings.broker.memoryBytes / 32 / ReadBuffers.bytes)
             ),
@@ -155,6 +155,10 @@ struct NodeBoot {
         environment.directWrites = settings.broker.directWrites
         environment.directWriteMetrics = DirectWriteMetrics(in: metrics)
         self.environment = environment
+    }
+
+    private static func makeColdReaders(on platform: any HostPlatform) -> [Worker] {
+        (0..<2).map { _ in platform.makeWorker(name: "cold-reads") }
     }
 
     private static func report(_ damage: [WALDamage], discarded: [String], to log: Logger) {
@@ -532,7 +536,10 @@ struct NodeBoot {
         for loop in platform.loops {
             var own = environment
             own.codecWorker = codecWorkers[loop.index % count]
-            if loop.index > 0 { own.segmentWriter = platform.makeWorker(name: "segments") }
+            if loop.index > 0 {
+                own.segmentWriter = platform.makeWorker(name: "segments")
+                own.coldReaders = Self.makeColdReaders(on: platform)
+            }
             let environment = own
             let shard = await withUnsafeContinuation { continuation in
                 loop.execute {

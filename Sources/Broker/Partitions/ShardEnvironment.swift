@@ -18,10 +18,10 @@ struct ShardEnvironment: Sendable {
     var segmentWriter: Worker
     /// Produced batches are decompressed here; loops may share one.
     var codecWorker: CodecWorker
-    /// Segments and the WAL are read here.
+    /// Segments and the WAL are read here; each loop has its own.
     ///
     /// Fetches use all of them, so that one checks its batches while another waits for the disk.
-    let coldReaders: [Worker]
+    var coldReaders: [Worker]
     let readBuffers: ReadBuffers
     let replicaID: ReplicaID
     let raft: RaftConfig
@@ -66,7 +66,8 @@ struct ShardEnvironment: Sendable {
     var coldReader: Worker { coldReaders[0] }
 
     func coldReader(of groupID: UInt64) -> Worker {
-        coldReaders[Int(groupID % UInt64(coldReaders.count))]
+        // The remainder by `loops` is the same for all groups of a loop.
+        coldReaders[Int(groupID / UInt64(loops) % UInt64(coldReaders.count))]
     }
 
     func directory(of id: TopicPartition) -> PartitionDirectory {
