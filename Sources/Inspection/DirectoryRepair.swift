@@ -111,7 +111,7 @@ package final class DirectoryRepair {
         let (survey, wal) = (partition.survey, inspection.wal)
         let rebuild = try PartitionRebuild(survey, staging: staging, now: now)
         for state in survey.segments where !survey.isRepairedFromBucket(state) {
-            if !state.damage.isEmpty {
+            if partition.needsRewrite(state) {
                 try rebuild.rewrite(state.segment) { append in
                     try partition.forEachBatch(in: state.segment, wal, append)
                 }
@@ -121,15 +121,14 @@ package final class DirectoryRepair {
         }
         for entry in partition.unflushed {
             if case .change(let change) = entry.content {
-                let term = LeaderEpoch(Int32(truncatingIfNeeded: entry.term))
                 rebuild.apply(
                     change,
                     raftIndex: entry.index,
-                    term: term,
+                    term: entry.leaderEpoch,
                     logEnd: partition.endOffset
                 )
             } else {
-                try rebuild.append(try wal.batch(of: entry))
+                try rebuild.append(try partition.batch(of: entry, wal))
             }
         }
         try rebuild.skip(to: RepairPlan.newEnd(of: partition))

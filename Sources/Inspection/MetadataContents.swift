@@ -28,7 +28,7 @@ struct MetadataContents {
             try partition.forEachBatch(in: state.segment, wal) { try replay($0, expecting: &next) }
         }
         for entry in partition.unflushed where entry.offsets != nil {
-            try replay(try wal.batch(of: entry), expecting: &next)
+            try replay(try partition.batch(of: entry, wal), expecting: &next)
         }
         if next < partition.endOffset || !partition.isEndKnown { isComplete = false }
     }

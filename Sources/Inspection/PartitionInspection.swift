@@ -30,6 +30,10 @@ struct PartitionInspection {
     private(set) var isEndKnown: Bool
     /// Whether the WAL continues exactly where the directory ends.
     private(set) var fitsWAL = true
+    /// Batches that the WAL has only as references, and whose bytes fail their check.
+    private var lostReferences: [SegmentDamage] = []
+    /// The paths of the segments that references name, without their suffixes.
+    private var referencedStems: Set<Substring> = []
 
     init(
         _ id: TopicPartition,
@@ -38,22 +42,53 @@ struct PartitionInspection {
         log: GroupLog?,
         walKnowsEnd: Bool
     ) throws {
-        self.id = id
-        self.topicID = topicID
-        self.log = log
-        identity = try Self.identity(of: directory, expecting: topicID)
-        // After a crash in the first flush there are segments but no checkpoint.
+        let identity = try Self.identity(of: directory, expecting: topicID)
+        func inspect(_ survey: PartitionSurvey) throws -> Self {
+            try Self(id, topicID, identity, survey, log, walKnowsEnd: walKnowsEnd)
+        }
+        // After a crash in the first flush, or before it, there are segments but no checkpoint.
         let isInWAL =
             walKnowsEnd && log?.isWhole == true && !directory.files.exists(directory.checkpointPath)
-        survey =
-            try identity == .foreign || isInWAL
-            ? PartitionSurvey(ignoringFilesOf: directory) : Self.survey(directory, before: log)
+        guard identity == .foreign || isInWAL else {
+            self = try inspect(Self.survey(directory, before: log))
+            return
+        }
+        var found = try inspect(PartitionSurvey(ignoringFilesOf: directory))
+        if identity != .foreign, !found.lostReferences.isEmpty {
+            // Or the checkpoint is lost, and a rewrite has moved the referenced batches since.
+            let derived = try inspect(Self.survey(directory, before: log))
+            if found.lostReferences.contains(where: { derived.holds($0.offsets) }) {
+                found = derived
+            }
+        }
+        self = found
+    }
+
+    private init(
+        _ id: TopicPartition,
+        _ topicID: KafkaUUID,
+        _ identity: Identity,
+        _ survey: PartitionSurvey,
+        _ log: GroupLog?,
+        walKnowsEnd: Bool
+    ) throws {
+        self.id = id
+        self.topicID = topicID
+        self.identity = identity
+        self.survey = survey
+        self.log = log
         endOffset = survey.logEndOffset
         isEndKnown = walKnowsEnd
         for state in survey.segments where !survey.isRepairedFromBucket(state) {
             for range in state.damage { addLosses(in: range.offsets, of: state.segment) }
         }
-        followWAL()
+        try followWAL()
+    }
+
+    /// Whether the segments have these offsets, undamaged.
+    private func holds(_ offsets: Range<Offset>) -> Bool {
+        survey.logStartOffset <= offsets.lowerBound && offsets.upperBound <= survey.logEndOffset
+            && !lost.contains { $0.overlaps(offsets) }
     }
 
     /// An older copy of the checkpoint would hide records that the segments have.
@@ -101,7 +136,7 @@ struct PartitionInspection {
 
     // MARK: The WAL
 
-    private mutating func followWAL() {
+    private mutating func followWAL() throws {
         let hasCheckpoint = survey.checkpointState == .intact
         // Through this entry every record is accounted for.
         var accounted = max(GroupLog.foundingIndex, hasCheckpoint ? survey.raftIndex : 0)
@@ -122,17 +157,35 @@ struct PartitionInspection {
                 if case .restore(let saved) = change, endOffset == .zero {
                     endOffset = saved.offsets.upperBound
                 }
-            case .batch(let offsets):
+            case .batch, .reference:
+                guard let offsets = entry.offsets else { continue }
                 accounted = max(accounted, entry.index)
                 if offsets.lowerBound != endOffset { fitsWAL = false }
                 guard offsets.upperBound > endOffset else { continue }
-                let isUsable = offsets.lowerBound >= endOffset
+                let isUsable = try offsets.lowerBound >= endOffset && hasBytes(entry)
                 addLoss(endOffset..<(isUsable ? offsets.lowerBound : offsets.upperBound))
                 if isUsable { unflushed.append(entry) }
                 endOffset = offsets.upperBound
             }
         }
         if !log.hasAll(after: accounted) { isEndKnown = false }
+    }
+
+    /// Checks the bytes that a reference names, and notes their damage.
+    private mutating func hasBytes(_ entry: GroupLog.Entry) throws -> Bool {
+        guard let location = entry.location else { return true }
+        referencedStems.insert(Self.stem(of: location.path(in: survey.home)))
+        do {
+            _ = try location.read(in: survey.home, epoch: entry.leaderEpoch)
+            return true
+        } catch let damage as SegmentDamage {
+            lostReferences.append(damage)
+            return false
+        }
+    }
+
+    private static func stem(of path: String) -> Substring {
+        path[..<(path.lastIndex(of: ".") ?? path.endIndex)]
     }
 
     /// Batches of a damaged range that the WAL still has.
@@ -142,7 +195,7 @@ struct PartitionInspection {
         guard survey.checkpointState == .intact, segment.generation == 0 else { return [] }
         var next = range.lowerBound
         return (log?.entries ?? []).filter { entry in
-            guard entry.index <= survey.raftIndex, let offsets = entry.offsets,
+            guard entry.index <= survey.raftIndex, case .batch(let offsets) = entry.content,
                 offsets.lowerBound >= next, offsets.upperBound <= range.upperBound
             else { return false }
             next = offsets.upperBound
@@ -171,6 +224,19 @@ struct PartitionInspection {
 
     // MARK: Reading
 
+    /// The batch of an entry in ``unflushed``.
+    func batch(of entry: GroupLog.Entry, _ wal: WALContents) throws -> RecordBatch {
+        try entry.location?.read(in: survey.home, epoch: entry.leaderEpoch) ?? wal.batch(of: entry)
+    }
+
+    /// Whether a repair writes the segment again.
+    ///
+    /// Bytes beyond the checkpoint go too. The repair begins a new file at their offsets, and without
+    /// a checkpoint they would hide it.
+    func needsRewrite(_ state: PartitionSurvey.SegmentState) -> Bool {
+        !state.damage.isEmpty || state.hasBytesBeyondCheckpoint
+    }
+
     /// Every batch of a segment that can be read from it or from the WAL, in order.
     func forEachBatch(
         in segment: Segment,
@@ -195,6 +261,11 @@ struct PartitionInspection {
     var isAheadOfWAL: Bool {
         guard let log, survey.checkpointState == .intact else { return false }
         return survey.raftIndex > max(log.last.index, GroupLog.foundingIndex)
+    }
+
+    /// The files that neither the checkpoint nor a reference names.
+    var unexplainedFiles: [String] {
+        survey.unnamedFiles.filter { !referencedStems.contains(Self.stem(of: $0)) }
     }
 
     var isDamaged: Bool { findings.contains { $0.severity == .damage } }
@@ -227,9 +298,16 @@ struct PartitionInspection {
                 damage(files.indexPath, "this index or the time index is damaged or missing")
             }
         }
+        for lost in lostReferences {
+            damage(
+                lost.path,
+                "a batch beyond the checkpoint cannot be read: \(lost.reason)",
+                lost.offsets
+            )
+        }
         let reason =
             identity == .foreign
             ? "the file belongs to another topic of this name" : "no checkpoint names the file"
-        return all + survey.unnamedFiles.map { Finding(.note, $0, reason, partition: id) }
+        return all + unexplainedFiles.map { Finding(.note, $0, reason, partition: id) }
     }
 }

@@ -59,16 +59,23 @@ package struct RepairPlan {
                 actions.append("leave \(name), which the node repairs from the object store")
             } else if !state.damage.isEmpty {
                 actions.append("rewrite \(name) from what is readable")
+            } else if partition.needsRewrite(state) {
+                actions.append("rewrite \(name) up to its checkpoint")
             } else if survey.needsNewIndexes(state) {
                 actions.append("rebuild the indexes of \(name)")
             }
         }
-        let batches = partition.unflushed.count { $0.offsets != nil }
+        let batches = partition.unflushed.count { $0.offsets != nil && $0.location == nil }
         if batches > 0 { actions.append("copy \(batches) batches from the write-ahead log") }
+        let referenced = partition.unflushed.count { $0.location != nil }
+        if referenced > 0 {
+            actions.append("copy \(referenced) batches from beyond the checkpoint")
+        }
         let end = Self.newEnd(of: partition)
         if end > partition.endOffset { actions.append("continue at offset \(end)") }
-        if !survey.unnamedFiles.isEmpty {
-            actions.append("move \(survey.unnamedFiles.count) unexplained files to the quarantine")
+        let unexplained = partition.unexplainedFiles.count
+        if unexplained > 0 {
+            actions.append("move \(unexplained) unexplained files to the quarantine")
         }
         steps.append("\(id): " + (actions + ["write the checkpoint"]).joined(separator: ", "))
         losses += partition.lost.map { .offsets(id, $0) }

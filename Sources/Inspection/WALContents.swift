@@ -12,6 +12,8 @@ struct GroupLog {
     struct Entry {
         enum Content {
             case batch(Range<Offset>)
+            /// A batch that was written directly: its bytes are only in a segment.
+            case reference(BatchLocation)
             case change(LogChange)
             /// Changes no record: an empty entry, a membership, or a command that is proposed again.
             case other
@@ -23,8 +25,15 @@ struct GroupLog {
         let position: WALPosition
 
         var offsets: Range<Offset>? {
-            guard case .batch(let offsets) = content else { return nil }
+            guard case .batch(let offsets) = content else { return location?.offsets }
             return offsets
+        }
+
+        var leaderEpoch: LeaderEpoch { LeaderEpoch(Int32(truncatingIfNeeded: term)) }
+
+        var location: BatchLocation? {
+            guard case .reference(let location) = content else { return nil }
+            return location
         }
     }
 
@@ -49,10 +58,13 @@ struct GroupLog {
 
     fileprivate mutating func take(_ entry: Entry) {
         let place = place(of: entry.index)
-        if place < entries.count, entries[place].term >= entry.term {
+        if place < entries.count {
             // Rewritten to a later file, so that its first one could be recycled.
-            if entries[place].index > entry.index { entries.insert(entry, at: place) }
-            return
+            let known = entries[place]
+            if known.index == entry.index, known.term == entry.term { return }
+            if known.index > entry.index, known.term >= entry.term {
+                return entries.insert(entry, at: place)
+            }
         }
         if place < entries.count || entry.index > last.index { last = (entry.index, entry.term) }
         entries.removeSubrange(place...)
@@ -127,6 +139,7 @@ final class WALContents {
     /// Other files prove that the newest records are lost.
     func loseEnd(because reason: String) { damage.append(Finding(.damage, directory, reason)) }
 
+    /// The batch of an entry that is no reference.
     func batch(of entry: GroupLog.Entry) throws(FileError) -> RecordBatch {
         RecordBatch(committed: try survey.payload(at: entry.position))
     }
@@ -142,7 +155,7 @@ final class WALContents {
             let entry = GroupLog.Entry(
                 index: header.index,
                 term: header.term,
-                content: header.kind == .entry ? Self.content(of: payload) : .other,
+                content: try Self.content(of: payload, header.kind),
                 position: position
             )
             groups[header.group, default: GroupLog()].take(entry)
@@ -156,7 +169,14 @@ final class WALContents {
         groups[header.group]?.damageBefore = damage.count
     }
 
-    private static func content(of payload: ByteSlice) -> GroupLog.Entry.Content {
+    private static func content(
+        of payload: ByteSlice,
+        _ kind: WALRecord.Kind
+    ) throws(MalformedBytes) -> GroupLog.Entry.Content {
+        if kind == .entryReference {
+            return .reference(try BatchLocation(decoding: EntryReference.decode(payload).locator))
+        }
+        guard kind == .entry else { return .other }
         if let change = DirectoryLayout.change(madeBy: payload) { return .change(change) }
         guard !payload.isEmpty, payload[0] == 0, let batch = try? RecordBatch.framed(payload),
             batch.baseOffset < batch.nextOffset

@@ -21,6 +21,8 @@ package struct PartitionSurvey {
         package var damage: [DamagedRange] = []
         /// Checked only for an intact segment of an intact checkpoint.
         package var hasDamagedIndex = false
+        /// The newest file goes on beyond the checkpoint, with more than padding.
+        package var hasBytesBeyondCheckpoint = false
     }
 
     /// A file that begins further than this after the last is not taken for the next segment.
@@ -73,6 +75,9 @@ package struct PartitionSurvey {
     package var hasTransactions: Bool { checkpoint.transactions.isUsed }
     /// 0 unless the checkpoint is intact.
     package var raftIndex: UInt64 { checkpoint.raftIndex }
+
+    /// The directory of the segments.
+    package var home: SegmentDirectory { directory.segments(ofSnapshot: checkpoint.snapshotIndex) }
 
     /// Empty unless the checkpoint is intact.
     package var remote: RemoteLog { checkpoint.remote }
@@ -127,14 +132,18 @@ package struct PartitionSurvey {
     }
 
     private mutating func verify() throws(FileError) {
-        let home = directory.segments(ofSnapshot: checkpoint.snapshotIndex).path
+        let home = home.path
         var named: Set = [directory.identityPath, directory.checkpointPath, home]
         named.formUnion(checkpoint.paths(in: directory))
         for segment in checkpoint.segments { segments.append(try verified(segment)) }
         var all = try paths(in: directory.path)
         if home != directory.path { all += try paths(in: home) }
         unnamedFiles = all.filter { !named.contains($0) }
-        guard hasUnreadableEnd, let last = segments.last?.segment else { return }
+        guard let last = segments.last?.segment else { return }
+        if checkpointState == .intact, last.size > 0 {
+            segments[segments.count - 1].hasBytesBeyondCheckpoint = hasBytes(beyond: last)
+        }
+        guard hasUnreadableEnd else { return }
         // So that the file is set aside before a node writes over its end.
         segments[segments.count - 1].damage.append(
             DamagedRange(
@@ -143,6 +152,15 @@ package struct PartitionSurvey {
                 reason: "what follows offset \(last.nextOffset - 1) cannot be read"
             )
         )
+    }
+
+    /// False for a file that cannot be read there; what the checkpoint names is checked apart.
+    private func hasBytes(beyond segment: Segment) -> Bool {
+        guard let file = try? directory.files.open(segment.files.logPath, .read),
+            let size = try? file.size(), size > segment.size
+        else { return false }
+        let count = min(size - segment.size, FileSystem.directAlignment)
+        return (try? file.read(count, at: segment.size))?.array.contains { $0 != 0 } ?? false
     }
 
     private func verified(_ segment: Segment) throws(FileError) -> SegmentState {

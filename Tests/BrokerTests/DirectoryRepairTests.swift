@@ -26,10 +26,12 @@ private final class StoppedNode {
 
     var disk: SimulatedFileSystem { machine.disk }
 
-    init(killed: Bool = false) throws {
+    /// With `writesDirectly`, the WAL has only references to the records of `t`.
+    init(killed: Bool = false, writesDirectly: Bool = false) throws {
         cluster = try NodeCluster(1, seed: 81, brokerConfigs: ["log.segment.bytes": "40000"]) {
             $0.cluster = nil
             $0.wal.totalBytes = 768 << 10
+            $0.broker.directWrites = writesDirectly ? .fixed(threshold: 8_000) : .never
         }
         machine = cluster.machine(1)
         try cluster.makeTopics(["t"], on: [[1], [1]])
@@ -45,6 +47,7 @@ private final class StoppedNode {
         }
         try cluster.deleteTopic("filler")
         _ = cluster.simulation.run(for: .seconds(2))
+        if writesDirectly { try cluster.flush(machine) }
         try write(3, to: Self.t0)
         try write(3, to: Self.t1)
         if killed { machine.kill() } else { try machine.stop() }
@@ -228,6 +231,93 @@ private final class StoppedNode {
         #expect(offsets == [Offset(1)..<Offset(2), Offset(13)..<Offset(14)])
         let losses = try node.repair()
         #expect(losses == [.offsets(Self.t0, Offset(1)..<Offset(2))])
+        try node.expectServes(allBut: losses)
+    }
+
+    // A node that wrote directly and was killed has offsets 12 to 14 of `t-0` in a file that no
+    // checkpoint names. Of `t-1` it has 2 and 3 beyond its newest segment's end, and 4 in a new file.
+
+    @Test func `batches that only references name are sound`() throws {
+        let node = try StoppedNode(killed: true, writesDirectly: true)
+        try #require(node.paths(in: "topics/t-0", ending: "012.log").count == 1)
+        try #require(node.paths(in: "topics/t-1", ending: "004.log").count == 1)
+        #expect(try node.findings() == [])
+        #expect(try node.repair() == [])
+        #expect(node.contents == node.original)
+        try node.expectServes(allBut: [])
+    }
+
+    @Test(
+        arguments: [
+            (Fault.flip, "t-0", 12, [13]), (.cut, "t-0", 12, [13, 14]),
+            (.delete, "t-0", 12, [12, 13, 14]),
+            (.flip, "t-1", 0, [2]), (.cut, "t-1", 0, [2, 3]), (.delete, "t-1", 4, [4]),
+        ] as [(Fault, String, Int, [Int64])]
+    )
+    func `a reference without its bytes costs only its own batch`(
+        fault: Fault,
+        directory: String,
+        base: Int,
+        offsets: [Int64]
+    ) throws {
+        let node = try StoppedNode(killed: true, writesDirectly: true)
+        let path = try #require(node.paths(in: "topics/" + directory, ending: "0\(base).log").first)
+        let position = (Int(offsets[0]) - base) * 9_100 + 1_000
+        switch fault {
+        case .flip: node.flip(path, at: position)
+        case .cut: node.disk.damage(path) { $0.removeSubrange(position...) }
+        case .delete: try node.remove(path)
+        }
+        let findings = try node.findings()
+        #expect(findings.map(\.offsets) == offsets.map { Offset($0)..<Offset($0 + 1) })
+        #expect(findings.allSatisfy { $0.severity == .damage && $0.path == path })
+        let damaged = node.contents
+        let losses = try node.repair()
+        let id = directory == "t-0" ? Self.t0 : StoppedNode.t1
+        let lost = Offset(offsets[0])..<Offset(offsets[0] + Int64(offsets.count))
+        #expect(losses == [.offsets(id, lost)])
+        let kept = "/data/quarantine/0001" + path.dropFirst("/data".count)
+        #expect(node.contents[kept] == damaged[path])
+        try node.expectServes(allBut: losses)
+    }
+
+    @Test func `a reference is no substitute for a flushed batch`() throws {
+        let node = try StoppedNode(writesDirectly: true)
+        node.flip(try #require(node.paths(in: "topics/t-0", ending: ".log").last), at: 10_000)
+        let losses = try node.repair()
+        #expect(losses == [.offsets(Self.t0, Offset(13)..<Offset(14))])
+        try node.expectServes(allBut: losses)
+    }
+
+    @Test(arguments: ["checkpoint", "partition.metadata", "00000000000000000000.index"])
+    func `a repair keeps the batches that only references name`(file: String) throws {
+        let node = try StoppedNode(killed: true, writesDirectly: true)
+        for directory in ["t-0", "t-1"] { node.flip("/data/topics/\(directory)/\(file)", at: 6) }
+        try #require(try node.findings().contains { $0.severity == .damage })
+        #expect(try node.repair() == [])
+        try node.expectServes(allBut: [])
+    }
+
+    @Test func `a repair leaves no batch in two segments`() throws {
+        let node = try StoppedNode(killed: true, writesDirectly: true)
+        try node.remove("/data/topics/t-1/00000000000000000000.index")
+        #expect(try node.repair() == [])
+        // Without a checkpoint, a file that reaches into the next would hide that one.
+        try node.remove("/data/topics/t-1/checkpoint")
+        #expect(try node.findings().map(\.path) == ["/data/topics/t-1/checkpoint"])
+        #expect(try node.repair() == [])
+        try node.expectServes(allBut: [])
+    }
+
+    @Test func `without the WAL, batches beyond the checkpoint go to the quarantine`() throws {
+        let node = try StoppedNode(killed: true, writesDirectly: true)
+        try node.remove("/data/wal")
+        let losses = try node.repair()
+        #expect(losses.contains(.unknownEnd(StoppedNode.t1, from: Offset(2))))
+        for path in node.paths(in: "topics/t-1", ending: ".log") {
+            let kept = "/data/quarantine/0001" + path.dropFirst("/data".count)
+            #expect(node.contents[kept] == node.original[path], "\(path)")
+        }
         try node.expectServes(allBut: losses)
     }
 
