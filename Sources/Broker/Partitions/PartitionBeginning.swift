@@ -23,6 +23,8 @@ extension PartitionShard {
     /// | entries from beyond the data on, or none | less, and others have more | empty, and abstains; the directory is quarantined |
     /// | entries from beyond the data on, and damage | less, and others have more | with the data, and abstains |
     /// | entries from beyond the data on, or none | less, and nobody has more | not at all |
+    /// | references | not their batches, and others have them | with the entries before, and abstains |
+    /// | references | not their batches, and nobody has them | not at all |
     /// | anything else | | where it stopped |
     func recover(
         _ start: PartitionStart,
@@ -49,7 +51,11 @@ extension PartitionShard {
             let hasUnflushed = storage.lastIndex.rawValue > log.appliedRaftIndex
             // After damage in the WAL it also starts from a checkpoint that the entries do not follow.
             let mayBeOld = wasInDoubt || firstIndex.rawValue > log.appliedRaftIndex + 1
-            if start.recovered != nil {
+            guard start.recovered != nil else { return (opened, storage) }
+            let references = ReferenceRecovery(opener: opener, log: log, storage: storage)
+            if let loss = try await references.run(cutsRest: !mayBeOld) {
+                try await takeLoss(loss, references)
+            } else {
                 try await opener.clear(
                     log,
                     explained: mayBeOld
@@ -68,6 +74,18 @@ extension PartitionShard {
         storage.startOverWithoutState()
         try storage.finishRecovery(applied: .zero, term: .zero)
         return (empty, storage)
+    }
+
+    private func takeLoss(_ loss: ReferenceRecovery.Loss, _ found: ReferenceRecovery) async throws {
+        let opener = found.opener
+        guard opener.hasPeers else { throw opener.refusal(because: loss.finding) }
+        // The files go first: after a crash in between, the entries are found missing again.
+        try await opener.clear(found.log, explained: .nothing)
+        found.storage.loseEntries(from: loss.index)
+        environment.log.error(
+            "a partition's newest records are damaged; its replica abstains until it is refilled",
+            ["partition": "\(opener.start.id)", "reason": loss.finding]
+        )
     }
 
     /// A founder that the WAL does not know would start as if it had promised nothing.

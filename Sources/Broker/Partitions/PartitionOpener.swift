@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import LogStorage
@@ -34,7 +35,7 @@ struct PartitionOpener: Sendable {
     /// How often a log is read again after a read error, a second apart.
     ///
     /// The error may pass, and the copy may be needed for a majority.
-    private static let readRetries = 15
+    static let readRetries = 15
 
     let loop: EventLoop
     let start: PartitionStart
@@ -42,6 +43,8 @@ struct PartitionOpener: Sendable {
     let cache: TailCache
     /// Whether another replica has all that this one has committed.
     let hasPeers: Bool
+
+    var isInternal: Bool { InternalTopic(rawValue: start.id.topic) != nil }
 
     private var place: PartitionDirectory { environment.directory(of: start.id) }
 
@@ -135,7 +138,7 @@ struct PartitionOpener: Sendable {
         return OpenedPartition(directory: directory, log: log, loader: loader)
     }
 
-    private func onWriter<T: Sendable>(
+    func onWriter<T: Sendable>(
         _ work: @escaping @Sendable () throws -> T
     ) async throws -> T {
         let result: Result<T, any Error> = await environment.segmentWriter.run {

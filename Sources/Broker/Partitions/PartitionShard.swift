@@ -26,6 +26,7 @@ actor PartitionShard: LoopActor {
     private var partitionsByGroup: [UInt64: Partition] = [:]
     nonisolated let scheduler: StorageScheduler
     private(set) var flusher: SegmentFlusher
+    private let directWriter: DirectWriter
     private var retention: RetentionCheck
     private(set) lazy var intake = BatchIntake(
         loop: loop,
@@ -73,6 +74,12 @@ actor PartitionShard: LoopActor {
             loop: loop,
             scheduler: scheduler,
             cache: cache,
+            environment: environment
+        )
+        directWriter = DirectWriter(
+            loop: loop,
+            scheduler: scheduler,
+            flusher: flusher,
             environment: environment
         )
         retention = RetentionCheck(clock: loop.clock, logger: environment.log)
@@ -124,6 +131,7 @@ actor PartitionShard: LoopActor {
                 isDiskFull: status.isDiskFull
             )
         }
+        directWriter.flushOverdue(at: now)
         diskMonitor.check(self, at: now)
         let rests = swept.isEmpty && !status.isFull
         planSweep(
@@ -205,6 +213,7 @@ actor PartitionShard: LoopActor {
         partitions[start.id] = partition
         partitionsByGroup[start.groupID] = partition
         flusher.follow(partition)
+        directWriter.follow(partition)
         reportDamageAtStart(of: partition)
         if let state = start.state, let loader = opened.loader {
             stateMachine.replicatedLog = state.replicatedLog
@@ -248,6 +257,7 @@ actor PartitionShard: LoopActor {
         partitionsByGroup[partition.groupID] = nil
         environment.leaders.remove(partition.groupID)
         partition.log.discard()
+        directWriter.forget(partition)
         flusher.forget(partition)
         return partition
     }
@@ -292,7 +302,7 @@ actor PartitionShard: LoopActor {
     /// The partition if it is of that group: under its name there may still be one of a topic that was
     /// deleted.
     func partition(_ id: TopicPartition, of groupID: UInt64) -> Partition? {
-        guard let partition = partitions[id], partition.groupID == groupID else { return nil }
+        guard let partition = partitionsByGroup[groupID], partition.id == id else { return nil }
         return partition
     }
 
@@ -307,6 +317,7 @@ actor PartitionShard: LoopActor {
         cleaner.stop()
         uploader?.stop()
         rewriter?.stop()
+        directWriter.stop()
         scheduler.stop()
         await flushAll(within: nanoseconds)
     }

@@ -33,21 +33,21 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     func canApply(_ entry: RaftEntry) -> Bool {
         let payload = ByteSlice(entry.payload)
-        if payload.isEmpty || PartitionCommand(decoding: payload) != nil { return true }
-        return payload[0] == 0 && (try? RecordBatch.framed(payload))?.bytes.count == payload.count
+        if payload.isRecordBatchEntry { return RecordBatch(entry: payload) != nil }
+        return payload.isEmpty || PartitionCommand(decoding: payload) != nil
     }
 
     func apply(_ entry: RaftEntry) -> ByteSlice {
         guard entry.index > lastApplied else { return ByteSlice() }
         lastApplied = entry.index
         let index = entry.index.rawValue
-        let epoch = LeaderEpoch(Int32(truncatingIfNeeded: entry.term.rawValue))
+        let epoch = LeaderEpoch(entry.term)
         let payload = ByteSlice(entry.payload)
         guard entry.kind == .normal, !payload.isEmpty else {
             log.advance(raftIndex: index, term: epoch)
             return ByteSlice()
         }
-        if payload[0] == 0 {
+        if payload.isRecordBatchEntry {
             let batch = RecordBatch(committed: payload)
             precondition(
                 batch.baseOffset == log.logEndOffset,

@@ -9,20 +9,24 @@ import WriteAheadLog
 ///
 /// A partition is flushed when it holds enough to make a large write, when memory is short, or when
 /// the WAL wants its files back. Once flushed and synced, its part of the WAL is dropped. Until a
-/// flush succeeds the WAL has the batches.
+/// flush succeeds the WAL has the batches, or references to those that ``DirectWriter`` has put in
+/// place; a flush only adopts these.
 ///
 /// | state | a request for a flush | ends |
 /// |---|---|---|
 /// | idle | queues it | |
 /// | queued | is covered | when a round takes it |
+/// | behind a direct write | is covered | with that write, which queues it again |
 /// | flushing | queues it afterwards | with its round |
 /// | backing off | is covered | after a delay, by a retry |
 /// | waiting for space | is covered | when the one partition that retries on a full disk succeeds |
 final class SegmentFlusher: @unchecked Sendable {
     // Unchecked: confined to its loop.
 
-    /// Unflushed bytes of a partition at which it is flushed.
+    /// Unflushed bytes of a partition at which it is flushed at the latest.
     static let flushBytes = 8 << 20
+    /// Commits report the memory they add in such steps: the node's count is shared by all loops.
+    private static let reportBytes = 64 << 10
     /// A round ends with the partition that reaches either; its memory and WAL space are free only
     /// at its end.
     private static let roundBytes = 16 << 20
@@ -39,10 +43,19 @@ final class SegmentFlusher: @unchecked Sendable {
     private enum State: Equatable {
         case idle
         case queued(Scope)
+        case behindDirectWrite(Scope)
         case flushing(isRequestedAgain: Bool)
         case backingOff
         case waitingForSpace
         case forgotten
+
+        /// Whether a flush is running, or begins as soon as it can.
+        var isFlushDue: Bool {
+            switch self {
+            case .queued, .behindDirectWrite, .flushing: true
+            case .idle, .backingOff, .waitingForSpace, .forgotten: false
+            }
+        }
     }
 
     private final class Entry: @unchecked Sendable {
@@ -80,6 +93,8 @@ final class SegmentFlusher: @unchecked Sendable {
     private var flushingBytes = 0
     /// While the disk is full, the partition that finds out when it has free space again.
     private var probe: Entry?
+    /// A partition has a flush or a direct write under way, never both.
+    weak var directWriter: DirectWriter?
 
     init(
         loop: EventLoop,
@@ -115,16 +130,41 @@ final class SegmentFlusher: @unchecked Sendable {
     // MARK: Requests
 
     func committed(_ partition: Partition) {
-        guard let entry = entries[partition.groupID] else { return }
-        reportMemory()
-        if partition.log.unflushedBytes >= Self.flushBytes { request(entry) }
+        let unreported = abs(cache.unflushedBytes - reportedUnflushed)
+        if unreported >= min(Self.reportBytes, cache.budget / 64) { reportMemory() }
+        if Self.hasEnoughToFlush(partition), let entry = entries[partition.groupID],
+            !entry.state.isFlushDue
+        {
+            request(entry)
+        }
         if partition.log.isRetentionDue,
             partition.log.applyDeferredRetention(now: loop.clock.wallMilliseconds)
         {
             requestFlush(partition)
         }
-        if isDiskFull || entry.hasFailed { updatePressure(entry) }
+        if isDiskFull || partition.replica.flushPressure != .normal,
+            let entry = entries[partition.groupID]
+        {
+            updatePressure(entry)
+        }
         if cache.isOverBudget(without: flushingBytes) { flushLargest() }
+    }
+
+    /// The sizes differ, so that partitions that grow at the same rate are not flushed together.
+    private static func hasEnoughToFlush(_ partition: Partition) -> Bool {
+        partition.log.unflushedBytes >= flushBytes - Int(partition.groupID % 7) * (flushBytes / 32)
+    }
+
+    /// Whether the partition's flush is running, or goes before its next direct write.
+    func isFlushDue(of partition: Partition) -> Bool {
+        entries[partition.groupID]?.state.isFlushDue ?? false
+    }
+
+    func directWriteEnded(of partition: Partition) {
+        guard let entry = entries[partition.groupID],
+            case .behindDirectWrite(let scope) = entry.state
+        else { return }
+        enter(.queued(scope), entry)
     }
 
     /// The WAL wants the files back that hold the partition's oldest entries.
@@ -170,7 +210,7 @@ final class SegmentFlusher: @unchecked Sendable {
 
     private func withdrawRequest(_ entry: Entry) {
         switch entry.state {
-        case .queued: enter(.idle, entry)
+        case .queued, .behindDirectWrite: enter(.idle, entry)
         case .flushing:
             entry.state = .flushing(isRequestedAgain: false)
             entry.waitingInRound += entry.waiting
@@ -186,7 +226,7 @@ final class SegmentFlusher: @unchecked Sendable {
             enter(.waitingForSpace, entry)
             finishWaiting(entry)
         case .idle: enter(.queued(.everything), entry)
-        case .queued: break
+        case .queued, .behindDirectWrite: break
         case .flushing: entry.state = .flushing(isRequestedAgain: true)
         case .backingOff, .waitingForSpace, .forgotten: finishWaiting(entry)
         }
@@ -211,11 +251,9 @@ final class SegmentFlusher: @unchecked Sendable {
     private func enter(_ state: State, _ entry: Entry) {
         entry.state = state
         flushingBytes -= entry.flushingBytes
-        switch state {
-        case .queued, .flushing: entry.flushingBytes = entry.partition.log.unflushedMemory
-        case .idle, .backingOff, .waitingForSpace, .forgotten: entry.flushingBytes = 0
-        }
+        entry.flushingBytes = state.isFlushDue ? entry.partition.log.unflushedMemory : 0
         flushingBytes += entry.flushingBytes
+        if !state.isFlushDue { directWriter?.flushEnded(of: entry.partition) }
         guard case .queued = state else { return }
         queue.append(entry)
         planRounds()
@@ -240,6 +278,10 @@ final class SegmentFlusher: @unchecked Sendable {
             let entry = queue.popFirst()
         {
             guard case .queued(let scope) = entry.state else { continue }
+            if entry.partition.log.isWritingDirectly {
+                enter(.behindDirectWrite(scope), entry)
+                continue
+            }
             guard let flush = begin(scope, of: entry.partition, now: now, format) else {
                 skip(entry)
                 continue
@@ -252,7 +294,11 @@ final class SegmentFlusher: @unchecked Sendable {
         }
         guard !work.isEmpty else { return }
         let began = loop.clock.monotonicNanoseconds
-        scheduler.flush(FlushRound(work)) { [self, members] results in
+        // Pacing keeps the WAL's syncs short, but takes longer to free memory and WAL files.
+        let isPaced =
+            !cache.isOverBudget && environment.wal.pressure == .normal
+            && members.allSatisfy(\.waitingInRound.isEmpty)
+        scheduler.flush(work, isPaced: isPaced) { [self, members] results in
             let duration = (loop.clock.monotonicNanoseconds - began) / Int64(members.count)
             for (entry, result) in zip(members, results) { finish(entry, result, duration) }
             reportMemory()
@@ -318,7 +364,11 @@ final class SegmentFlusher: @unchecked Sendable {
         let hasDropped = entry.partition.log.applyDeferredRetention(
             now: loop.clock.wallMilliseconds
         )
-        if hasDropped { requestFlush(entry.partition) } else if isRequestedAgain { request(entry) }
+        if hasDropped {
+            requestFlush(entry.partition)
+        } else if isRequestedAgain || Self.hasEnoughToFlush(entry.partition) {
+            request(entry)
+        }
     }
 
     private func truncateRaftLog(_ entry: Entry) {

@@ -4,8 +4,8 @@ import Synchronization
 
 /// Orders all work on the segments of one loop's partitions, on that loop's writer.
 ///
-/// Flushes, which also carry out retention, go first and are never throttled: producers depend on
-/// them. Repairs, cleaning and scrubbing run between them, one bounded step at a time, within the
+/// Direct writes and flushes, which also carry out retention, are never throttled: producers depend
+/// on them. Repairs, cleaning and scrubbing run between them, one bounded step at a time, within the
 /// node's ``DiskBudget``. One worker does it all, so changes to a directory keep their order.
 final class StorageScheduler: @unchecked Sendable {
     // Unchecked: confined to its loop.
@@ -29,6 +29,12 @@ final class StorageScheduler: @unchecked Sendable {
     /// More would delay other users of the worker, and a partition that waits takes along what comes
     /// meanwhile.
     private static let mostRounds = 2
+    /// Direct writes at the worker, for the same reasons.
+    private static let mostDirectWrites = 2
+    /// A round of more partitions is one whose syncs are shared, and may take long.
+    private static let mostUnsharedPartitions = 8
+    /// A worker that completes no flush and no direct write for this long is held up.
+    private static let stallTimeout = Int64.milliseconds(250)
     /// How long a step yields to flushes that keep the worker busy.
     private static let flushPrecedence = Int64.milliseconds(100)
 
@@ -36,6 +42,10 @@ final class StorageScheduler: @unchecked Sendable {
     private let worker: Worker
     private let budget: DiskBudget
     private var rounds = 0
+    private var sharedRounds = 0
+    private var directWrites = 0
+    /// When the worker last completed a flush round or a direct write, or got one while it had none.
+    private var lastProgress: Int64 = 0
     private var steps = Priority.allCases.map { _ in Queue<Step>() }
     private var state = State.idle
 
@@ -47,14 +57,52 @@ final class StorageScheduler: @unchecked Sendable {
 
     var takesFlushRound: Bool { rounds < Self.mostRounds }
 
+    var takesDirectWrite: Bool { directWrites < Self.mostDirectWrites }
+
+    /// Whether a direct write would wait behind the flushes of many partitions.
+    var hasSharedRound: Bool { sharedRounds > 0 }
+
+    /// Whether something slow holds up the worker, such as the removal of a large file.
+    func isStalled(at now: Int64) -> Bool {
+        rounds + directWrites > 0 && now - lastProgress > Self.stallTimeout
+    }
+
     /// Hands a round to the worker at once; `completion` is called on the loop.
-    func flush(_ round: FlushRound, completion: @escaping @Sendable ([FlushResult]) -> Void) {
+    func flush(
+        _ work: [FlushWork],
+        isPaced: Bool,
+        completion: @escaping @Sendable ([FlushResult]) -> Void
+    ) {
+        let round = FlushRound(work, isPaced: isPaced)
+        let shared = work.count > Self.mostUnsharedPartitions ? 1 : 0
+        submit({ round.perform() }) { [self] results in
+            rounds -= 1
+            sharedRounds -= shared
+            completion(results)
+        }
         rounds += 1
+        sharedRounds += shared
+    }
+
+    /// Hands a direct write to the worker at once; `completion` is called on the loop.
+    func write(_ write: DirectWrite, completion: @escaping @Sendable (DirectWriteResult) -> Void) {
+        submit({ write.perform() }) { [self] result in
+            directWrites -= 1
+            completion(result)
+        }
+        directWrites += 1
+    }
+
+    private func submit<Result: Sendable>(
+        _ work: @escaping @Sendable () -> Result,
+        completion: @escaping @Sendable (Result) -> Void
+    ) {
+        if rounds + directWrites == 0 { lastProgress = loop.clock.monotonicNanoseconds }
         worker.execute { [self] in
-            let results = round.perform()
+            let result = work()
             loop.execute { [self] in
-                rounds -= 1
-                completion(results)
+                lastProgress = loop.clock.monotonicNanoseconds
+                completion(result)
             }
         }
     }
@@ -84,7 +132,7 @@ final class StorageScheduler: @unchecked Sendable {
         state = .waiting
         let delay = max(
             budget.delay(now: loop.clock.monotonicNanoseconds),
-            takesFlushRound ? 0 : Self.flushPrecedence
+            takesFlushRound && takesDirectWrite ? 0 : Self.flushPrecedence
         )
         _ = loop.schedule(after: delay) { [weak self] in self?.runNextStep() }
     }

@@ -42,6 +42,7 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     package private(set) var isOn = true
     package private(set) var syncs = 0
     package private(set) var directorySyncs = 0
+    package fileprivate(set) var writtenBytes = 0
     /// Whether the disk can be synced as a whole; each such sync counts among ``syncs``.
     package var hasVolumeSync = true
     /// Direct reads and writes refused because they were not aligned.
@@ -466,6 +467,7 @@ private final class SimulatedFile: File, @unchecked Sendable {
         try system.checkRoom(offset + bytes.count - image.count, .write, path)
         system.note(1, offset, bytes)
         image.write(bytes, at: offset)
+        system.writtenBytes += bytes.count
         try system.end(isCut, .write, path)
     }
 

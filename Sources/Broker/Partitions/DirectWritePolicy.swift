@@ -1,0 +1,49 @@
+import Platform
+import WriteAheadLog
+
+/// Decides, for one loop, from how many waiting bytes a partition is worth a sync of its own.
+///
+/// The threshold is the bytes whose second write takes as long as one appending sync, which costs
+/// about twice the WAL's overwriting one. While few partitions write directly it is capped, so that
+/// noise in the measurements cannot send large batches through the WAL.
+struct DirectWritePolicy {
+    /// The period in which the partitions that write directly are counted.
+    private static let window = Int64.seconds(1)
+
+    let limits: DirectWriteLimits
+    private var currentWindow: Int64 = 0
+    private var currentWriters = 0
+    private var previousWriters = 0
+
+    init(_ limits: DirectWriteLimits) { self.limits = limits }
+
+    /// No threshold is lower.
+    var leastThreshold: Int { min(limits.threshold.lowerBound, limits.thresholdOfFew) }
+
+    func threshold(for costs: DiskCosts, now: Int64) -> Int {
+        let microseconds = Int(min(costs.syncNanoseconds, .seconds(10)) / 1_000)
+        let bytesPerMillisecond = min(costs.bytesPerSecond, 1 << 40) / 1_000
+        let breakEven = 2 * microseconds * bytesPerMillisecond / 1_000
+        let clamped = min(max(breakEven, limits.threshold.lowerBound), limits.threshold.upperBound)
+        let areFew = recentWriters(now: now) <= limits.fewPartitions
+        return areFew ? min(clamped, limits.thresholdOfFew) : clamped
+    }
+
+    /// Counts a partition that begins a direct write, and began its last one at `previous`.
+    mutating func countWrite(now: Int64, previous: Int64?) {
+        let window = now / Self.window
+        if window != currentWindow {
+            previousWriters = window == currentWindow + 1 ? currentWriters : 0
+            (currentWindow, currentWriters) = (window, 0)
+        }
+        if previous.map({ $0 / Self.window }) != window { currentWriters += 1 }
+    }
+
+    private func recentWriters(now: Int64) -> Int {
+        switch now / Self.window - currentWindow {
+        case 0: max(currentWriters, previousWriters)
+        case 1: currentWriters
+        default: 0
+        }
+    }
+}

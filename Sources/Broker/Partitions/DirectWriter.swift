@@ -1,0 +1,266 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+import RaftRuntime
+import WriteAheadLog
+
+/// Writes the large batches of one loop's partitions straight to their segments, before the commit.
+///
+/// After the segment's sync the WAL gets a reference in place of each batch, so the bytes are written
+/// once. Whenever a direct write is declined, fails or waits too long, the batches go through the WAL.
+///
+/// | state of a partition | its replica's records | ends |
+/// |---|---|---|
+/// | idle | go to the WAL | when enough bytes wait (``DirectWritePolicy``) |
+/// | queued | wait, and accumulate | when the worker has a free place and no flush of it is due |
+/// | writing | wait | with the segment's sync |
+final class DirectWriter: @unchecked Sendable {
+    // Unchecked: confined to its loop.
+
+    /// How long nothing is written directly after a write found too little free space.
+    private static let lowSpacePause = Int64.seconds(1)
+    /// The longest wait in the queue while the worker makes progress.
+    ///
+    /// It is long because on a saturated disk, writing the bytes twice would only add to the wait.
+    private static let queueTimeout = Int64.seconds(2)
+    private static let queueCheckInterval = Int64.milliseconds(50)
+    /// Bytes beyond the checkpoint keep retention, compaction and repair from their segment, so they
+    /// are flushed after this time.
+    static let holdTimeout = Int64.seconds(5)
+
+    private let loop: EventLoop
+    private let scheduler: StorageScheduler
+    private let flusher: SegmentFlusher
+    private let environment: ShardEnvironment
+    private let limiter: LogLimiter
+    private var policy: DirectWritePolicy
+    private var stores: [UInt64: PartitionEntryStore] = [:]
+    /// The stores in the state `queued`, oldest first.
+    private var queue: [PartitionEntryStore] = []
+    /// The stores that have a `heldSince`.
+    private var holders: [PartitionEntryStore] = []
+    private var areWritesPlanned = false
+    private var queueTimer: LoopTimer?
+    private var pausedUntil = Int64.min
+
+    init(
+        loop: EventLoop,
+        scheduler: StorageScheduler,
+        flusher: SegmentFlusher,
+        environment: ShardEnvironment
+    ) {
+        self.loop = loop
+        self.scheduler = scheduler
+        self.flusher = flusher
+        self.environment = environment
+        limiter = LogLimiter(every: .seconds(5), clock: loop.clock)
+        policy = DirectWritePolicy(environment.directWrites)
+        flusher.directWriter = self
+    }
+
+    private var now: Int64 { loop.clock.monotonicNanoseconds }
+
+    /// Internal topics never write directly: they are loaded from checkpointed segments alone.
+    func follow(_ partition: Partition) {
+        guard !partition.isInternal else { return }
+        let store = PartitionEntryStore(
+            partition,
+            writer: self,
+            leastEntryBytes: policy.limits.leastEntryBytes
+        )
+        stores[partition.groupID] = store
+        // Without syncs, a reference could outlast the record that replaces it.
+        if environment.wal.syncs { partition.replica.entryStore = store }
+        noteHold(of: store)
+    }
+
+    func forget(_ partition: Partition) {
+        guard let store = stores.removeValue(forKey: partition.groupID) else { return }
+        partition.replica.entryStore = nil
+        if case .queued = store.state { cancelQueued { $0 === store } }
+    }
+
+    /// The node stops: no further direct write begins.
+    func stop() {
+        pausedUntil = .max
+        cancelQueued { _ in true }
+    }
+
+    // MARK: The queue
+
+    /// Queues a partition whose replica has so many bytes to write, if that is worth it.
+    func enqueue(_ store: PartitionEntryStore, bytes: Int) -> Bool {
+        guard bytes >= policy.leastThreshold, store.state != .writing else { return false }
+        let now = now
+        guard bytes >= policy.threshold(for: environment.wal.diskCosts, now: now),
+            isAvailable(at: now), environment.logFormat() == .level2
+        else { return false }
+        // After a change of term the replica may ask again before its place in the queue is reached.
+        if store.state == .idle {
+            store.state = .queued(since: now)
+            queue.append(store)
+        }
+        planWrites()
+        return true
+    }
+
+    private func isAvailable(at now: Int64) -> Bool {
+        now >= pausedUntil && !flusher.isDiskFull && environment.wal.pressure < .diskLow
+            && !scheduler.hasSharedRound && !scheduler.isStalled(at: now)
+    }
+
+    /// The partition has no flush queued or running any more.
+    func flushEnded(of partition: Partition) {
+        guard let store = stores[partition.groupID] else { return }
+        if store.heldSince != nil { store.heldSince = now }
+        if case .queued = store.state { planWrites() }
+    }
+
+    /// After this turn: the replica that asks is in the middle of its own.
+    private func planWrites() {
+        guard !areWritesPlanned else { return }
+        areWritesPlanned = true
+        loop.execute { [self] in
+            areWritesPlanned = false
+            beginWrites()
+        }
+    }
+
+    private func beginWrites() {
+        while scheduler.takesDirectWrite,
+            let place = queue.firstIndex(where: { !flusher.isFlushDue(of: $0.partition) })
+        {
+            begin(queue.remove(at: place))
+        }
+        planQueueCheck()
+    }
+
+    private func planQueueCheck() {
+        guard queueTimer == nil, !queue.isEmpty else { return }
+        queueTimer = loop.schedule(after: Self.queueCheckInterval) { [weak self] in
+            self?.checkQueue()
+        }
+    }
+
+    private func checkQueue() {
+        queueTimer = nil
+        let now = now
+        let isStalled = scheduler.isStalled(at: now)
+        cancelQueued { store in
+            guard case .queued(let since) = store.state else { return true }
+            return isStalled || now - since > Self.queueTimeout
+        }
+        planQueueCheck()
+    }
+
+    private func cancelQueued(where isCancelled: (PartitionEntryStore) -> Bool) {
+        let cancelled = queue.filter(isCancelled)
+        for store in cancelled { fallBack(store) }
+        queue.removeAll { $0.state == .idle }
+    }
+
+    /// Sends the waiting records through the WAL.
+    private func fallBack(_ store: PartitionEntryStore) {
+        store.state = .idle
+        environment.directWriteMetrics.fallbacks.increment()
+        store.partition.replica.endStoreWrite([])
+    }
+
+    // MARK: Writing
+
+    private func begin(_ store: PartitionEntryStore) {
+        store.state = .idle
+        guard let range = store.partition.replica.beginStoreWrite() else { return }
+        let entries = store.largeEntries(in: range)
+        guard !entries.isEmpty,
+            let write = store.partition.log.beginDirectWrite(
+                unappliedNewestFirst: store.unappliedBatches(downFrom: range.upperBound).lazy
+                    .map(\.batch),
+                // On a nearly full disk, the WAL must not lose its space to uncommitted batches.
+                reserveBytes: 2 * environment.wal.fileBytes,
+                now: loop.clock.wallMilliseconds
+            )
+        else { return fallBack(store) }
+        let now = now
+        policy.countWrite(now: now, previous: store.lastWrite)
+        (store.state, store.lastWrite) = (.writing, now)
+        scheduler.write(write) { [self] result in
+            finish(store, entries, result)
+            // Before the next write, so that a flush that waited goes first.
+            flusher.directWriteEnded(of: store.partition)
+            beginWrites()
+        }
+    }
+
+    private func finish(
+        _ store: PartitionEntryStore,
+        _ entries: [PartitionEntryStore.BatchEntry],
+        _ result: DirectWriteResult
+    ) {
+        let partition = store.partition
+        do {
+            try partition.log.finishDirectWrite(result)
+        } catch {
+            fallBack(store)
+            return fail(partition, error)
+        }
+        store.state = .idle
+        noteHold(of: store)
+        var stored: [StoredEntry] = []
+        stored.reserveCapacity(entries.count)
+        var bytes = 0
+        for entry in entries {
+            guard let locator = partition.log.location(of: entry.batch)?.encoded() else { continue }
+            stored.append(StoredEntry(index: entry.index, term: entry.term, locator: locator))
+            bytes += entry.batch.bytes.count
+        }
+        environment.directWriteMetrics.writes.increment()
+        environment.directWriteMetrics.bytes.increment(by: bytes)
+        CoverageMark.directWritten.hit(partition.groupID)
+        partition.replica.endStoreWrite(stored)
+    }
+
+    private func fail(_ partition: Partition, _ error: DirectWriteError) {
+        switch error {
+        case .lowOnSpace: pausedUntil = max(pausedUntil, now + Self.lowSpacePause)
+        case .file(let error):
+            guard !partition.isRemoved else { return }
+            limiter.limited { suppressed in
+                environment.log.warning(
+                    "a direct write to a segment failed; its batches go through the write-ahead log",
+                    [
+                        "partition": "\(partition.id)", "error": "\(error)",
+                        "suppressed": "\(suppressed)",
+                    ]
+                )
+            }
+            // The partition writes directly again only after a flush has succeeded.
+            flusher.requestFlush(partition)
+        }
+    }
+
+    // MARK: Ending holds
+
+    private func noteHold(of store: PartitionEntryStore) {
+        guard store.heldSince == nil, store.partition.log.hasWrittenAhead else { return }
+        store.heldSince = now
+        holders.append(store)
+    }
+
+    /// Requests a flush of the partitions that have had bytes beyond their checkpoints for a while.
+    func flushOverdue(at now: Int64) {
+        for store in holders {
+            let log = store.partition.log
+            if store.partition.isRemoved || !log.hasWrittenAhead { store.heldSince = nil }
+            // A flush does nothing for a tail that is not committed.
+            guard let since = store.heldSince, now - since >= Self.holdTimeout,
+                log.appliedRaftIndex > log.flushedRaftIndex
+            else { continue }
+            store.heldSince = now
+            flusher.requestFlush(store.partition)
+        }
+        holders.removeAll { $0.heldSince == nil }
+    }
+}

@@ -1,0 +1,106 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+import RaftRuntime
+
+/// Offers a partition's segments to its replica as the place for large entries.
+///
+/// It translates between Raft entries and batches; ``DirectWriter`` decides when they are written.
+final class PartitionEntryStore: EntryStore, @unchecked Sendable {
+    // Unchecked: confined to the partition's loop.
+    enum State: Equatable {
+        case idle
+        case queued(since: Int64)
+        case writing
+    }
+
+    /// An entry whose payload is a record batch.
+    struct BatchEntry: Sendable {
+        let index: LogIndex
+        let term: Term
+        let batch: RecordBatch
+    }
+
+    let partition: Partition
+    let leastEntryBytes: Int
+    var state = State.idle
+    /// When its last direct write began.
+    var lastWrite: Int64?
+    /// Since when it has had bytes beyond the checkpoint without a flush; `nil` if it has none.
+    var heldSince: Int64?
+    private unowned let writer: DirectWriter
+
+    init(_ partition: Partition, writer: DirectWriter, leastEntryBytes: Int) {
+        self.partition = partition
+        self.writer = writer
+        self.leastEntryBytes = leastEntryBytes
+    }
+
+    func takes(bytes: Int) -> Bool { writer.enqueue(self, bytes: bytes) }
+
+    /// The batches that are not applied yet, from `last` down to the first that is not in memory.
+    func unappliedBatches(downFrom last: LogIndex) -> some Sequence<BatchEntry> {
+        let (storage, applied) = (partition.replica.walStorage, partition.log.appliedRaftIndex)
+        return sequence(state: last) { (index: inout LogIndex) -> BatchEntry? in
+            while index.rawValue > applied, let entry = storage?.loadedEntry(at: index) {
+                index = index - 1
+                let payload = ByteSlice(entry.payload)
+                guard entry.kind == .normal, payload.isRecordBatchEntry else { continue }
+                return RecordBatch(entry: payload).map {
+                    BatchEntry(index: entry.index, term: entry.term, batch: $0)
+                }
+            }
+            return nil
+        }
+    }
+
+    /// The entries of a range that get a reference in the WAL, oldest first.
+    ///
+    /// A batch is recognized in its segment by its leader epoch, so that must be the entry's term.
+    func largeEntries(in range: ClosedRange<LogIndex>) -> [BatchEntry] {
+        unappliedBatches(downFrom: range.upperBound)
+            .prefix { $0.index >= range.lowerBound }
+            .filter {
+                $0.batch.bytes.count >= leastEntryBytes
+                    && $0.batch.partitionLeaderEpoch == LeaderEpoch($0.term)
+            }
+            .reversed()
+    }
+}
+
+/// Reads the entries that a start found as references from the partition's segments.
+struct SegmentEntryReader: StoredEntryReader {
+    let home: SegmentDirectory
+
+    func read(_ entry: StoredEntry) throws -> ByteSlice {
+        let location = try BatchLocation(decoding: entry.locator)
+        do {
+            return try location.read(in: home, epoch: LeaderEpoch(entry.term)).bytes
+        } catch let damage as SegmentDamage {
+            // The replica retries only a FileError. The start has checked these bytes, so the read
+            // may have failed once, or a snapshot that is being installed has removed the file.
+            throw FileError(.inputOutput, operation: "read (\(damage.reason))", path: damage.path)
+        }
+    }
+}
+
+extension LeaderEpoch {
+    /// A partition's leader epoch is its Raft term.
+    init(_ term: Term) { self.init(Int32(truncatingIfNeeded: term.rawValue)) }
+}
+
+extension ByteSlice {
+    /// Whether a partition's entry is a batch, not a command; see ``PartitionStateMachine``.
+    var isRecordBatchEntry: Bool { !isEmpty && self[0] == 0 }
+}
+
+extension RecordBatch {
+    /// `nil` unless the payload is exactly one batch.
+    init?(entry payload: ByteSlice) {
+        guard let batch = try? RecordBatch.framed(payload), batch.bytes.count == payload.count
+        else { return nil }
+        self = batch
+    }
+}

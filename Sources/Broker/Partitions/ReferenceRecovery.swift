@@ -1,0 +1,62 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+import RaftRuntime
+
+/// Checks the batches that a partition's references in the WAL name, before its replica starts.
+///
+/// A reference is written only after its bytes are durable, so bytes that fail their check are damage.
+struct ReferenceRecovery: Sendable {
+    /// The first entry whose batch is damaged or missing; no later entry counts either.
+    struct Loss {
+        let index: LogIndex
+        let finding: String
+    }
+
+    let opener: PartitionOpener
+    let log: PartitionLog
+    /// Its recovery is finished, so it has only the entries after the checkpoint.
+    let storage: WALRaftStorage
+
+    /// Gives the intact batches back to the log, which takes their files out of its leftovers.
+    ///
+    /// - Parameter cutsRest: Whether bytes without a reference were surely never acknowledged.
+    /// - Returns: What is lost, if anything.
+    /// - Throws: `FileError` if a later attempt may succeed.
+    func run(cutsRest: Bool) async throws -> Loss? {
+        let entries = storage.storedEntries
+        let mayHaveRest = cutsRest && !log.segments.isEmpty && !opener.isInternal
+        guard !entries.isEmpty || mayHaveRest else { return nil }
+        storage.storedEntryReader = SegmentEntryReader(home: log.home)
+        let scan = log.beginScan(
+            of: try entries.map { (try BatchLocation(decoding: $0.locator), LeaderEpoch($0.term)) },
+            cutsRest: cutsRest,
+            now: opener.loop.clock.wallMilliseconds
+        )
+        guard !entries.isEmpty else {
+            // Nothing acknowledged depends on it, and an unreadable segment is left to its repair.
+            _ = try? await perform(scan)
+            return nil
+        }
+        var found = try await perform(scan)
+        for _ in 0..<PartitionOpener.readRetries where found.isReadError {
+            await opener.loop.sleep(nanoseconds: .seconds(1))
+            found = try await perform(scan)
+        }
+        log.finishScan(found)
+        if found.intactCount > 0 { CoverageMark.referenceRecovered.hit(storage.group) }
+        guard let damage = found.damage else { return nil }
+        CoverageMark.referenceLost.hit(storage.group)
+        let index = entries[found.intactCount].index
+        return Loss(
+            index: index,
+            finding: "the only copy of entry \(index) is in a segment, and is damaged: \(damage)"
+        )
+    }
+
+    private func perform(_ scan: WrittenAheadScan) async throws -> RecoveredWrittenAhead {
+        try await opener.onWriter { try scan.perform() }
+    }
+}

@@ -1,0 +1,208 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+import RaftRuntime
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// Batches that are only in their segments, through restarts, changes of leader and faults of the disk.
+@Suite struct DirectWriteFaultTests {
+    enum Ending: CaseIterable {
+        case stop, kill, powerCut
+    }
+
+    private static let smallSegments = ["log.segment.bytes": "20000"]
+
+    private static func end(_ machine: Machine, by ending: Ending) throws {
+        switch ending {
+        case .stop: try machine.stop()
+        case .kill: machine.kill()
+        case .powerCut: machine.disk.cutPower()
+        }
+    }
+
+    @Test(arguments: [1, 3], Ending.allCases)
+    func `referenced batches survive restarts`(nodes: Int, ending: Ending) throws {
+        let cluster = try DirectWriteCluster(nodes, brokerConfigs: Self.smallSegments)
+        for round in 0..<3 {
+            try cluster.produce(2)
+            if round == 1 { for machine in cluster.nodes.up { try cluster.nodes.flush(machine) } }
+            try cluster.produce(2, bytes: 300)
+            try cluster.produce(3)
+            #expect(cluster.count(\.writes, on: try #require(cluster.leader())) == 5)
+            for machine in cluster.nodes.machines { try Self.end(machine, by: ending) }
+            for machine in cluster.nodes.machines { machine.start() }
+            for machine in cluster.nodes.machines { try machine.waitReady() }
+            try cluster.waitForLeaders()
+        }
+        try cluster.expectAllStored()
+        for machine in cluster.nodes.machines { #expect(!machine.disk.exists("/data/quarantine")) }
+    }
+
+    /// The fourth large batch begins a segment, after a small one that is only in the WAL.
+    @Test(arguments: 1...12)
+    func `a power cut at any step of a direct write loses nothing acknowledged`(step: Int) throws {
+        let cluster = try DirectWriteCluster(
+            1,
+            seed: UInt64(step),
+            brokerConfigs: Self.smallSegments
+        )
+        let machine = cluster[1]
+        try cluster.produce(3)
+        try cluster.produce(bytes: 300)
+        let unanswered = cluster.makeValue(bytes: DirectWriteCluster.large)
+        machine.disk.changesUntilPowerCut = step
+        cluster.send(unanswered, to: machine)
+        cluster.run(seconds: 1)
+        machine.disk.cutPower()
+        try cluster.restart(machine)
+        try cluster.produce(2)
+        let found = try cluster.stored(on: machine).filter { $0 != unanswered }
+        let isEqual = found == cluster.acknowledged[0]
+        #expect(isEqual)
+    }
+
+    @Test(arguments: [false, true])
+    func `a new leader replaces what the old one wrote but did not commit`(
+        flushesFirst: Bool
+    ) throws {
+        let cluster = try DirectWriteCluster(3, brokerConfigs: Self.smallSegments)
+        try cluster.produce(2)
+        cluster.run(seconds: 1)
+        let old = try #require(cluster.leader())
+        let others = cluster.nodes.machines.filter { $0 !== old }
+        for machine in others { machine.kill() }
+        let written = cluster.count(\.bytes, on: old)
+        for _ in 0..<3 { cluster.send(cluster.makeValue(bytes: DirectWriteCluster.large), to: old) }
+        try cluster.nodes.eventually("the old leader has written them") {
+            cluster.count(\.bytes, on: old) > written + 3 * DirectWriteCluster.large
+        }
+        cluster.run(seconds: 1)
+        if flushesFirst { try cluster.nodes.flush(old) }
+        old.disk.cutPower()
+        for machine in others { machine.start() }
+        for machine in others { try machine.waitReady() }
+        try cluster.waitForLeaders()
+        // Of the same size and at the same offset as the first that is replaced.
+        try cluster.produce()
+        try cluster.restart(old)
+        cluster.run(seconds: 2)
+        try cluster.waitForLeaders()
+        try cluster.produce(3)
+        cluster.run(seconds: 1)
+        #expect(cluster.count(\.writes, on: old) > 0)
+        old.disk.cutPower()
+        try cluster.restart(old)
+        #expect(try cluster.read(on: old) { $0.replica.storage.abstention == nil } != false)
+        try cluster.expectAllStored()
+    }
+
+    @Test(arguments: [SimulatedFileSystem.Operation.write, .sync], 1...3)
+    func `after a failed write or sync the batch goes through the WAL`(
+        operation: SimulatedFileSystem.Operation,
+        seed: Int
+    ) throws {
+        let cluster = try DirectWriteCluster(1, seed: UInt64(seed))
+        let machine = cluster[1]
+        try cluster.produce(2)
+        machine.disk.failure = { failing, path in
+            failing == operation && path.hasSuffix(".log") ? .inputOutput : nil
+        }
+        try cluster.produce()
+        #expect(cluster.isInWAL(cluster.acknowledged[0][2], on: machine))
+        #expect(cluster.count(\.fallbacks, on: machine) == 1)
+        machine.disk.failure = nil
+        cluster.run(seconds: 3)
+        try cluster.produce(2)
+        #expect(cluster.count(\.writes, on: machine) == 4)
+        machine.disk.cutPower()
+        try cluster.restart(machine)
+        try cluster.expectAllStored()
+    }
+
+    @Test func `a nearly full disk takes batches through the WAL, and a full one loses none`()
+        throws
+    {
+        let cluster = try DirectWriteCluster(1)
+        let machine = cluster[1]
+        try cluster.produce(3)
+        machine.disk.capacity = machine.disk.usedBytes + 400 << 10
+        try cluster.produce(3)
+        #expect(cluster.count(\.writes, on: machine) == 3)
+        #expect(cluster.acknowledged[0].suffix(3).allSatisfy { cluster.isInWAL($0, on: machine) })
+        // This flush finds no space for the last three, and must not trim the first three.
+        try cluster.nodes.flush(machine)
+        machine.disk.cutPower()
+        try cluster.restart(machine)
+        machine.disk.capacity = .max
+        cluster.run(seconds: 5)
+        try cluster.produce(2)
+        #expect(cluster.count(\.writes, on: machine) == 2)
+        try cluster.expectAllStored()
+    }
+
+    @Test(arguments: [false, true])
+    func `a replica whose referenced batch is damaged abstains and is refilled`(
+        losesFile: Bool
+    ) throws {
+        let cluster = try DirectWriteCluster(3, brokerConfigs: Self.smallSegments)
+        try cluster.produce(5)
+        cluster.run(seconds: 1)
+        let victim = cluster[3]
+        let path = try #require(cluster.segmentFiles(on: victim).first)
+        for machine in cluster.nodes.machines { machine.kill() }
+        if losesFile { victim.disk.lose(path) } else { victim.disk.damage(path) { $0[7_000] ^= 1 } }
+        // With one other node it has the metadata's majority, but not the partition's.
+        for machine in [cluster[1], victim] { machine.start() }
+        for machine in [cluster[1], victim] { try machine.waitReady() }
+        cluster.run(seconds: 5)
+        #expect(try cluster.read(on: victim) { $0.replica.storage.abstention != nil } == true)
+        #expect(cluster.leader() == nil)
+        try cluster.restart(cluster[2])
+        try cluster.waitForLeaders()
+        try cluster.produce()
+        try cluster.expectAllStored()
+        #expect(try cluster.read(on: victim) { $0.replica.storage.abstention == nil } == true)
+    }
+
+    @Test func `alone, a partition with a damaged batch stays offline and unchanged`() throws {
+        let cluster = try DirectWriteCluster(1)
+        let machine = cluster[1]
+        try cluster.produce(3)
+        let path = try #require(cluster.segmentFiles(on: machine).first)
+        machine.kill()
+        machine.disk.damage(path) { $0[7_000] ^= 1 }
+        let damaged = machine.disk.contents(path)
+        try cluster.restart(machine)
+        cluster.run(seconds: 2)
+        #expect(cluster.leader() == nil)
+        let isUnchanged = machine.disk.contents(path) == damaged
+        #expect(isUnchanged)
+        try machine.stop()
+        machine.disk.damage(path) { $0[7_000] ^= 1 }
+        try cluster.restart(machine)
+        try cluster.expectAllStored()
+    }
+
+    @Test func `a read error at a start is retried`() throws {
+        let cluster = try DirectWriteCluster(1)
+        let machine = cluster[1]
+        try cluster.produce(3)
+        machine.kill()
+        var failures = 2
+        machine.disk.failure = { operation, path in
+            guard operation == .read, path.hasSuffix(".log"), path.contains("/t-0/"), failures > 0
+            else { return nil }
+            failures -= 1
+            return .inputOutput
+        }
+        try cluster.restart(machine)
+        try cluster.expectAllStored()
+        #expect(failures == 0)
+    }
+}

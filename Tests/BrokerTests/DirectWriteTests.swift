@@ -1,0 +1,168 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+import RaftRuntime
+import Simulator
+import Testing
+import WriteAheadLog
+
+@testable import Broker
+
+/// Which batches bypass the WAL, and what that saves.
+@Suite struct DirectWriteTests {
+    @Test(arguments: [1, 3])
+    func `with 256 KiB batches on 4 partitions each node writes a byte about once`(
+        nodes: Int
+    ) throws {
+        let cluster = try DirectWriteCluster(nodes, partitions: 4, limits: DirectWriteLimits())
+        let before = cluster.nodes.machines.map(\.disk.writtenBytes)
+        let (batches, bytes) = (12, 256 << 10)
+        try cluster.produceToAll(batches: batches, bytes: bytes)
+        cluster.run(seconds: 1)
+        let produced = 4 * batches * bytes
+        for (machine, before) in zip(cluster.nodes.machines, before) {
+            try cluster.nodes.flush(machine)
+            let ratio = Double(machine.disk.writtenBytes - before) / Double(produced)
+            #expect((1...1.15).contains(ratio), "node \(machine.id)")
+            #expect(cluster.count(\.bytes, on: machine) >= produced, "node \(machine.id)")
+        }
+        try cluster.expectAllStored()
+    }
+
+    @Test func `many partitions with small batches share their syncs`() throws {
+        let cluster = try DirectWriteCluster(1, partitions: 48, limits: DirectWriteLimits()) {
+            $0.wal = WALConfiguration(
+                directory: "/data/wal",
+                fileBytes: 1 << 20,
+                totalBytes: 8 << 20
+            )
+        }
+        let before = cluster[1].disk.syncs
+        try cluster.produceToAll(batches: 4, bytes: 4 << 10)
+        #expect(cluster.count(\.writes, on: cluster[1]) == 0)
+        #expect(cluster[1].disk.syncs - before < 48 * 4 / 2)
+    }
+
+    @Test func `only large batches stay out of the WAL, and all keep their order`() throws {
+        let cluster = try DirectWriteCluster(3, brokerConfigs: ["log.segment.bytes": "20000"])
+        for round in 0..<8 {
+            try cluster.produce(1 + round % 3, bytes: 200)
+            try cluster.produce()
+            cluster.run(seconds: 1)
+            let values = cluster.acknowledged[0]
+            for machine in cluster.nodes.machines {
+                #expect(cluster.isInWAL(values[values.count - 2], on: machine))
+                #expect(!cluster.isInWAL(values[values.count - 1], on: machine))
+            }
+        }
+        try cluster.expectAllStored()
+        #expect(cluster.segmentFiles(on: cluster[1]).count == 3)
+    }
+
+    @Test(arguments: [1, 3])
+    func `held at level 1 a node writes no reference`(nodes: Int) throws {
+        let cluster = try DirectWriteCluster(nodes) {
+            if $0.broker.nodeID == 1 { $0.broker.maxFeatureLevel = .initial }
+        }
+        try cluster.produce(3)
+        cluster.run(seconds: 1)
+        for machine in cluster.nodes.machines {
+            #expect(cluster.count(\.writes, on: machine) == 0)
+            #expect(cluster.acknowledged[0].allSatisfy { cluster.isInWAL($0, on: machine) })
+        }
+    }
+
+    @Test func `a WAL that does not sync gets no reference`() throws {
+        let cluster = try DirectWriteCluster(1) { $0.wal.syncs = false }
+        try cluster.produce(3)
+        #expect(cluster.count(\.writes, on: cluster[1]) == 0)
+    }
+
+    @Test func `a partition that falls idle is flushed, so that its segment is released`() throws {
+        let cluster = try DirectWriteCluster(1)
+        try cluster.produce(2)
+        #expect(try cluster.read(on: cluster[1]) { $0.log.hasWrittenAhead } == true)
+        cluster.run(seconds: 7)
+        #expect(try cluster.read(on: cluster[1]) { $0.log.hasWrittenAhead } == false)
+        #expect(try cluster.read(on: cluster[1]) { $0.log.flushedOffset } == Offset(2))
+    }
+
+    @Test func `a flush that meets a direct write waits for it`() throws {
+        let cluster = try DirectWriteCluster(1)
+        let machine = cluster[1]
+        try cluster.produce(2)
+        machine.platform?.holdUp(workers: "segments", for: .milliseconds(100))
+        cluster.send(cluster.makeValue(bytes: DirectWriteCluster.large), to: machine)
+        try cluster.nodes.eventually("the write is at the worker") {
+            (try? cluster.read(on: machine) { $0.log.isWritingDirectly }) == true
+        }
+        try cluster.nodes.flush(machine)
+        let flushed = try #require(try cluster.read(on: machine) { $0.log.flushedOffset })
+        #expect(flushed >= Offset(2))
+    }
+
+    @Test func `a batch that waits for a stalled worker goes through the WAL`() throws {
+        let cluster = try DirectWriteCluster(1)
+        let machine = cluster[1]
+        try cluster.produce()
+        machine.platform?.holdUp(workers: "segments", for: .seconds(30))
+        _ = try cluster.read(on: machine) { $0.events.flusher.requestFlush($0) }
+        try cluster.produce(3)
+        // After the first, the others do not even wait.
+        #expect(cluster.count(\.fallbacks, on: machine) == 1)
+        #expect(cluster.acknowledged[0].suffix(3).allSatisfy { cluster.isInWAL($0, on: machine) })
+        cluster.run(seconds: 31)
+        try cluster.produce()
+        #expect(cluster.count(\.writes, on: machine) == 2)
+        try cluster.expectAllStored()
+    }
+
+    @Test func `a topic that is deleted during a direct write leaves no file`() throws {
+        let cluster = try DirectWriteCluster(1)
+        let machine = cluster[1]
+        machine.platform?.holdUp(workers: "segments", for: .seconds(1))
+        cluster.send(cluster.makeValue(bytes: DirectWriteCluster.large), to: machine)
+        try cluster.nodes.eventually("the write is at the worker") {
+            (try? cluster.read(on: machine) { $0.log.isWritingDirectly }) == true
+        }
+        try cluster.nodes.deleteTopic(DirectWriteCluster.topic)
+        cluster.run(seconds: 10)
+        #expect(!machine.hasFiles(of: DirectWriteCluster.topic))
+    }
+}
+
+@Suite struct DirectWritePolicyTests {
+    private static func costs(microseconds: Int64, megabytesPerSecond: Int) -> DiskCosts {
+        DiskCosts(
+            syncNanoseconds: .microseconds(microseconds),
+            bytesPerSecond: megabytesPerSecond * 1_000_000
+        )
+    }
+
+    @Test(arguments: [(0, 1_000, 64 << 10), (50, 1_000, 100_000), (5_000, 200, 192 << 10)])
+    func `with few writers the threshold follows the disk up to a cap`(
+        microseconds: Int,
+        megabytes: Int,
+        expected: Int
+    ) {
+        let costs = Self.costs(microseconds: Int64(microseconds), megabytesPerSecond: megabytes)
+        #expect(DirectWritePolicy(DirectWriteLimits()).threshold(for: costs, now: 0) == expected)
+    }
+
+    @Test func `the cap is lifted while many partitions write directly`() {
+        let slow = Self.costs(microseconds: 5_000, megabytesPerSecond: 200)
+        let now = Int64.seconds(100)
+        var policy = DirectWritePolicy(DirectWriteLimits())
+        for _ in 0..<8 { policy.countWrite(now: now, previous: nil) }
+        for _ in 0..<100 { policy.countWrite(now: now + 1, previous: now) }
+        #expect(policy.threshold(for: slow, now: now + 1) == 192 << 10)
+        policy.countWrite(now: now + 2, previous: now - 1)
+        #expect(policy.threshold(for: slow, now: now + 2) == 2_000_000)
+        let absurd = DiskCosts(syncNanoseconds: .max, bytesPerSecond: .max)
+        #expect(policy.threshold(for: absurd, now: now + .seconds(1)) == 4 << 20)
+        #expect(policy.threshold(for: slow, now: now + .seconds(2)) == 192 << 10)
+    }
+}
