@@ -120,6 +120,27 @@ import WriteAheadLog
         try cluster.expectAllStored()
     }
 
+    @Test func `batches just over the threshold do not wait behind a long flush`() throws {
+        var limits = DirectWriteLimits()
+        limits.threshold = (64 << 10)...(64 << 10)
+        let cluster = try DirectWriteCluster(1, limits: limits) {
+            $0.wal = WALConfiguration(
+                directory: "/data/wal",
+                fileBytes: 1 << 20,
+                totalBytes: 16 << 20
+            )
+        }
+        let machine = cluster[1]
+        try cluster.produce(20, bytes: 60_000)
+        machine.platform?.holdUp(workers: "segments", for: .seconds(1))
+        _ = try cluster.read(on: machine) { $0.events.flusher.requestFlush($0) }
+        try cluster.produce(bytes: 100_000)
+        #expect(cluster.count(\.writes, on: machine) + cluster.count(\.fallbacks, on: machine) == 0)
+        cluster.run(seconds: 2)
+        try cluster.produce(bytes: 100_000)
+        #expect(cluster.count(\.writes, on: machine) == 1)
+    }
+
     @Test func `a topic that is deleted during a direct write leaves no file`() throws {
         let cluster = try DirectWriteCluster(1)
         let machine = cluster[1]

@@ -25,6 +25,7 @@ final class DirectWriter: @unchecked Sendable {
     ///
     /// It is long because on a saturated disk, writing the bytes twice would only add to the wait.
     private static let queueTimeout = Int64.seconds(2)
+    private static let longFlushBytes = 1 << 20
     private static let queueCheckInterval = Int64.milliseconds(50)
     /// Bytes beyond the checkpoint keep retention, compaction and repair from their segment, so they
     /// are flushed after this time.
@@ -97,6 +98,11 @@ final class DirectWriter: @unchecked Sendable {
         guard bytes >= policy.threshold(for: environment.wal.diskCosts, now: now),
             isAvailable(at: now), environment.logFormat() == .level2
         else { return false }
+        // A small gain is not worth the wait behind a flush. Large batches do wait: sent through the
+        // WAL, they would cause the next such flush.
+        if bytes < policy.limits.thresholdOfFew, scheduler.flushingBytes > Self.longFlushBytes {
+            return false
+        }
         // After a change of term the replica may ask again before its place in the queue is reached.
         if store.state == .idle {
             store.state = .queued(since: now)

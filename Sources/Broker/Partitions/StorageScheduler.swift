@@ -41,8 +41,8 @@ final class StorageScheduler: @unchecked Sendable {
     private let loop: EventLoop
     private let worker: Worker
     private let budget: DiskBudget
-    private var rounds = 0
-    private var sharedRounds = 0
+    /// The flush rounds at the worker, oldest first.
+    private var rounds: [(partitions: Int, bytes: Int)] = []
     private var directWrites = 0
     /// When the worker last completed a flush round or a direct write, or got one while it had none.
     private var lastProgress: Int64 = 0
@@ -55,16 +55,19 @@ final class StorageScheduler: @unchecked Sendable {
         self.budget = budget
     }
 
-    var takesFlushRound: Bool { rounds < Self.mostRounds }
+    var takesFlushRound: Bool { rounds.count < Self.mostRounds }
 
     var takesDirectWrite: Bool { directWrites < Self.mostDirectWrites }
 
     /// Whether a direct write would wait behind the flushes of many partitions.
-    var hasSharedRound: Bool { sharedRounds > 0 }
+    var hasSharedRound: Bool { rounds.contains { $0.partitions > Self.mostUnsharedPartitions } }
+
+    /// The bytes that the flushes at the worker write; batches that they adopt do not count.
+    var flushingBytes: Int { rounds.reduce(0) { $0 + $1.bytes } }
 
     /// Whether something slow holds up the worker, such as the removal of a large file.
     func isStalled(at now: Int64) -> Bool {
-        rounds + directWrites > 0 && now - lastProgress > Self.stallTimeout
+        rounds.count + directWrites > 0 && now - lastProgress > Self.stallTimeout
     }
 
     /// Hands a round to the worker at once; `completion` is called on the loop.
@@ -74,14 +77,11 @@ final class StorageScheduler: @unchecked Sendable {
         completion: @escaping @Sendable ([FlushResult]) -> Void
     ) {
         let round = FlushRound(work, isPaced: isPaced)
-        let shared = work.count > Self.mostUnsharedPartitions ? 1 : 0
         submit({ round.perform() }) { [self] results in
-            rounds -= 1
-            sharedRounds -= shared
+            rounds.removeFirst()
             completion(results)
         }
-        rounds += 1
-        sharedRounds += shared
+        rounds.append((work.count, work.reduce(0) { $0 + $1.byteCount }))
     }
 
     /// Hands a direct write to the worker at once; `completion` is called on the loop.
@@ -97,7 +97,7 @@ final class StorageScheduler: @unchecked Sendable {
         _ work: @escaping @Sendable () -> Result,
         completion: @escaping @Sendable (Result) -> Void
     ) {
-        if rounds + directWrites == 0 { lastProgress = loop.clock.monotonicNanoseconds }
+        if rounds.count + directWrites == 0 { lastProgress = loop.clock.monotonicNanoseconds }
         worker.execute { [self] in
             let result = work()
             loop.execute { [self] in
