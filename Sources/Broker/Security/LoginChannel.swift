@@ -29,6 +29,8 @@ enum LoginError: Error {
     case closed
     /// The client has had its error, and the audit log its line.
     case failed
+    /// The same for a client of bare tokens, whose error is the end of its connection.
+    case failedWithoutResponse
     /// For the broker's log.
     case refused(String, RequestOrigin? = nil)
 }

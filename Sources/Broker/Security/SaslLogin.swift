@@ -141,7 +141,7 @@ struct SaslLogin {
                     request = try await tokens.read().request
                 }
                 try await tokens.writeError(failure.message ?? generalError(mechanism), to: request)
-                throw .failed
+                throw tokens.isBare ? .failedWithoutResponse : .failed
             case .unavailable(let reason):
                 authenticator.metrics.count(.unavailable, mechanism)
                 throw .refused("cannot check a login with \(mechanism.rawValue) now: \(reason)")

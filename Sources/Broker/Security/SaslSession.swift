@@ -73,7 +73,7 @@ final class SaslSession {
             switch error {
             case .refused(let reason, let origin): client.reportBadInput(reason, in: origin)
             case .failed: await channel.waitForClient(on: client.loop)
-            case .closed: break
+            case .closed, .failedWithoutResponse: break
             }
             return false
         }
