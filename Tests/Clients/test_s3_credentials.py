@@ -307,7 +307,7 @@ def test_a_node_shows_its_secrets_nowhere(bucket, s3_proxy, tmp_path, monkeypatc
     finally:
         assert node.stop() == 0, node.log
     sensitive = {name for name, entry in entries.items() if entry.is_sensitive}
-    assert sensitive == {
+    assert sensitive == {"ssl.key.password"} | {
         f"object.store.{name}" for name in ("access.key.id", "secret.access.key", "session.token")
     }
     assert entries["object.store.url"].value == bucket.url
