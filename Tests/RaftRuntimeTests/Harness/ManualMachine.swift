@@ -61,6 +61,16 @@ final class ManualLoop: EventLoop, @unchecked Sendable {
 
     override func execute(_ body: @escaping @Sendable () -> Void) { ready.append(body) }
 
+    override func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        execute { [unowned self] in
+            job.runSynchronously(
+                isolatedTo: asUnownedSerialExecutor(),
+                taskExecutor: asUnownedTaskExecutor()
+            )
+        }
+    }
+
     override func schedule(after nanoseconds: Int64, _ body: @escaping () -> Void) -> LoopTimer {
         let timer = LoopTimer(deadline: clock.monotonicNanoseconds + nanoseconds, body: body)
         timers.append(timer)
