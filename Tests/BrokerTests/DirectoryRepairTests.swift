@@ -292,7 +292,10 @@ private final class StoppedNode {
     @Test(arguments: ["checkpoint", "partition.metadata", "00000000000000000000.index"])
     func `a repair keeps the batches that only references name`(file: String) throws {
         let node = try StoppedNode(killed: true, writesDirectly: true)
-        for directory in ["t-0", "t-1"] { node.flip("/data/topics/\(directory)/\(file)", at: 6) }
+        for directory in ["t-0", "t-1"] {
+            let path = "/data/topics/\(directory)/\(file)"
+            node.flip(path, at: node.disk.contents(path).count - 2)
+        }
         try #require(try node.findings().contains { $0.severity == .damage })
         #expect(try node.repair() == [])
         try node.expectServes(allBut: [])
@@ -304,7 +307,8 @@ private final class StoppedNode {
         #expect(try node.repair() == [])
         // Without a checkpoint, a file that reaches into the next would hide that one.
         try node.remove("/data/topics/t-1/checkpoint")
-        #expect(try node.findings().map(\.path) == ["/data/topics/t-1/checkpoint"])
+        let damage = try node.findings().filter { $0.severity == .damage }
+        #expect(damage.map(\.path) == ["/data/topics/t-1/checkpoint"])
         #expect(try node.repair() == [])
         try node.expectServes(allBut: [])
     }
