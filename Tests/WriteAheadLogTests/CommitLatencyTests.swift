@@ -61,38 +61,39 @@ import Testing
         #expect(durableAtOnce() == 3)
     }
 
-    /// One commit makes about 2 MiB of the next file due.
-    private func makeZerosDue() throws {
+    /// Opens a log whose second file has 2 MiB, and returns the path under which that is filled.
+    private func openWithLargeNextFile() throws -> String {
         harness.configuration.fileBytes = 2 << 20
-        try harness.open()
-        submit(.entry, bytes: 480 << 10)
+        return try "/wal/" + FileName.new(harness.open().oldestFile + 1)
     }
 
     @Test func `a long run of zeros is synced on the way`() throws {
-        try makeZerosDue()
+        let next = try openWithLargeNextFile()
+        // Nearly half of the first file, so nearly all of the next is due.
+        submit(.entry, bytes: 480 << 10)
         var (unsynced, most, syncs) = (0, 0, 0)
         harness.files.failure = { operation, path in
-            guard path.hasSuffix(".new") else { return nil }
+            guard path == next else { return nil }
             if operation == .write { unsynced += ZeroFill.pieceBytes }
             if operation == .sync { (unsynced, syncs) = (0, syncs + 1) }
             most = max(most, unsynced)
             return nil
         }
         harness.machine.settle()
-        #expect(most == ZeroFill.unsyncedBytes && syncs == 3)
+        #expect(most == ZeroFill.unsyncedBytes)
+        #expect(syncs == 3)
     }
 
     @Test(arguments: [false, true])
     func `zeros whose sync failed never enter the log`(isBegun: Bool) throws {
-        harness.configuration.fileBytes = 2 << 20
-        let log = try harness.open()
+        let next = try openWithLargeNextFile()
         if isBegun { submit(.entry, bytes: 80 << 10) }
         harness.machine.settle()
         try #require(harness.sizes(".new").count == (isBegun ? 1 : 0))
-        harness.files.failure = { $0 == .sync && $1.hasSuffix(".new") ? .other(errno: 5) : nil }
+        harness.files.failure = { $0 == .sync && $1 == next ? .other(errno: 5) : nil }
         submit(.entry, bytes: 400 << 10)
         harness.machine.settle()
-        #expect(harness.sizes(".new").isEmpty && log.state == .writing)
+        #expect(harness.sizes(".new").isEmpty && harness.log?.state == .writing)
         harness.files.failure = { _, _ in nil }
         submit(.entry, bytes: 200 << 10)
         harness.machine.settle()
