@@ -131,6 +131,8 @@ import Testing
         let cluster = try DirectWriteCluster(1)
         let machine = cluster[1]
         try cluster.produce(3)
+        // No flush can adopt the first three without writing this one.
+        try cluster.produce(bytes: 300)
         machine.disk.capacity = machine.disk.usedBytes + 400 << 10
         try cluster.produce(3)
         #expect(cluster.count(\.writes, on: machine) == 3)

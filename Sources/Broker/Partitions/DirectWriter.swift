@@ -44,7 +44,8 @@ final class DirectWriter: @unchecked Sendable {
     private var holders: [PartitionEntryStore] = []
     private var areWritesPlanned = false
     private var queueTimer: LoopTimer?
-    private var pausedUntil = Int64.min
+    private var lowOnSpaceUntil = Int64.min
+    private var isStopped = false
 
     init(
         loop: EventLoop,
@@ -85,7 +86,7 @@ final class DirectWriter: @unchecked Sendable {
 
     /// The node stops: no further direct write begins.
     func stop() {
-        pausedUntil = .max
+        isStopped = true
         cancelQueued { _ in true }
     }
 
@@ -113,8 +114,9 @@ final class DirectWriter: @unchecked Sendable {
     }
 
     private func isAvailable(at now: Int64) -> Bool {
-        now >= pausedUntil && !flusher.isDiskFull && environment.wal.pressure < .diskLow
-            && !scheduler.hasSharedRound && !scheduler.isStalled(at: now)
+        !isStopped && now >= lowOnSpaceUntil && !flusher.isDiskFull
+            && environment.wal.pressure < .diskLow && !scheduler.hasSharedRound
+            && !scheduler.isStalled(at: now)
     }
 
     /// The partition has no flush queued or running any more.
@@ -230,7 +232,9 @@ final class DirectWriter: @unchecked Sendable {
 
     private func fail(_ partition: Partition, _ error: DirectWriteError) {
         switch error {
-        case .lowOnSpace: pausedUntil = max(pausedUntil, now + Self.lowSpacePause)
+        case .lowOnSpace:
+            lowOnSpaceUntil = now + Self.lowSpacePause
+            flushOverdue(at: now)
         case .file(let error):
             guard !partition.isRemoved else { return }
             limiter.limited { suppressed in
@@ -256,12 +260,16 @@ final class DirectWriter: @unchecked Sendable {
     }
 
     /// Requests a flush of the partitions that have had bytes beyond their checkpoints for a while.
+    ///
+    /// A disk that is low on space allows no delay. Once it is full, a flush cannot write the batches
+    /// that came through the WAL meanwhile, and retention cannot drop a segment that is still held.
     func flushOverdue(at now: Int64) {
+        let timeout = now < lowOnSpaceUntil ? 0 : Self.holdTimeout
         for store in holders {
             let log = store.partition.log
             if store.partition.isRemoved || !log.hasWrittenAhead { store.heldSince = nil }
             // A flush does nothing for a tail that is not committed.
-            guard let since = store.heldSince, now - since >= Self.holdTimeout,
+            guard let since = store.heldSince, now - since >= timeout,
                 log.appliedRaftIndex > log.flushedRaftIndex
             else { continue }
             store.heldSince = now

@@ -180,8 +180,12 @@ final class SegmentFlusher: @unchecked Sendable {
     func requestFlush(_ partition: Partition) {
         guard let entry = entries[partition.groupID] else { return }
         request(entry)
-        if entry.state == .waitingForSpace, partition.log.hasRetiredSegments {
+        guard entry.state == .waitingForSpace else { return }
+        if partition.log.hasRetiredSegments {
             enter(.queued(.retiredSegments), entry)
+        } else if partition.log.hasWrittenAhead {
+            // Adopting takes no space, and only then may retention drop the newest segment.
+            enter(.queued(.everything), entry)
         }
     }
 
