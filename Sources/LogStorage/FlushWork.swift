@@ -57,6 +57,7 @@ package struct FlushWork: Sendable {
             checked = segment.files
             guard try size(of: segment.files) < segment.size else { continue }
             result.lost.append(segment.files)
+            directory.requireMaking()
             if segment.files !== checkpoint.segments.last?.files { try? segment.files.remove() }
         }
     }

@@ -161,6 +161,9 @@ package final class ClaimedDirectory: @unchecked Sendable {
         state = .made
     }
 
+    /// Has the next write make the directory again, because it may have been deleted.
+    func requireMaking() { state = .unknown }
+
     /// The same as ``make()`` for a ``FlushRound``, which syncs the volume before ``publish()`` and
     /// before ``published()``.
     func stage(_ scope: SyncScope) throws(FileError) {
