@@ -438,7 +438,11 @@ package final class ClusterRun {
         _ = simulation.run(for: .seconds(20)) { [self] in
             expected.allSatisfy { $0.state == .up || $0.state == .down }
         }
-        for node in expected where troubles.mustRestart(node) { node.kill() }
+        for node in expected where troubles.mustRestart(node) {
+            // It may be the run's only fault, after which `acks=1` promises nothing.
+            world.record(.fault("node \(node.id) is killed, to start afresh"))
+            node.kill()
+        }
         for node in expected where node.state == .down { node.start() }
         // With everything mended, nothing is a reason not to start.
         var attempts = 0
