@@ -151,6 +151,7 @@ package final class ClaimedDirectory: @unchecked Sendable {
         if files.exists(path) {
             try files.syncDirectory(FileSystem.parent(of: path))
         } else {
+            try makeParent()
             try files.createDirectory(path)
         }
         if try place.owner() == .topic(topicID) {
@@ -163,6 +164,19 @@ package final class ClaimedDirectory: @unchecked Sendable {
 
     /// Has the next write make the directory again, because it may have been deleted.
     func requireMaking() { state = .unknown }
+
+    /// Makes the directory that holds those of all partitions.
+    ///
+    /// If its name cannot be synced it is removed again: no later attempt would sync that name, and
+    /// a power cut could take it away with every partition in it.
+    func makeParent() throws(FileError) {
+        let parent = FileSystem.parent(of: path)
+        guard !files.exists(parent) else { return }
+        do { try files.createDirectory(parent) } catch {
+            try? files.remove(parent)
+            throw error
+        }
+    }
 
     /// The same as ``make()`` for a ``FlushRound``, which syncs the volume before ``publish()`` and
     /// before ``published()``.

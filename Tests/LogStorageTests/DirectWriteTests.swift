@@ -208,6 +208,22 @@ import Testing
         try replica.checkAll()
     }
 
+    @Test(arguments: 1...8 as ClosedRange<UInt64>)
+    func `the name of the topics directory is synced again after a failure`(seed: UInt64) throws {
+        let replica = try DirectlyWrittenLog(seed: seed)
+        replica.disk.lose("/data/topics")
+        replica.disk.failure = { operation, path in
+            operation == .syncDirectory && path == "/data" ? .inputOutput : nil
+        }
+        replica.propose(2_000)
+        #expect(throws: DirectWriteError.self) { try replica.writeDirectly() }
+        replica.disk.failure = nil
+        replica.commit()
+        try replica.flush()
+        try replica.restart()
+        #expect(replica.log.logEndOffset == Offset(1))
+    }
+
     @Test(arguments: [0, 2, 4], [false, true])
     func `the batches of a missing or short file are written from memory`(
         base: Int64,
