@@ -67,13 +67,16 @@ import WriteAheadLog
 
     @Test func `a stalled reader is counted, and left alone while there is memory`() throws {
         let client = try stall(1)[0]
-        let held = budget.heldBytes
         _ = cluster.simulation.run(for: .seconds(30))
-        #expect(budget.responses.bytes > 3_000_000 && budget.heldBytes > held)
+        // Batches count until they are flushed, which may happen at any time.
+        try cluster.flush(cluster.machine(1))
+        let held = budget.heldBytes
+        #expect(budget.responses.bytes > 3_000_000)
         let size = try cluster.perform { _ in
             try await client.response(to: FetchRequest.self, version: 11).sizes[0]
         }
         #expect(size > 3_000_000 && budget.responses.bytes == 0 && closedCount == 0)
+        #expect(held - budget.heldBytes > 3_000_000)
     }
 
     @Test(arguments: [1, 5])
