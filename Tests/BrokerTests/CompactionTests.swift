@@ -32,7 +32,7 @@ import Testing
     func `a replica that was away beyond tombstone removal leads, and no key returns`(
         needsSnapshot: Bool
     ) throws {
-        let log = try Changelog(seed: 2, [:])
+        let log = try Changelog(seed: 2, [:]) { $0.broker.directWrites = .never }
         let (cluster, away) = (log.cluster, log.cluster.machine(3))
         try log.produce([("deleted", "old"), ("kept", "old")])
         try log.expectEverywhere(["deleted=old", "kept=old"])

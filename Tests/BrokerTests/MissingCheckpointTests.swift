@@ -14,7 +14,7 @@ import Testing
     private static let segment = directory + "/00000000000000000000.log"
     private static let value = ByteSlice([UInt8](repeating: 7, count: 100_000))
 
-    /// More than the write-ahead log holds.
+    /// More than the write-ahead log holds, unless it gets only references.
     private func fill(_ cluster: NodeCluster, on replicas: [Int32]) throws {
         try cluster.createTopic("t", on: [replicas])
         for _ in 0..<40 {
@@ -36,7 +36,7 @@ import Testing
 
     @Test func `the only replica keeps its segments, and serves them once the file is back`() throws
     {
-        let cluster = try NodeCluster(1, seed: 61)
+        let cluster = try NodeCluster(1, seed: 61) { $0.broker.directWrites = .never }
         let machine = cluster.machine(1)
         try fill(cluster, on: [1])
         try restart(machine, renaming: "/checkpoint", to: "/aside")
@@ -52,7 +52,7 @@ import Testing
     }
 
     @Test func `one of three replicas is refilled`() throws {
-        let cluster = try NodeCluster(3, seed: 62)
+        let cluster = try NodeCluster(3, seed: 62) { $0.broker.directWrites = .never }
         let machine = cluster.machine(3)
         try fill(cluster, on: [1, 2, 3])
         try restart(machine, renaming: "/checkpoint", to: "/aside")

@@ -160,7 +160,7 @@ import Testing
     func `a replica that was away beyond marker removal leads, and no outcome flips`(
         needsSnapshot: Bool
     ) throws {
-        let log = try Changelog(seed: 7, [:])
+        let log = try Changelog(seed: 7, [:]) { $0.broker.directWrites = .never }
         let away = log.cluster.machine(3)
         try log.put("a", "committed")
         try log.send(1, "a", "aborted")

@@ -46,7 +46,10 @@ import WriteAheadLog
     }
 
     @Test func `its log stays near its limit, and it catches up afterwards`() throws {
-        let cluster = try NodeCluster(seed: 71) { $0.wal.totalBytes = Self.limit }
+        let cluster = try NodeCluster(seed: 71) {
+            $0.wal.totalBytes = Self.limit
+            $0.broker.directWrites = .never
+        }
         try overrun(cluster) { slow in
             let bytes = try environment(of: slow).wal.liveBytes
             #expect((Self.limit...Self.limit * 3 / 2).contains(bytes))
@@ -57,6 +60,7 @@ import WriteAheadLog
         let cluster = try NodeCluster(seed: 72) {
             $0.wal.totalBytes = 8 * Self.limit
             $0.broker.memoryBytes = Self.limit
+            $0.broker.directWrites = .never
         }
         try overrun(cluster) { slow in
             let bytes = try environment(of: slow).budget.heldBytes
@@ -64,8 +68,25 @@ import WriteAheadLog
         }
     }
 
-    @Test func `two of them hold the leader's producers back, and nobody is refused`() throws {
-        let cluster = try NodeCluster(seed: 73) { $0.wal.totalBytes = Self.limit }
+    @Test func `it lags from its first direct write on, and catches up afterwards`() throws {
+        let cluster = try NodeCluster(seed: 74) {
+            $0.broker.memoryBytes = Self.limit
+            $0.broker.directWrites = .fixed(threshold: Self.batchBytes)
+        }
+        try overrun(cluster) { slow in
+            let bytes = try environment(of: slow).budget.heldBytes
+            #expect(bytes <= Self.limit)
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `two of them hold the leader's producers back, and nobody is refused`(
+        writesDirectly: Bool
+    ) throws {
+        let cluster = try NodeCluster(seed: 73) {
+            $0.wal.totalBytes = Self.limit
+            $0.broker.directWrites = writesDirectly ? .fixed(threshold: Self.batchBytes) : .never
+        }
         try cluster.createTopic("t", on: [[1, 2, 3]])
         try cluster.waitPlaced("t", on: [1, 2, 3])
         let terms = try cluster.terms(of: "t")
