@@ -3,11 +3,10 @@ IMPORT_CHECK := --explicit-target-dependency-import-check error
 # Tests do without debug information, which costs much of a build's time. The index store stays: the
 # package manager discovers tests in it.
 DEBUG_FLAGS := $(IMPORT_CHECK) -debug-info-format none -Xswiftc -use-ld=lld
-RELEASE_FLAGS := $(IMPORT_CHECK) -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
-# Runs are the same, bit by bit, and faster.
-SIMULATION_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/simulation \
-	-Xswiftc -enforce-exclusivity=unchecked
-PLANTED_FLAGS := $(RELEASE_FLAGS) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
+OPTIMIZED_FLAGS := $(IMPORT_CHECK) -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
+# Run-time checks of exclusive access cost a small produce 3 %. The debug and planted builds keep them.
+RELEASE_FLAGS := $(OPTIMIZED_FLAGS) -Xswiftc -enforce-exclusivity=unchecked
+PLANTED_FLAGS := $(OPTIMIZED_FLAGS) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
 SOURCES := Package.swift Sources Tests Examples
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
@@ -149,9 +148,8 @@ test-embedding: setup ## a package of its own that embeds the library and brings
 
 # Other tasks
 
-simulate: setup ## whole clusters under faults, one seed after the other, until something is found
-	swift build $(SIMULATION_FLAGS) --product chronik-sim
-	.build/simulation/release/chronik-sim cluster --seed $${SEED:-$$(date +%s)} --endless \
+simulate: build-sim ## whole clusters under faults, one seed after the other, until something is found
+	.build/release/chronik-sim cluster --seed $${SEED:-$$(date +%s)} --endless \
 		--minutes $${MINUTES:-120} --processes $${PROCESSES:-$$(nproc)}
 
 docs: ## the documentation of the Raft library, under .build/docs
