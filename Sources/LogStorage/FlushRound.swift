@@ -46,9 +46,10 @@ package struct FlushRound: Sendable {
     private func openVolume() -> (any Volume)? {
         guard work.count(where: { !$0.syncsAlone }) > Self.mostSyncedAlone else { return nil }
         let directory = work[0].directory
+        let parent = FileSystem.parent(of: directory.path)
         // If that fails, so does each partition's own attempt, which reports it.
-        do { try directory.makeParent() } catch { return nil }
-        return directory.files.openVolume(of: FileSystem.parent(of: directory.path))
+        do { try directory.files.createDirectory(parent) } catch { return nil }
+        return directory.files.openVolume(of: parent)
     }
 
     private func perform(_ places: [Int], _ scope: SyncScope, into results: inout [FlushResult]) {

@@ -167,15 +167,12 @@ package final class ClaimedDirectory: @unchecked Sendable {
 
     /// Makes the directory that holds those of all partitions.
     ///
-    /// If its name cannot be synced it is removed again: no later attempt would sync that name, and
-    /// a power cut could take it away with every partition in it.
-    func makeParent() throws(FileError) {
+    /// A name that is there is synced again: the thread that made it may have failed to sync it, or
+    /// not be done yet, and a power cut would then take it away with every partition in it.
+    private func makeParent() throws(FileError) {
         let parent = FileSystem.parent(of: path)
-        guard !files.exists(parent) else { return }
-        do { try files.createDirectory(parent) } catch {
-            try? files.remove(parent)
-            throw error
-        }
+        guard files.exists(parent) else { return try files.createDirectory(parent) }
+        try files.syncDirectory(FileSystem.parent(of: parent))
     }
 
     /// The same as ``make()`` for a ``FlushRound``, which syncs the volume before ``publish()`` and
