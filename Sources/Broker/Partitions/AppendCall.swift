@@ -39,7 +39,8 @@ final class AppendCall: ProduceWait, @unchecked Sendable {
     func start() { shard.onLoop { $0.append(self) } }
 
     override func completed() {
-        if results.contains(where: { $0.error == .notLeaderOrFollower }) {
+        // By index: the generic iterator would allocate per element.
+        if results.indices.contains(where: { results[$0].error == .notLeaderOrFollower }) {
             shard.onLoop { $0.addLeaders(to: self) }
         }
         done(self)

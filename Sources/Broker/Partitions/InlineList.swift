@@ -10,8 +10,9 @@ struct InlineList<Element>: RandomAccessCollection, MutableCollection {
     var startIndex: Int { 0 }
     var endIndex: Int { head == nil ? 0 : 1 + tail.count }
 
+    /// Inlined, because each call of an accessor that yields would allocate its frame.
     subscript(index: Int) -> Element {
-        _read {
+        @inline(__always) _read {
             if index == 0 {
                 precondition(head != nil, "the first element of an empty list")
                 yield head.unsafelyUnwrapped
@@ -19,7 +20,7 @@ struct InlineList<Element>: RandomAccessCollection, MutableCollection {
                 yield tail[index - 1]
             }
         }
-        _modify {
+        @inline(__always) _modify {
             if index == 0 {
                 guard var first = head.take() else {
                     preconditionFailure("the first element of an empty list")

@@ -49,7 +49,11 @@ final class TurnBatch: @unchecked Sendable {
 
 /// Reuses batches and their completions, so that a turn allocates neither.
 struct TurnBatchPool {
-    typealias Item = (batch: TurnBatch, completion: WALBatch.Completion)
+    /// No tuple: a closure in one is wrapped anew whenever it leaves the array.
+    struct Item {
+        let batch: TurnBatch
+        let completion: WALBatch.Completion
+    }
 
     /// More are in flight only while the disk is slow, when allocations do not matter.
     private static let capacity = 8
@@ -61,7 +65,7 @@ struct TurnBatchPool {
         if let free = items.first(where: { $0.batch.isEmpty }) { return free }
         let batch = TurnBatch()
         // Weak: the manager owns the pool.
-        let item: Item = (batch, { [weak manager] in manager?.complete(batch, with: $0) })
+        let item = Item(batch: batch) { [weak manager] in manager?.complete(batch, with: $0) }
         if items.count < Self.capacity { items.append(item) }
         return item
     }
