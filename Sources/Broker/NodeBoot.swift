@@ -103,7 +103,10 @@ struct NodeBoot {
             dataDirectory: settings.broker.dataDirectory,
             quarantine: quarantine,
             wal: wal,
-            segmentWriter: platform.makeWorker(name: "segments"),
+            segmentWriter: SegmentWorker(
+                on: platform,
+                writerCount: settings.broker.directWrites.parallelWrites
+            ),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
             coldReaders: Self.makeColdReaders(on: platform),
             readBuffers: ReadBuffers(
@@ -537,7 +540,10 @@ struct NodeBoot {
             var own = environment
             own.codecWorker = codecWorkers[loop.index % count]
             if loop.index > 0 {
-                own.segmentWriter = platform.makeWorker(name: "segments")
+                own.segmentWriter = SegmentWorker(
+                    on: platform,
+                    writerCount: environment.segmentWriter.writerCount
+                )
                 own.coldReaders = Self.makeColdReaders(on: platform)
             }
             let environment = own

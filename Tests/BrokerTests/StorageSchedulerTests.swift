@@ -25,7 +25,7 @@ import Testing
         let schedulers = platform.loops.map {
             StorageScheduler(
                 loop: $0,
-                worker: platform.makeWorker(name: "segments"),
+                worker: SegmentWorker(on: platform),
                 budget: budget
             )
         }

@@ -7,6 +7,8 @@ package struct DirectWriteLimits: Sendable, Equatable {
     /// The highest threshold while few partitions of a loop write directly.
     package var thresholdOfFew = 192 << 10
     package var fewPartitions = 8
+    /// How many direct writes of a loop run at once, each on a thread of its own.
+    package var parallelWrites = 4
     /// Smaller entries stay in the WAL, and do not count as waiting bytes.
     package var leastEntryBytes = 1 << 10
 

@@ -15,7 +15,7 @@ struct ShardEnvironment: Sendable {
     let quarantine: Quarantine
     let wal: GroupCommitWAL
     /// Segments are written and partitions opened here, those of each loop on a worker of its own.
-    var segmentWriter: Worker
+    var segmentWriter: SegmentWorker
     /// Produced batches are decompressed here; loops may share one.
     var codecWorker: CodecWorker
     /// Segments and the WAL are read here; each loop has its own.

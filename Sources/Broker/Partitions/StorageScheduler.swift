@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// Direct writes and flushes, which also carry out retention, are never throttled: producers depend
 /// on them. Repairs, cleaning and scrubbing run between them, one bounded step at a time, within the
-/// node's ``DiskBudget``. One worker does it all, so changes to a directory keep their order.
+/// node's ``DiskBudget``. One ``SegmentWorker`` does it all, so changes to a directory keep their order.
 final class StorageScheduler: @unchecked Sendable {
     // Unchecked: confined to its loop.
     enum Priority: Int, CaseIterable {
@@ -29,8 +29,6 @@ final class StorageScheduler: @unchecked Sendable {
     /// More would delay other users of the worker, and a partition that waits takes along what comes
     /// meanwhile.
     private static let mostRounds = 2
-    /// Direct writes at the worker, for the same reasons.
-    private static let mostDirectWrites = 2
     /// A round of more partitions is one whose syncs are shared, and may take long.
     private static let mostUnsharedPartitions = 8
     /// A worker that completes no flush and no direct write for this long is held up.
@@ -39,7 +37,7 @@ final class StorageScheduler: @unchecked Sendable {
     private static let flushPrecedence = Int64.milliseconds(100)
 
     private let loop: EventLoop
-    private let worker: Worker
+    private let worker: SegmentWorker
     private let budget: DiskBudget
     /// The flush rounds at the worker, oldest first.
     private var rounds: [(partitions: Int, bytes: Int)] = []
@@ -49,7 +47,7 @@ final class StorageScheduler: @unchecked Sendable {
     private var steps = Priority.allCases.map { _ in Queue<Step>() }
     private var state = State.idle
 
-    init(loop: EventLoop, worker: Worker, budget: DiskBudget) {
+    init(loop: EventLoop, worker: SegmentWorker, budget: DiskBudget) {
         self.loop = loop
         self.worker = worker
         self.budget = budget
@@ -57,7 +55,8 @@ final class StorageScheduler: @unchecked Sendable {
 
     var takesFlushRound: Bool { rounds.count < Self.mostRounds }
 
-    var takesDirectWrite: Bool { directWrites < Self.mostDirectWrites }
+    /// A partition that waits for a thread takes along what comes meanwhile.
+    var takesDirectWrite: Bool { directWrites < worker.writerCount }
 
     /// Whether a direct write would wait behind the flushes of many partitions.
     var hasSharedRound: Bool { rounds.contains { $0.partitions > Self.mostUnsharedPartitions } }
@@ -77,28 +76,30 @@ final class StorageScheduler: @unchecked Sendable {
         completion: @escaping @Sendable ([FlushResult]) -> Void
     ) {
         let round = FlushRound(work, isPaced: isPaced)
-        submit({ round.perform() }) { [self] results in
+        let job = job({ round.perform() }) { [self] results in
             rounds.removeFirst()
             completion(results)
         }
+        worker.executeFlush(job)
         rounds.append((work.count, work.reduce(0) { $0 + $1.byteCount }))
     }
 
     /// Hands a direct write to the worker at once; `completion` is called on the loop.
     func write(_ write: DirectWrite, completion: @escaping @Sendable (DirectWriteResult) -> Void) {
-        submit({ write.perform() }) { [self] result in
+        let job = job({ write.perform() }) { [self] result in
             directWrites -= 1
             completion(result)
         }
+        worker.executeDirectWrite(job)
         directWrites += 1
     }
 
-    private func submit<Result: Sendable>(
+    private func job<Result: Sendable>(
         _ work: @escaping @Sendable () -> Result,
         completion: @escaping @Sendable (Result) -> Void
-    ) {
+    ) -> @Sendable () -> Void {
         if rounds.count + directWrites == 0 { lastProgress = loop.clock.monotonicNanoseconds }
-        worker.execute { [self] in
+        return { [self] in
             let result = work()
             loop.execute { [self] in
                 lastProgress = loop.clock.monotonicNanoseconds

@@ -283,7 +283,7 @@ final class PartitionNode: @unchecked Sendable {
             dataDirectory: "/data",
             quarantine: Quarantine(dataDirectory: "/data", files: disk),
             wal: wal,
-            segmentWriter: platform.makeWorker(name: "segments"),
+            segmentWriter: SegmentWorker(on: platform),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
             coldReaders: [platform.makeWorker(name: "cold-reads")],
             readBuffers: ReadBuffers(limit: 2),

@@ -1,0 +1,100 @@
+import Platform
+import Synchronization
+
+/// Does the blocking work on the directories of one loop's partitions, with direct writes in parallel.
+///
+/// A disk takes several synced appends at once in little more than the time of one. Jobs start in the
+/// order in which they were given:
+///
+/// | job | thread | overlaps with |
+/// |---|---|---|
+/// | ``execute(_:)``: opening, removing, snapshots, background steps | the main one | nothing |
+/// | ``executeFlush(_:)`` | the main one | direct writes |
+/// | ``executeDirectWrite(_:)`` | one of their own | flushes and direct writes |
+///
+/// Jobs that overlap never share a partition: its log has one flush or one direct write at a time.
+final class SegmentWorker: Worker, @unchecked Sendable {
+    // Unchecked: as its superclass; `state` is guarded.
+    private enum Kind {
+        case exclusive, flush, directWrite
+    }
+
+    private struct Job {
+        let kind: Kind
+        let body: @Sendable () -> Void
+    }
+
+    private struct State {
+        var waiting = Queue<Job>()
+        /// Exclusive jobs that the main thread has and has not finished.
+        var exclusiveJobs = 0
+        var idleWriters: [Worker]
+    }
+
+    /// How many direct writes run at once.
+    let writerCount: Int
+    private let main: Worker
+    private let state: Mutex<State>
+
+    init(main: Worker, writers: [Worker]) {
+        precondition(!writers.isEmpty, "no thread for direct writes")
+        self.main = main
+        writerCount = writers.count
+        state = Mutex(State(idleWriters: writers))
+        super.init()
+    }
+
+    convenience init(
+        on platform: any HostPlatform,
+        writerCount: Int = DirectWriteLimits().parallelWrites
+    ) {
+        self.init(
+            main: platform.makeWorker(name: "segments"),
+            writers: (0..<writerCount).map { _ in platform.makeWorker(name: "segments") }
+        )
+    }
+
+    override func execute(_ body: @escaping @Sendable () -> Void) { submit(.exclusive, body) }
+
+    override func execute(after nanoseconds: Int64, _ body: @escaping @Sendable () -> Void) {
+        main.execute(after: nanoseconds) { [self] in execute(body) }
+    }
+
+    func executeFlush(_ body: @escaping @Sendable () -> Void) { submit(.flush, body) }
+
+    func executeDirectWrite(_ body: @escaping @Sendable () -> Void) { submit(.directWrite, body) }
+
+    private func submit(_ kind: Kind, _ body: @escaping @Sendable () -> Void) {
+        update { $0.waiting.append(Job(kind: kind, body: body)) }
+    }
+
+    /// Jobs are handed on under the lock, so that they reach the main thread in order.
+    private func update(_ change: (inout State) -> Void) {
+        state.withLock { state in
+            change(&state)
+            while let job = state.waiting.first, start(job, &state) { _ = state.waiting.popFirst() }
+        }
+    }
+
+    private func start(_ job: Job, _ state: inout State) -> Bool {
+        switch job.kind {
+        case .exclusive:
+            guard state.idleWriters.count == writerCount else { return false }
+            state.exclusiveJobs += 1
+            main.execute { [self] in
+                job.body()
+                update { $0.exclusiveJobs -= 1 }
+            }
+        case .flush: main.execute(job.body)
+        case .directWrite:
+            guard state.exclusiveJobs == 0, let writer = state.idleWriters.popLast() else {
+                return false
+            }
+            writer.execute { [self] in
+                job.body()
+                update { $0.idleWriters.append(writer) }
+            }
+        }
+        return true
+    }
+}
