@@ -39,8 +39,7 @@ final class AppendCall: ProduceWait, @unchecked Sendable {
     func start() { shard.onLoop { $0.append(self) } }
 
     override func completed() {
-        // By index: the generic iterator would allocate per element.
-        if results.indices.contains(where: { results[$0].error == .notLeaderOrFollower }) {
+        if results.contains(where: { $0.error == .notLeaderOrFollower }) {
             shard.onLoop { $0.addLeaders(to: self) }
         }
         done(self)

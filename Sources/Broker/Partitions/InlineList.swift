@@ -10,26 +10,17 @@ struct InlineList<Element>: RandomAccessCollection, MutableCollection {
     var startIndex: Int { 0 }
     var endIndex: Int { head == nil ? 0 : 1 + tail.count }
 
-    /// Inlined, because each call of an accessor that yields would allocate its frame.
+    /// It copies: an accessor that yields in two places is not inlined, and allocates its frame.
     subscript(index: Int) -> Element {
-        @inline(__always) _read {
-            if index == 0 {
-                precondition(head != nil, "the first element of an empty list")
-                yield head.unsafelyUnwrapped
-            } else {
-                yield tail[index - 1]
-            }
+        @inline(__always) get {
+            guard index == 0 else { return tail[index - 1] }
+            guard let head else { preconditionFailure("the first element of an empty list") }
+            return head
         }
-        @inline(__always) _modify {
-            if index == 0 {
-                guard var first = head.take() else {
-                    preconditionFailure("the first element of an empty list")
-                }
-                defer { head = first }
-                yield &first
-            } else {
-                yield &tail[index - 1]
-            }
+        @inline(__always) set {
+            guard index == 0 else { return tail[index - 1] = newValue }
+            precondition(head != nil, "the first element of an empty list")
+            head = newValue
         }
     }
 
