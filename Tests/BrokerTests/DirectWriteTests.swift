@@ -120,27 +120,6 @@ import WriteAheadLog
         try cluster.expectAllStored()
     }
 
-    @Test func `batches just over the threshold do not wait behind a long flush`() throws {
-        var limits = DirectWriteLimits()
-        limits.threshold = (64 << 10)...(64 << 10)
-        let cluster = try DirectWriteCluster(1, limits: limits) {
-            $0.wal = WALConfiguration(
-                directory: "/data/wal",
-                fileBytes: 1 << 20,
-                totalBytes: 16 << 20
-            )
-        }
-        let machine = cluster[1]
-        try cluster.produce(20, bytes: 60_000)
-        machine.platform?.holdUp(workers: "segments", for: .seconds(1))
-        _ = try cluster.read(on: machine) { $0.events.flusher.requestFlush($0) }
-        try cluster.produce(bytes: 100_000)
-        #expect(cluster.count(\.writes, on: machine) + cluster.count(\.fallbacks, on: machine) == 0)
-        cluster.run(seconds: 2)
-        try cluster.produce(bytes: 100_000)
-        #expect(cluster.count(\.writes, on: machine) == 1)
-    }
-
     @Test func `a topic that is deleted during a direct write leaves no file`() throws {
         let cluster = try DirectWriteCluster(1)
         let machine = cluster[1]
@@ -163,27 +142,35 @@ import WriteAheadLog
         )
     }
 
-    @Test(arguments: [(0, 1_000, 64 << 10), (50, 1_000, 100_000), (5_000, 200, 192 << 10)])
-    func `with few writers the threshold follows the disk up to a cap`(
+    @Test(arguments: [(0, 1_000, 512 << 10), (400, 1_000, 800_000), (50_000, 200, 4 << 20)])
+    func `the threshold follows the disk within its bounds`(
         microseconds: Int,
         megabytes: Int,
         expected: Int
     ) {
         let costs = Self.costs(microseconds: Int64(microseconds), megabytesPerSecond: megabytes)
-        #expect(DirectWritePolicy(DirectWriteLimits()).threshold(for: costs, now: 0) == expected)
+        let policy = DirectWritePolicy(DirectWriteLimits())
+        for (bytes, isTaken) in [(expected, true), (expected - 1, false)] {
+            let offer = EntryOffer(bytes: bytes, largestEntryBytes: 60_000)
+            #expect(policy.takes(offer, costs: costs, now: 0) == isTaken)
+        }
+        let absurd = DiskCosts(syncNanoseconds: .max, bytesPerSecond: .max)
+        #expect(policy.threshold(for: absurd) == 4 << 20)
     }
 
-    @Test func `the cap is lifted while many partitions write directly`() {
+    @Test func `a large batch is taken unless many partitions write directly`() {
         let slow = Self.costs(microseconds: 5_000, megabytesPerSecond: 200)
+        let large = EntryOffer(bytes: 192 << 10, largestEntryBytes: 192 << 10)
         let now = Int64.seconds(100)
         var policy = DirectWritePolicy(DirectWriteLimits())
+        #expect(policy.mayTake(large))
+        #expect(!policy.mayTake(EntryOffer(bytes: 300_000, largestEntryBytes: 60_000)))
         for _ in 0..<8 { policy.countWrite(now: now, previous: nil) }
         for _ in 0..<100 { policy.countWrite(now: now + 1, previous: now) }
-        #expect(policy.threshold(for: slow, now: now + 1) == 192 << 10)
+        #expect(policy.takes(large, costs: slow, now: now + 1))
         policy.countWrite(now: now + 2, previous: now - 1)
-        #expect(policy.threshold(for: slow, now: now + 2) == 2_000_000)
-        let absurd = DiskCosts(syncNanoseconds: .max, bytesPerSecond: .max)
-        #expect(policy.threshold(for: absurd, now: now + .seconds(1)) == 4 << 20)
-        #expect(policy.threshold(for: slow, now: now + .seconds(2)) == 192 << 10)
+        #expect(!policy.takes(large, costs: slow, now: now + 2))
+        #expect(!policy.takes(large, costs: slow, now: now + .seconds(1)))
+        #expect(policy.takes(large, costs: slow, now: now + .seconds(2)))
     }
 }

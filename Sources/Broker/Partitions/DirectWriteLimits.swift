@@ -3,9 +3,11 @@
 /// They are no setting: only tests and the simulator change them.
 package struct DirectWriteLimits: Sendable, Equatable {
     /// The range of waiting bytes from which a partition gets a sync of its own.
-    package var threshold = (64 << 10)...(4 << 20)
-    /// The highest threshold while few partitions of a loop write directly.
-    package var thresholdOfFew = 192 << 10
+    ///
+    /// However fast the disk syncs, a smaller write does not repay its system calls and wake-ups.
+    package var threshold = (512 << 10)...(4 << 20)
+    /// An entry of this size is written directly while few partitions of a loop write directly.
+    package var largeEntryBytes = 192 << 10
     package var fewPartitions = 8
     /// How many direct writes of a loop run at once, each on a thread of its own.
     package var parallelWrites = 4
@@ -18,7 +20,7 @@ package struct DirectWriteLimits: Sendable, Equatable {
     package static func fixed(threshold: Int, leastEntryBytes: Int = 1 << 10) -> DirectWriteLimits {
         var limits = DirectWriteLimits()
         limits.threshold = threshold...threshold
-        limits.thresholdOfFew = threshold
+        limits.largeEntryBytes = threshold
         limits.leastEntryBytes = leastEntryBytes
         return limits
     }

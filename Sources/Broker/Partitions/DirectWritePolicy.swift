@@ -1,11 +1,12 @@
 import Platform
+import RaftRuntime
 import WriteAheadLog
 
 /// Decides, for one loop, from how many waiting bytes a partition is worth a sync of its own.
 ///
 /// The threshold is the bytes whose second write takes as long as one appending sync, which costs
-/// about twice the WAL's overwriting one. While few partitions write directly it is capped, so that
-/// noise in the measurements cannot send large batches through the WAL.
+/// about twice the WAL's overwriting one. While few partitions write directly, a large batch is
+/// always worth it, so that noise in the measurements cannot have it written twice.
 struct DirectWritePolicy {
     /// The period in which the partitions that write directly are counted.
     private static let window = Int64.seconds(1)
@@ -17,16 +18,23 @@ struct DirectWritePolicy {
 
     init(_ limits: DirectWriteLimits) { self.limits = limits }
 
-    /// No threshold is lower.
-    var leastThreshold: Int { min(limits.threshold.lowerBound, limits.thresholdOfFew) }
+    /// False if no measurement could make the entries worth a direct write.
+    func mayTake(_ offer: EntryOffer) -> Bool {
+        offer.bytes >= limits.threshold.lowerBound
+            || offer.largestEntryBytes >= limits.largeEntryBytes
+    }
 
-    func threshold(for costs: DiskCosts, now: Int64) -> Int {
+    func takes(_ offer: EntryOffer, costs: DiskCosts, now: Int64) -> Bool {
+        offer.bytes >= threshold(for: costs)
+            || (offer.largestEntryBytes >= limits.largeEntryBytes
+                && recentWriters(now: now) <= limits.fewPartitions)
+    }
+
+    func threshold(for costs: DiskCosts) -> Int {
         let microseconds = Int(min(costs.syncNanoseconds, .seconds(10)) / 1_000)
         let bytesPerMillisecond = min(costs.bytesPerSecond, 1 << 40) / 1_000
         let breakEven = 2 * microseconds * bytesPerMillisecond / 1_000
-        let clamped = min(max(breakEven, limits.threshold.lowerBound), limits.threshold.upperBound)
-        let areFew = recentWriters(now: now) <= limits.fewPartitions
-        return areFew ? min(clamped, limits.thresholdOfFew) : clamped
+        return min(max(breakEven, limits.threshold.lowerBound), limits.threshold.upperBound)
     }
 
     /// Counts a partition that begins a direct write, and began its last one at `previous`.

@@ -25,7 +25,6 @@ final class DirectWriter: @unchecked Sendable {
     ///
     /// It is long because on a saturated disk, writing the bytes twice would only add to the wait.
     private static let queueTimeout = Int64.seconds(2)
-    private static let longFlushBytes = 1 << 20
     private static let queueCheckInterval = Int64.milliseconds(50)
     /// Bytes beyond the checkpoint keep retention, compaction and repair from their segment, so they
     /// are flushed after this time.
@@ -92,18 +91,13 @@ final class DirectWriter: @unchecked Sendable {
 
     // MARK: The queue
 
-    /// Queues a partition whose replica has so many bytes to write, if that is worth it.
-    func enqueue(_ store: PartitionEntryStore, bytes: Int) -> Bool {
-        guard bytes >= policy.leastThreshold, store.state != .writing else { return false }
+    /// Queues a partition whose replica has these entries to write, if that is worth it.
+    func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
+        guard policy.mayTake(offer), store.state != .writing else { return false }
         let now = now
-        guard bytes >= policy.threshold(for: environment.wal.diskCosts, now: now),
+        guard policy.takes(offer, costs: environment.wal.diskCosts, now: now),
             isAvailable(at: now), environment.logFormat() == .level2
         else { return false }
-        // A small gain is not worth the wait behind a flush. Large batches do wait: sent through the
-        // WAL, they would cause the next such flush.
-        if bytes < policy.limits.thresholdOfFew, scheduler.flushingBytes > Self.longFlushBytes {
-            return false
-        }
         // After a change of term the replica may ask again before its place in the queue is reached.
         if store.state == .idle {
             store.state = .queued(since: now)

@@ -38,7 +38,7 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
         self.leastEntryBytes = leastEntryBytes
     }
 
-    func takes(bytes: Int) -> Bool { writer.enqueue(self, bytes: bytes) }
+    func takes(_ offer: EntryOffer) -> Bool { writer.enqueue(self, offer) }
 
     /// The batches that are not applied yet, from `last` down to the first that is not in memory.
     func unappliedBatches(downFrom last: LogIndex) -> some Sequence<BatchEntry> {

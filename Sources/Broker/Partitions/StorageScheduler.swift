@@ -39,8 +39,8 @@ final class StorageScheduler: @unchecked Sendable {
     private let loop: EventLoop
     private let worker: SegmentWorker
     private let budget: DiskBudget
-    /// The flush rounds at the worker, oldest first.
-    private var rounds: [(partitions: Int, bytes: Int)] = []
+    /// The number of partitions in each flush round at the worker, oldest first.
+    private var rounds: [Int] = []
     private var directWrites = 0
     /// When the worker last completed a flush round or a direct write, or got one while it had none.
     private var lastProgress: Int64 = 0
@@ -59,10 +59,7 @@ final class StorageScheduler: @unchecked Sendable {
     var takesDirectWrite: Bool { directWrites < worker.writerCount }
 
     /// Whether a direct write would wait behind the flushes of many partitions.
-    var hasSharedRound: Bool { rounds.contains { $0.partitions > Self.mostUnsharedPartitions } }
-
-    /// The bytes that the flushes at the worker write; batches that they adopt do not count.
-    var flushingBytes: Int { rounds.reduce(0) { $0 + $1.bytes } }
+    var hasSharedRound: Bool { rounds.contains { $0 > Self.mostUnsharedPartitions } }
 
     /// Whether something slow holds up the worker, such as the removal of a large file.
     func isStalled(at now: Int64) -> Bool {
@@ -81,7 +78,7 @@ final class StorageScheduler: @unchecked Sendable {
             completion(results)
         }
         worker.executeFlush(job)
-        rounds.append((work.count, work.reduce(0) { $0 + $1.byteCount }))
+        rounds.append(work.count)
     }
 
     /// Hands a direct write to the worker at once; `completion` is called on the loop.

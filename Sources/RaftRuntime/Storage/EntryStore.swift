@@ -6,7 +6,7 @@ package import Raft
 /// A state machine that would write the same bytes again anyway saves a write this way. The store
 /// lives on its replica's loop:
 ///
-/// 1. The replica offers what waits to be written, with ``takes(bytes:)``.
+/// 1. The replica offers what waits to be written, with ``takes(_:)``.
 /// 2. When it can write, the store calls ``PartitionReplica/beginStoreWrite()``.
 /// 3. Once the bytes are synced, it calls ``PartitionReplica/endStoreWrite(_:)``.
 ///
@@ -16,12 +16,23 @@ package protocol EntryStore: AnyObject {
     /// Smaller entries are not counted in an offer.
     var leastEntryBytes: Int { get }
 
-    /// Whether the store will write the waiting entries; `bytes` is the size of the large ones.
+    /// Whether the store will write the waiting entries.
     ///
     /// After `true`, nothing of the replica reaches the WAL until the store calls `endStoreWrite` or
     /// gets `nil` from `beginStoreWrite`. It must do neither within this call. A replica may withdraw
     /// its offer silently, so it may offer again while the store still has it queued.
-    func takes(bytes: Int) -> Bool
+    func takes(_ offer: EntryOffer) -> Bool
+}
+
+/// The sizes of the entries that wait to be written.
+package struct EntryOffer: Sendable {
+    package let bytes: Int
+    package let largestEntryBytes: Int
+
+    package init(bytes: Int, largestEntryBytes: Int) {
+        self.bytes = bytes
+        self.largestEntryBytes = largestEntryBytes
+    }
 }
 
 /// An entry whose payload is durable in an ``EntryStore``.

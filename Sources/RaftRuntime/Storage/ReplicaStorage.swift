@@ -48,7 +48,7 @@ extension WALRaftStorage: ReplicaStorage {
 
     /// Offers the waiting entries to `store`; false if they are to go through the WAL now.
     func offerPending(to store: any EntryStore) -> Bool {
-        let bytes = staged.bytesToOffer(inEntriesOf: store.leastEntryBytes)
-        return bytes > 0 && store.takes(bytes: bytes)
+        guard let offer = staged.offer(ofEntriesFrom: store.leastEntryBytes) else { return false }
+        return store.takes(offer)
     }
 }

@@ -90,17 +90,17 @@ struct StagedRecords {
         }
     }
 
-    /// The size of the entries that a store could take, counting those of at least `least` bytes.
-    func bytesToOffer(inEntriesOf least: Int) -> Int {
-        guard !hasMovedEntries else { return 0 }
+    /// The entries that a store could take, counting those of at least `least` bytes.
+    func offer(ofEntriesFrom least: Int) -> EntryOffer? {
+        guard !hasMovedEntries else { return nil }
         var first = 0
         if case .written(let written) = storeWrite { first = written.count }
-        var bytes = 0
+        var (bytes, largest) = (0, 0)
         for place in first..<records.count where records[place].kind == .entry {
             let length = records[place].payload.count
-            if length >= least { bytes += length }
+            if length >= least { (bytes, largest) = (bytes + length, max(largest, length)) }
         }
-        return bytes
+        return bytes > 0 ? EntryOffer(bytes: bytes, largestEntryBytes: largest) : nil
     }
 
     mutating func withdrawOffer() {

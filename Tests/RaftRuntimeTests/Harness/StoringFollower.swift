@@ -19,9 +19,9 @@ final class MemoryEntryStore: EntryStore, StoredEntryReader, @unchecked Sendable
     var places: [LogIndex: RaftEntry] = [:]
     var readError: (any Error)?
 
-    func takes(bytes: Int) -> Bool {
-        if bytes >= threshold { offers.append(bytes) }
-        return bytes >= threshold
+    func takes(_ offer: EntryOffer) -> Bool {
+        if offer.bytes >= threshold { offers.append(offer.bytes) }
+        return offer.bytes >= threshold
     }
 
     func write(_ entry: RaftEntry) -> StoredEntry {
