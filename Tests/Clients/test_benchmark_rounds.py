@@ -119,6 +119,12 @@ def test_the_command_line_of_the_first_release_measures_the_current_build_alone(
     assert names == ["32 producers, one record each", "one producer, one record"]
 
 
+def test_skipped_loads_are_left_out():
+    wanted = parse("cluster", "--suite", "kafka", "--skip", "batches", "--skip", "partitions")
+    names = [load.name for load in options.loads(wanted)]
+    assert names == ["single records, 32 producers", "single records, one producer", "reading back"]
+
+
 def test_options_go_to_the_contender_that_they_name():
     wanted = parse(
         *("standalone", "--build", f"old={sys.executable}", "--set", "old=event.loops=2"),

@@ -74,6 +74,7 @@ def add_run_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
     add("--suite", choices=[*SUITES, "all"], action="append", help="may be repeated [basic]")
     add("--only", default="", metavar="WORDS", help="loads whose names contain this")
+    add("--skip", action="append", default=[], metavar="WORDS", help="but not these; repeatable")
     add("--runs", type=at_least(1), default=5, metavar="N", help="measured rounds [5]")
     add("--warm-ups", type=at_least(0), default=1, metavar="N", help="rounds before them [1]")
     add("--seconds", type=positive, default=5, metavar="S", help="of a run [5]")
@@ -173,7 +174,8 @@ def loads(options: argparse.Namespace) -> list[Load]:
         for load in catalog(options.kind, options.curve_rates)
         if load.suite in suites or "all" in suites
     ]
-    if chosen := [load for load in offered if options.only in load.name]:
+    matching = [load for load in offered if options.only in load.name]
+    if chosen := [load for load in matching if not any(it in load.name for it in options.skip)]:
         return chosen
     names = "; ".join(load.name for load in offered)
-    raise ValueError(f"--only matches no load of --suite {', '.join(suites)}: {names}")
+    raise ValueError(f"--only and --skip leave no load of --suite {', '.join(suites)}: {names}")
