@@ -134,11 +134,12 @@ import Testing
         // No flush can adopt the first three without writing this one.
         try cluster.produce(bytes: 300)
         machine.disk.capacity = machine.disk.usedBytes + 400 << 10
-        try cluster.produce(3)
+        try cluster.produce()
         #expect(cluster.count(\.writes, on: machine) == 3)
-        #expect(cluster.acknowledged[0].suffix(3).allSatisfy { cluster.isInWAL($0, on: machine) })
-        // This flush finds no space for the last three, and must not trim the first three.
-        try cluster.nodes.flush(machine)
+        #expect(cluster.isInWAL(try #require(cluster.acknowledged[0].last), on: machine))
+        // The flush that follows at once finds no space, and must not trim the first three.
+        cluster.run(seconds: 1)
+        #expect(try cluster.attempt() == .kafkaStorageError)
         machine.disk.cutPower()
         try cluster.restart(machine)
         machine.disk.capacity = .max

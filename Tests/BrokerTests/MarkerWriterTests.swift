@@ -107,7 +107,10 @@ import WriteAheadLog
     }
 
     @Test func `a marker is written while produces wait at the WAL's limit`() throws {
-        let world = try World(on: [[1]], nodes: 1) { $0.cluster = nil }
+        let world = try World(on: [[1]], nodes: 1) {
+            $0.cluster = nil
+            $0.broker.directWrites = .never
+        }
         #expect(try world.produce(World.request(), node: 1) == [.appended(0)])
         let machine = world.cluster.machine(1)
         let wal = try #require(machine.node).admin.shards[0].environment.wal
