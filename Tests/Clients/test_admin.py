@@ -155,7 +155,8 @@ def test_metrics_are_what_happened(broker, topic):
 
     assert grew("chronik_network_received_bytes_total") > 1_000_000
     assert 0 < grew("chronik_network_sent_bytes_total") < 1_000_000
-    assert grew("chronik_wal_written_bytes_total") > 1_000_000
+    written = grew("chronik_wal_written_bytes_total") + grew("chronik_direct_write_bytes_total")
+    assert written > 1_000_000
     produces = grew("chronik_request_latency_seconds_count", api="produce")
     assert produces >= 1
     assert grew("chronik_request_latency_seconds_bucket", api="produce", le="+Inf") == produces
