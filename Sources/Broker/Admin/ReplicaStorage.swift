@@ -1,6 +1,5 @@
 package import KafkaProtocol
 package import LogStorage
-import RaftRuntime
 
 /// Where a replica has its records, for the simulator's checks.
 package struct ReplicaStorage: Sendable {
@@ -9,17 +8,12 @@ package struct ReplicaStorage: Sendable {
     package let remote: RemoteLog
     /// `nil` unless the replica serves as the leader.
     package let leaderEpoch: Int32?
-    /// The replica is offline, with entries whose only copy is in a segment that it could not read.
-    package let lacksReferencedEntries: Bool
 
     fileprivate init(_ partition: Partition) {
         start = partition.log.logStartOffset
         localStart = partition.log.localStartOffset
         remote = partition.log.remote
         leaderEpoch = partition.leaderEpoch
-        lacksReferencedEntries =
-            partition.hasFailed
-            && (partition.replica.storage as? WALRaftStorage)?.storedEntries.isEmpty == false
     }
 }
 

@@ -55,7 +55,7 @@ struct PartitionEvents {
         if error as? WALError == .closed { return }
         logger.error(
             "a partition's log cannot be read or written; the partition is offline",
-            ["partition": "\(partition.id)", "error": "\(error)", "remedy": "restart the node"]
+            ["partition": "\(partition.id)", "error": "\(error)"]
         )
     }
 }

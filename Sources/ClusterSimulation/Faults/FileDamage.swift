@@ -1,4 +1,3 @@
-import Broker
 import ClusterMetadata
 import Platform
 import Simulator
@@ -9,8 +8,7 @@ import Simulator
 /// only in partitions that keep three replicas. Indexes hold nothing of their own, so any will do.
 /// A batch that was written directly has no copy in the WAL, so a hit on its segment or on that
 /// directory can make the replica abstain; the partition's other replicas are still a majority.
-final class FileDamage: @unchecked Sendable {
-    // Unchecked: the simulation runs on one thread.
+final class FileDamage {
     private static let root = "/data/topics/"
 
     private unowned let world: ClusterWorld
@@ -94,33 +92,7 @@ final class FileDamage: @unchecked Sendable {
                 world.noteDamage(on: node)
             }
             tell("\(path) of node \(node.id) \(Self.damage(path, on: node.disk, &generator))")
-            if node.isRunning, fault == .segmentDamage { watch(node, life: node.incarnation) }
         }
-    }
-
-    /// Restarts the node, as its log asks, if the damage hit referenced entries between the start's
-    /// check and their first read.
-    private func watch(_ node: SimulatedNode, life: Int) {
-        world.simulation.after(.seconds(5)) { [self] in
-            guard !world.isOver, node.incarnation == life, node.isRunning else { return }
-            guard let admin = node.node?.admin, let loop = node.platform?.loops[0] else {
-                return watch(node, life: life)
-            }
-            Task(executorPreference: loop) {
-                let replicas = await admin.storageOfReplicas().values
-                guard replicas.contains(where: \.lacksReferencedEntries) else {
-                    return self.watch(node, life: life)
-                }
-                self.world.simulation.after(0) { self.restart(node, life: life) }
-            }
-        }
-    }
-
-    private func restart(_ node: SimulatedNode, life: Int) {
-        guard !world.isOver, node.incarnation == life, node.isUp else { return }
-        tell("node \(node.id) is restarted for entries that it cannot read")
-        node.kill()
-        node.start()
     }
 
     private static func partition(of path: String) -> Substring {
