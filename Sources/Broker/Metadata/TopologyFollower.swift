@@ -384,8 +384,26 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             reclaimer.unpin(groupID)
         } catch {
             starting = nil
+            if remembered == nil, error is PartitionStartError,
+                case .founder(let founders) = beginning, founders != [nodeID]
+            {
+                return await startAbstaining(id, topicID: topicID, groupID: groupID)
+            }
             await couldNotStart(id, topicID, groupID, remembered, error)
         }
+    }
+
+    /// Starts a founder again whose directory is damaged and of which the WAL has no record.
+    ///
+    /// The directory is the only sign that the replica may have voted, so the abstention must be
+    /// durable before the directory goes to the quarantine.
+    private func startAbstaining(_ id: TopicPartition, topicID: KafkaUUID, groupID: UInt64) async {
+        let storage = WALRaftStorage(group: groupID, membership: Membership())
+        storage.abstain(until: .unreachable, .missingLog)
+        reclaimer.pin(groupID, from: storage.oldestFile)
+        await reclaimer.rewrite([storage], outOfFilesBelow: .max, on: loop)
+        if storage.isRemembered { waiting[groupID] = storage } else { reclaimer.unpin(groupID) }
+        retryStart(id, topicID: topicID, groupID: groupID)
     }
 
     private func couldNotStart(
@@ -418,6 +436,10 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 ["partition": "\(id)", "error": "\(error)", "suppressed": "\(suppressed)"]
             )
         }
+        retryStart(id, topicID: topicID, groupID: groupID)
+    }
+
+    private func retryStart(_ id: TopicPartition, topicID: KafkaUUID, groupID: UInt64) {
         _ = loop.schedule(after: Self.retryNanoseconds) { [weak self] in
             self?.onLoop {
                 $0.queue.append(.start(id, topicID: topicID, groupID: groupID))

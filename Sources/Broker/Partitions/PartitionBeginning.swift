@@ -17,7 +17,7 @@ extension PartitionShard {
     /// |---|---|---|
     /// | nothing | nothing | as a founder or joiner |
     /// | nothing, and damage | | alone in its group: not at all; else abstaining, above every lost term |
-    /// | nothing | data | alone in its group: with the data; else abstaining, until it is added anew |
+    /// | nothing | data, also damaged | alone in its group: with the data; else abstaining, until it is added anew |
     /// | the founders' base, and all it knows of | nothing | as the founder it was |
     /// | a tombstone | nothing, or what was to be removed | as a joiner that knows its vote, and where its log ended |
     /// | entries from beyond the data on, or none | less, and others have more | empty, and abstains; the directory is quarantined |
