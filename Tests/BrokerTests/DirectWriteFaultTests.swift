@@ -173,6 +173,34 @@ import Testing
         #expect(try cluster.read(on: victim) { $0.replica.storage.abstention == nil } == true)
     }
 
+    @Test func `damage after the start has checked a batch leaves the replica online`() throws {
+        let cluster = try DirectWriteCluster(3)
+        try cluster.produce(3)
+        cluster.run(seconds: 1)
+        let victim = cluster[3]
+        let path = try #require(cluster.segmentFiles(on: victim).first)
+        victim.kill()
+        // The check has ended when it writes the indexes.
+        var isDamaged = false
+        victim.disk.failure = { [disk = victim.disk] operation, touched in
+            guard !isDamaged, operation == .write, touched.contains("/t-0/"),
+                touched.hasSuffix(".index")
+            else { return nil }
+            isDamaged = true
+            disk.damage(path) { $0[7_000] ^= 1 }
+            return nil
+        }
+        try cluster.restart(victim)
+        try cluster.produce()
+        cluster.run(seconds: 30)
+        victim.disk.failure = nil
+        try #require(isDamaged)
+        let state = try cluster.read(on: victim) {
+            [$0.hasFailed ? -1 : $0.log.logEndOffset.rawValue]
+        }
+        #expect(state == [4])
+    }
+
     @Test func `alone, a partition with a damaged batch stays offline and unchanged`() throws {
         let cluster = try DirectWriteCluster(1)
         let machine = cluster[1]

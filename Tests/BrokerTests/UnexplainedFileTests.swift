@@ -1,5 +1,8 @@
 import Bytes
+import ClusterMetadata
+import KafkaProtocol
 import Platform
+import RaftRuntime
 import Simulator
 import Testing
 
@@ -76,6 +79,49 @@ import Testing
         let bytes = before.values.reduce(0) { $0 + $1.count }
         let metrics = try #require(stored.victim.node).metrics.prometheusText()
         #expect(metrics.contains("\nchronik_quarantine_bytes \(bytes)\n"))
+    }
+
+    @Test
+    func `a founder with a damaged directory and no record in the WAL abstains and is refilled`()
+        throws
+    {
+        let cluster = try DirectWriteCluster(3)
+        let victim = cluster[3]
+        try victim.stop()
+        try cluster.nodes.createTopic("u", on: [[1, 2, 3]])
+        try cluster.nodes.eventually("the topic is known") { cluster[1].topic("u") != nil }
+        let identity = "version: 0\ntopic_id: \(try #require(cluster[1].topic("u")).id)\n"
+        victim.damage = { disk in
+            try disk.createDirectory("/data/topics/u-0")
+            try disk.replaceAtomically(
+                "/data/topics/u-0/partition.metadata",
+                with: ByteSlice(identity)
+            )
+            try disk.replaceAtomically("/data/topics/u-0/checkpoint", with: ByteSlice("damaged"))
+        }
+        for _ in 1...2 {
+            try cluster.restart(victim)
+            victim.damage = nil
+            cluster.run(seconds: 10)
+            let shards = try #require(victim.node).admin.shards
+            let abstains: [Bool] = try cluster.nodes.perform { _ in
+                var found: [Bool] = []
+                for shard in shards {
+                    let read = await shard.readEach {
+                        $0.replica.storage.abstention?.isForGood == true
+                    }
+                    found += read.filter { $0.key.topic == "u" }.values
+                }
+                return found
+            }
+            #expect(abstains == [true])
+            #expect(
+                victim.disk.paths.contains {
+                    $0.hasPrefix(Self.entry) && $0.hasSuffix("/checkpoint")
+                }
+            )
+            victim.disk.cutPower()
+        }
     }
 
     @Test func `files and directories that the node did not write are not deleted`() throws {

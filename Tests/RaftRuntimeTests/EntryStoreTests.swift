@@ -224,7 +224,7 @@ import Testing
 
     // MARK: After a restart
 
-    @Test func `payloads are read from the store and the WAL when they are needed`() throws {
+    @Test func `payloads come from the store and from the WAL`() throws {
         try follower.append(small(1), large(2), large(3), small(4), large(5))
         try follower.write()
         try follower.crash()
@@ -235,38 +235,15 @@ import Testing
         #expect(follower.storage.storedEntries.isEmpty)
     }
 
-    @Test func `a page is limited by the payloads and not by their references`() throws {
-        let entries = (1...3).map { StoringFollower.entry($0, bytes: 2 << 20) }
-        try follower.append(entries[0], entries[1], entries[2])
-        try follower.write()
-        try follower.crash()
-        var pages: [ClosedRange<LogIndex>] = []
-        follower.storage.fetch = { range, _ in pages.append(range) }
-        #expect(throws: RaftLogReadError.temporarilyUnavailable) {
-            try follower.storage.entries(in: LogIndex(1)..<LogIndex(4), maxBytes: .max)
-        }
-        #expect(pages == [LogIndex(1)...LogIndex(2)])
-    }
-
-    @Test func `a read error of the store is retried`() throws {
+    @Test func `a reference that no store has loaded ends the replica`() throws {
         try follower.append(small(1), large(2))
         try follower.write()
         try follower.crash()
-        store.readError = FileError(.inputOutput, operation: "read", path: "store")
-        #expect(try replay(commit: 2).isEmpty)
-        store.readError = nil
-        machine.loop.fireTimers()
+        try follower.start(loadsStoredEntries: false)
+        try follower.heartbeat(term: 2, commit: 2)
         machine.settle()
-        #expect(follower.state.values.count == 2 && follower.failures.isEmpty)
-    }
-
-    @Test func `a payload that fails the store's check ends the replica`() throws {
-        try follower.append(large(1))
-        try follower.write()
-        try follower.crash()
-        store.places = [:]
-        #expect(try replay(commit: 1).isEmpty)
-        #expect(follower.failures.map { $0 is MemoryEntryStore.Overwritten } == [true])
+        #expect(follower.state.values["2@2"] == nil)
+        #expect(follower.failures.map { ($0 as? EntryStoreMissing)?.index } == [LogIndex(2)])
     }
 
     @Test func `a reference without a length is rejected`() throws {

@@ -53,7 +53,8 @@ extension PartitionShard {
             let mayBeOld = wasInDoubt || firstIndex.rawValue > log.appliedRaftIndex + 1
             guard start.recovered != nil else { return (opened, storage) }
             let references = ReferenceRecovery(opener: opener, log: log, storage: storage)
-            if let loss = try await references.run(cutsRest: !mayBeOld) {
+            let outcome = try await references.run(cutsRest: !mayBeOld)
+            if let loss = outcome.loss {
                 try await takeLoss(loss, references)
             } else {
                 try await opener.clear(
@@ -62,6 +63,8 @@ extension PartitionShard {
                         ? .nothing : hasUnflushed ? .obsoleteAndUnflushed : .obsolete
                 )
             }
+            // After all that may fail: another attempt must find the references again.
+            storage.loadStoredEntries(outcome.payloads)
             return (opened, storage)
         }
         let finding =

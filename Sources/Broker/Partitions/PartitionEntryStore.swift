@@ -70,22 +70,6 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
     }
 }
 
-/// Reads the entries that a start found as references from the partition's segments.
-struct SegmentEntryReader: StoredEntryReader {
-    let home: SegmentDirectory
-
-    func read(_ entry: StoredEntry) throws -> ByteSlice {
-        let location = try BatchLocation(decoding: entry.locator)
-        do {
-            return try location.read(in: home, epoch: LeaderEpoch(entry.term)).bytes
-        } catch let damage as SegmentDamage {
-            // The replica retries only a FileError. The start has checked these bytes, so the read
-            // may have failed once, or a snapshot that is being installed has removed the file.
-            throw FileError(.inputOutput, operation: "read (\(damage.reason))", path: damage.path)
-        }
-    }
-}
-
 extension LeaderEpoch {
     /// A partition's leader epoch is its Raft term.
     init(_ term: Term) { self.init(Int32(truncatingIfNeeded: term.rawValue)) }

@@ -15,6 +15,12 @@ struct ReferenceRecovery: Sendable {
         let finding: String
     }
 
+    struct Outcome {
+        /// The batches of the intact references, in the order of their entries.
+        var payloads: [ByteSlice] = []
+        var loss: Loss?
+    }
+
     let opener: PartitionOpener
     let log: PartitionLog
     /// Its recovery is finished, so it has only the entries after the checkpoint.
@@ -23,13 +29,12 @@ struct ReferenceRecovery: Sendable {
     /// Gives the intact batches back to the log, which takes their files out of its leftovers.
     ///
     /// - Parameter cutsRest: Whether bytes without a reference were surely never acknowledged.
-    /// - Returns: What is lost, if anything.
+    /// - Returns: The intact batches, and what is lost.
     /// - Throws: `FileError` if a later attempt may succeed.
-    func run(cutsRest: Bool) async throws -> Loss? {
+    func run(cutsRest: Bool) async throws -> Outcome {
         let entries = storage.storedEntries
         let mayHaveRest = cutsRest && !log.segments.isEmpty && !opener.isInternal
-        guard !entries.isEmpty || mayHaveRest else { return nil }
-        storage.storedEntryReader = SegmentEntryReader(home: log.home)
+        guard !entries.isEmpty || mayHaveRest else { return Outcome() }
         let scan = log.beginScan(
             of: try entries.map { (try BatchLocation(decoding: $0.locator), LeaderEpoch($0.term)) },
             cutsRest: cutsRest,
@@ -38,7 +43,7 @@ struct ReferenceRecovery: Sendable {
         guard !entries.isEmpty else {
             // Nothing acknowledged depends on it, and an unreadable segment is left to its repair.
             _ = try? await perform(scan)
-            return nil
+            return Outcome()
         }
         var found = try await perform(scan)
         for _ in 0..<PartitionOpener.readRetries where found.isReadError {
@@ -47,13 +52,14 @@ struct ReferenceRecovery: Sendable {
         }
         log.finishScan(found)
         if found.intactCount > 0 { CoverageMark.referenceRecovered.hit(storage.group) }
-        guard let damage = found.damage else { return nil }
+        guard let damage = found.damage else { return Outcome(payloads: found.payloads) }
         CoverageMark.referenceLost.hit(storage.group)
         let index = entries[found.intactCount].index
-        return Loss(
+        let loss = Loss(
             index: index,
             finding: "the only copy of entry \(index) is in a segment, and is damaged: \(damage)"
         )
+        return Outcome(payloads: found.payloads, loss: loss)
     }
 
     private func perform(_ scan: WrittenAheadScan) async throws -> RecoveredWrittenAhead {

@@ -1,4 +1,4 @@
-import Bytes
+package import Bytes
 package import KafkaProtocol
 package import Platform
 
@@ -6,7 +6,8 @@ package import Platform
 ///
 /// A reference is written only after its bytes are durable, so one that fails its check is damage
 /// and never a torn write. Each file is checked from the checkpoint's end through its last
-/// reference; no batch is kept in memory.
+/// reference. The referenced batches are kept in memory, where they were before the node ended: a
+/// second read could find damage when the replica can no longer drop their entries.
 package struct WrittenAheadScan: Sendable {
     /// The part of one file that has passed.
     private struct Run {
@@ -34,15 +35,18 @@ package struct WrittenAheadScan: Sendable {
         var finished: [(start: Segment, segment: Segment, indexes: SegmentIndexBuilder)] = []
         var current: Run?
         var batches: [WrittenAhead.Batch] = []
-        for (count, (location, epoch)) in references.enumerated() {
+        var payloads: [ByteSlice] = []
+        for (location, epoch) in references {
             if current.map({ location.isIn($0.segment) }) != true {
                 if let run = current { finished.append((run.start, run.segment, run.indexes)) }
                 current = try begin(at: location, after: current?.segment)
             }
             let intactBatches = batches.count
-            if let damage = try check(through: location, epoch, &current, &batches) {
+            switch try check(through: location, epoch, &current, &batches) {
+            case .success(let batch): payloads.append(batch.bytes)
+            case .failure(let damage):
                 batches.removeSubrange(intactBatches...)
-                return RecoveredWrittenAhead(intactCount: count, batches: batches, found: damage)
+                return RecoveredWrittenAhead(payloads: payloads, batches: batches, found: damage)
             }
         }
         if let run = current { finished.append((run.start, run.segment, run.indexes)) }
@@ -57,7 +61,7 @@ package struct WrittenAheadScan: Sendable {
             }
             for run in finished { try cutRest(of: run.segment) }
         }
-        return RecoveredWrittenAhead(intactCount: references.count, batches: batches, found: nil)
+        return RecoveredWrittenAhead(payloads: payloads, batches: batches, found: nil)
     }
 
     /// `nil` for a file that no direct write since the checkpoint can have written.
@@ -86,15 +90,15 @@ package struct WrittenAheadScan: Sendable {
         )
     }
 
-    /// Checks the batches of the current file up to a referenced one, and that one.
+    /// Checks the batches of the current file up to a referenced one, and returns that one.
     private func check(
         through location: BatchLocation,
         _ epoch: LeaderEpoch,
         _ current: inout Run?,
         _ batches: inout [WrittenAhead.Batch]
-    ) throws(FileError) -> SegmentDamage? {
+    ) throws(FileError) -> Result<RecordBatch, SegmentDamage> {
         var leastEpoch: LeaderEpoch { min(batches.last?.epoch ?? checkpoint.raftTerm, epoch) }
-        guard var run = current.take() else { return misplaced(location) }
+        guard var run = current.take() else { return .failure(misplaced(location)) }
         defer { current = run }
         while run.segment.size < location.bytes.lowerBound,
             run.segment.nextOffset < location.offsets.lowerBound
@@ -102,17 +106,15 @@ package struct WrittenAheadScan: Sendable {
             let epochs = leastEpoch...epoch
             switch try run.reader.batch(after: run.segment, before: location, epochs: epochs) {
             case .success(let batch): run.add(batch, to: &batches)
-            case .failure(let damage): return damage
+            case .failure(let damage): return .failure(damage)
             }
         }
         guard run.segment.size == location.bytes.lowerBound,
             run.segment.nextOffset == location.offsets.lowerBound
-        else { return misplaced(location) }
-        switch try run.reader.batch(at: location, epoch: epoch) {
-        case .success(let batch): run.add(batch, to: &batches)
-        case .failure(let damage): return damage
-        }
-        return nil
+        else { return .failure(misplaced(location)) }
+        let referenced = try run.reader.batch(at: location, epoch: epoch)
+        if case .success(let batch) = referenced { run.add(batch, to: &batches) }
+        return referenced
     }
 
     private func misplaced(_ location: BatchLocation) -> SegmentDamage {
@@ -147,10 +149,12 @@ package struct WrittenAheadScan: Sendable {
 
 /// What a ``WrittenAheadScan`` has found; give it back to the log it came from.
 package struct RecoveredWrittenAhead: Sendable {
-    /// How many references, from the first on, have their bytes.
-    package let intactCount: Int
+    /// The batches of the references, from the first up to one that is damaged.
+    package let payloads: [ByteSlice]
     let batches: [WrittenAhead.Batch]
     fileprivate let found: SegmentDamage?
+
+    package var intactCount: Int { payloads.count }
 
     /// What is wrong with the next reference.
     package var damage: String? { found?.description }

@@ -7,19 +7,14 @@ struct EntryPage: Sendable {
     let first: LogIndex
     /// The WAL record of each entry.
     let positions: [WALPosition]
-    /// The entries whose record is a reference, by rising index.
-    let stored: [StoredEntry]
-    let storeReader: (any StoredEntryReader)?
+    /// The first entry of which the WAL has only a reference.
+    let firstStored: LogIndex?
 
     /// Blocks; after an error `payloads` has those that were read before it.
     func read(from wal: GroupCommitWAL, into payloads: inout [ByteSlice]) throws {
-        for entry in stored {
-            let place = first.distance(to: entry.index)
-            try wal.read(Array(positions[payloads.count..<place]), into: &payloads)
-            guard let storeReader else { throw EntryStoreMissing(index: entry.index) }
-            payloads.append(try storeReader.read(entry))
-        }
-        try wal.read(Array(positions[payloads.count...]), into: &payloads)
+        let count = firstStored.map(first.distance(to:)) ?? positions.count
+        try wal.read(Array(positions[..<count]), into: &payloads)
+        if let firstStored { throw EntryStoreMissing(index: firstStored) }
     }
 }
 

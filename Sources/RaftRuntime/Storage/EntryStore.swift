@@ -11,7 +11,8 @@ package import Raft
 /// 3. Once the bytes are synced, it calls ``PartitionReplica/endStoreWrite(_:)``.
 ///
 /// A write may overwrite entries that are no longer in the log: it begins only when the record that
-/// replaced them is durable, so recovery cannot reach their references.
+/// replaced them is durable, so recovery cannot reach their references. After a restart the store checks
+/// its bytes and hands them to ``WALRaftStorage/loadStoredEntries(_:)``.
 package protocol EntryStore: AnyObject {
     /// Smaller entries are not counted in an offer.
     var leastEntryBytes: Int { get }
@@ -47,14 +48,6 @@ package struct StoredEntry: Sendable {
         self.term = term
         self.locator = locator
     }
-}
-
-/// Reads the payloads of stored entries back after a restart.
-package protocol StoredEntryReader: Sendable {
-    /// Returns the payload, checked; blocks.
-    ///
-    /// A `FileError` is retried. Any other error ends the replica, if it still needs the entry.
-    func read(_ entry: StoredEntry) throws -> ByteSlice
 }
 
 /// The payload of a WAL record of kind `entryReference`.

@@ -1,4 +1,4 @@
-import Bytes
+package import Bytes
 import Platform
 package import Raft
 package import WriteAheadLog
@@ -77,8 +77,6 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// Fetches `count` entries starting at a place the caller remembers; set by the replica.
     var fetch: ((_ range: ClosedRange<LogIndex>, _ positions: [WALPosition]) -> Void)?
     private var isFetching = false
-    /// Reads the ``storedEntries``; set before the replica starts.
-    package var storedEntryReader: (any StoredEntryReader)?
 
     /// A group that has never written anything.
     package init(group: UInt64, membership: Membership) {
@@ -130,6 +128,16 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
 
     /// The entries that recovery found as references and that are not loaded yet, by rising index.
     package var storedEntries: [StoredEntry] { window.indices.compactMap(storedEntry(at:)) }
+
+    /// Takes the payloads of all ``storedEntries``, in their order; before the replica starts.
+    package func loadStoredEntries(_ payloads: [ByteSlice]) {
+        let entries = storedEntries
+        precondition(entries.count == payloads.count, "group \(group): not one payload per entry")
+        for (entry, payload) in zip(entries, payloads) {
+            window[entry.index].payload = RaftPayload(payload)
+            window[entry.index].residence = .memory
+        }
+    }
 
     private func storedEntry(at index: LogIndex) -> StoredEntry? {
         guard window.contains(index), let reference = window[index].reference else { return nil }
@@ -225,8 +233,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
 
     private func byteCount(at index: LogIndex) -> Int {
         let slot = window[index]
-        return slot.isLoaded
-            ? slot.payload.count : slot.reference?.length ?? slot.position?.length ?? 0
+        return slot.isLoaded ? slot.payload.count : slot.position?.length ?? 0
     }
 
     /// Writes down that the entry is committed, without waiting for what else is to be written.
@@ -437,8 +444,8 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         EntryPage(
             first: first,
             positions: positions,
-            stored: positions.indices.compactMap { storedEntry(at: first + $0) },
-            storeReader: storedEntryReader
+            firstStored: positions.indices.lazy.compactMap { self.storedEntry(at: first + $0) }
+                .first?.index
         )
     }
 

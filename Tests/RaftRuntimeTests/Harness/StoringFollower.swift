@@ -8,7 +8,7 @@ import WriteAheadLog
 @testable import RaftRuntime
 
 /// An entry store in memory with one place per index, which a later entry overwrites.
-final class MemoryEntryStore: EntryStore, StoredEntryReader, @unchecked Sendable {
+final class MemoryEntryStore: EntryStore, @unchecked Sendable {
     // Unchecked: a test runs on one thread.
     struct Overwritten: Error {}
 
@@ -17,7 +17,6 @@ final class MemoryEntryStore: EntryStore, StoredEntryReader, @unchecked Sendable
     /// The bytes of each offer that it took.
     var offers: [Int] = []
     var places: [LogIndex: RaftEntry] = [:]
-    var readError: (any Error)?
 
     func takes(_ offer: EntryOffer) -> Bool {
         if offer.bytes >= threshold { offers.append(offer.bytes) }
@@ -30,7 +29,6 @@ final class MemoryEntryStore: EntryStore, StoredEntryReader, @unchecked Sendable
     }
 
     func read(_ entry: StoredEntry) throws -> ByteSlice {
-        if let readError { throw readError }
         guard entry.locator == Self.locator(entry.index), let found = places[entry.index],
             found.term == entry.term
         else { throw Overwritten() }
@@ -133,7 +131,7 @@ final class StoringFollower: @unchecked Sendable {
         life = try Life(directory, files, membership)
     }
 
-    func start() throws {
+    func start(loadsStoredEntries: Bool = true) throws {
         let manager = RaftReplicaManager(
             loop: machine.loop,
             wal: life.wal,
@@ -144,7 +142,9 @@ final class StoringFollower: @unchecked Sendable {
         )
         self.manager = manager
         state = MemoryStateMachine()
-        storage.storedEntryReader = store
+        if loadsStoredEntries {
+            storage.loadStoredEntries(try storage.storedEntries.map(store.read))
+        }
         let replica = try manager.start(group: 5, storage: storage, stateMachine: state)
         replica.entryStore = store
         replica.script.onStorageFailed = { [unowned self] in failures.append($0) }
