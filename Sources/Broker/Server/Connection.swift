@@ -374,7 +374,10 @@ actor Connection: LoopActor, ResponseOwner {
                 continue
             }
             do {
-                for chunk in output.take() {
+                for (index, chunk) in output.take().enumerated() {
+                    // A fast reader never fills its socket, and would keep the loop from its other
+                    // connections for the whole response. A timer fires after the loop has polled.
+                    if index > 0 { await loop.sleep(nanoseconds: 0) }
                     try await socket.write(chunk)
                     router.traffic.sent.increment(by: chunk.count)
                     stalledChecks = 0
