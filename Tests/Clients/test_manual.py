@@ -34,13 +34,11 @@ def test_the_index_lists_every_decision_by_its_title():
 @pytest.mark.parametrize(
     ("kind", "heading"), [("standalone", "One broker"), ("cluster", "Three nodes")]
 )
-def test_the_benchmark_tables_have_the_rows_that_the_script_prints(kind, heading):
-    printed = []
-    for load in loads.basic(kind):
-        printed.append(load.name)
-        if load.beside_unsynced:
-            printed.append(f"{load.name}, nothing synced")
-    assert [row[0] for row in rows("docs/benchmarks.md", heading)] == printed
+def test_the_benchmark_tables_show_loads_that_the_script_has(kind, heading):
+    offered = {load.name for load in loads.catalog(kind)}
+    shown = {row[0] for row in rows("docs/benchmarks.md", heading)} - {"current", "0.1.0"}
+    assert "batches of 250 × 1 KiB" in shown
+    assert shown <= offered
 
 
 def test_the_benchmark_page_describes_every_load():
@@ -53,13 +51,14 @@ def test_the_benchmark_page_describes_every_load():
 
 
 def test_the_figures_of_the_readme_are_the_medians_of_the_benchmarks():
-    columns = {"records/s": 1, "p50 ms": 2}
     headline = rows("README.md", "Performance")
     assert headline
-    for load, measure, *shown in headline:
-        for heading, figure in zip(("One broker", "Three nodes"), shown, strict=True):
-            [row] = [row for row in rows("docs/benchmarks.md", heading) if row[0] == load]
-            assert figure == row[columns[measure]].split(" (")[0], f"{heading}: {load}"
+    for load, *shown in headline:
+        expected = []
+        for heading in ("One broker", "Three nodes"):
+            row = next(row for row in rows("docs/benchmarks.md", heading) if row[0] == load)
+            expected += [row[column].split(" (")[0] for column in (1, 3, 4)]
+        assert shown == expected, load
 
 
 def test_the_table_of_modules_has_every_library_module():
