@@ -1,13 +1,14 @@
 """What the benchmark scripts share: a broker per run, and tables of medians with their ranges."""
 
 import contextlib
+import importlib
 import json
 import os
 import re
 import shutil
-import socket
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
@@ -21,14 +22,16 @@ BENCH = ROOT / ".build/release/chronik-bench"
 DATA = ROOT / "data"
 MIN_FREE_BYTES = 1 << 30
 
+sys.path.append(str(ROOT / "Tests/Clients"))
+
 
 class BenchmarkError(SystemExit):
     """A measurement has failed. Unless it is caught, it ends the script with its message."""
 
 
 def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return int(probe.getsockname()[1])
+    """Chosen as the tests do: the system can assign a port again before its server has started."""
+    return int(importlib.import_module("ports").free_port())
 
 
 def processor_seconds(pid: int) -> float:
