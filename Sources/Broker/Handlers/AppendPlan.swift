@@ -16,7 +16,8 @@ final class AppendPlan: @unchecked Sendable {
         case node(Int32)
     }
 
-    private struct Target {
+    /// A class, because ``InlineList`` copies an element at each access, and this one is large.
+    private final class Target {
         let topic: Int
         let partition: Int
         var result = AppendResult(error: .unknownServerError)
@@ -28,6 +29,11 @@ final class AppendPlan: @unchecked Sendable {
         var way: Int?
         /// What its way takes to another node, up to and including this target.
         var wayBytes = 0
+
+        init(topic: Int, partition: Int) {
+            self.topic = topic
+            self.partition = partition
+        }
     }
 
     /// In versions that name topics by id, ``start()`` fills in their names.
