@@ -32,13 +32,22 @@ def test_the_index_lists_every_decision_by_its_title():
 
 
 @pytest.mark.parametrize(
-    ("kind", "heading"), [("standalone", "One broker"), ("cluster", "Three nodes")]
+    ("kind", "heading", "left_out"),
+    [
+        ("standalone", "One broker", "^4 partitions|^4,000 partitions"),
+        ("cluster", "Three nodes", "partitions$|^librdkafka|^catching up|^sustained"),
+    ],
 )
-def test_the_benchmark_tables_show_loads_that_the_script_has(kind, heading):
-    offered = {load.name for load in loads.catalog(kind)}
-    shown = {row[0] for row in rows("docs/benchmarks.md", heading)} - {"current", "0.1.0"}
-    assert "batches of 250 × 1 KiB" in shown
-    assert shown <= offered
+def test_the_benchmark_tables_have_the_rows_that_the_script_prints(kind, heading, left_out):
+    printed = [
+        load.name
+        for load in loads.catalog(kind)
+        if load.suite not in ("basic", "curve") and not re.search(left_out, load.name)
+    ]
+    # A table of rates, in which a load at a fixed rate has no row, and one of latency and cost.
+    expected = [name for name in printed if name != "end to end"] + printed
+    shown = [row[0] for row in rows("docs/benchmarks.md", heading) if len(row) > 4]
+    assert shown == expected
 
 
 def test_the_benchmark_page_describes_every_load():
