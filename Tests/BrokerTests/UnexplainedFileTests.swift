@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import KafkaProtocol
+import LogStorage
 import Platform
 import RaftRuntime
 import Simulator
@@ -104,17 +105,18 @@ import Testing
             victim.damage = nil
             cluster.run(seconds: 10)
             let shards = try #require(victim.node).admin.shards
-            let abstains: [Bool] = try cluster.nodes.perform { _ in
+            let isRefilledAndAbstains: [Bool] = try cluster.nodes.perform { _ in
                 var found: [Bool] = []
                 for shard in shards {
                     let read = await shard.readEach {
                         $0.replica.storage.abstention?.isForGood == true
+                            && $0.log.appliedRaftIndex > 0
                     }
                     found += read.filter { $0.key.topic == "u" }.values
                 }
                 return found
             }
-            #expect(abstains == [true])
+            #expect(isRefilledAndAbstains == [true])
             #expect(
                 victim.disk.paths.contains {
                     $0.hasPrefix(Self.entry) && $0.hasSuffix("/checkpoint")
