@@ -70,6 +70,7 @@ let package = Package(
             providers: [.apt(["zlib1g-dev", "libzstd-dev", "liblz4-dev", "libsnappy-dev"])]
         ),
         .target(name: "CLinux", path: "Sources/C/CLinux"),
+        .target(name: "CConsoleFiles", path: "Sources/C/CConsoleFiles"),
         .target(name: "CTOML", path: "Sources/C/CTOML"),
         .target(name: "CRE2", path: "Sources/C/CRE2", linkerSettings: [.linkedLibrary("re2")]),
 
@@ -131,6 +132,7 @@ let package = Package(
         ),
         module("Admin", ["Platform", "Security", "Authentication"]),
         module("AdminHTTP", ["Bytes", "Platform", "Security", "Admin", "CMicroHTTPD"]),
+        module("ConsoleAssets", ["CConsoleFiles"]),
         module("Simulator", ["Bytes", "Platform"]),
         module(
             "RaftTesting",
