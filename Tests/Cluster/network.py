@@ -93,7 +93,7 @@ class Network:
         run("ip", "link", "set", f"raft{node}", "netns", holder.pid)
         run("ip", "link", "add", f"client{node}", "type", "veth",
             "peer", "name", "clients", "netns", holder.pid)
-        run("ip", "addr", "add", f"10.91.{node}.1/24", "dev", f"client{node}")
+        run("ip", "addr", "add", f"{self.gateway(node)}/24", "dev", f"client{node}")
         run("ip", "link", "set", f"client{node}", "up")
         inside = self.prefix(node)
         for command in [
@@ -114,6 +114,10 @@ class Network:
 
     def client_host(self, node):
         return f"10.91.{node}.2"
+
+    def gateway(self, node):
+        """The address at which a node reaches this process."""
+        return f"10.91.{node}.1"
 
     def tell(self, **rule):
         """Changes the links and returns once that is so."""

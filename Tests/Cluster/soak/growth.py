@@ -1,0 +1,42 @@
+"""The verdict on growth: whether a resource still rises once the cluster is warm."""
+
+import statistics
+from typing import NamedTuple
+
+MIB = 1 << 20
+WINDOWS = 4
+# Caches fill, and logs reach their retention, in this share of a run.
+WARM_UP = 1 / 3
+# A rise within the larger of an amount and a share of the first window is noise.
+NOISE = {
+    "memory": (4 * MIB, 0.05),
+    "descriptors": (8, 0.05),
+    "threads": (2, 0),
+    "disk": (8 * MIB, 0.1),
+}
+
+
+class Trend(NamedTuple):
+    medians: list
+    grows: bool
+
+
+def window_medians(samples):
+    warm = samples[int(len(samples) * WARM_UP) :]
+    size = len(warm) // WINDOWS
+    return [statistics.median(warm[n * size : (n + 1) * size]) for n in range(WINDOWS)]
+
+
+def trend(kind, samples):
+    """Growth is a rise beyond the noise that no window interrupts, or any of three times that."""
+    medians = window_medians(samples)
+    amount, share = NOISE[kind]
+    noise, rise = max(amount, share * medians[0]), medians[-1] - medians[0]
+    is_steady = medians == sorted(medians)
+    return Trend(medians, rise > (noise if is_steady else 3 * noise))
+
+
+def slows_down(totals):
+    """Whether a count of finished work rises at less than half its early rate in the end."""
+    quarter = len(totals) // 4
+    return 2 * (totals[-1] - totals[-1 - quarter]) < totals[quarter] - totals[0]

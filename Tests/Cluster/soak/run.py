@@ -1,0 +1,184 @@
+"""One soak: alternates faults and recoveries, samples resources, and gives the verdict."""
+
+import collections
+import contextlib
+import os
+import pathlib
+import random
+import time
+
+import record_batches
+from cluster import NotServed, eventually, say
+from kafka_wire import NONE
+from soak import growth
+from soak.checks import require
+from soak.faults import Faults
+from soak.loads import SECONDS, Stream, start_loads
+from soak.store_relay import StoreRelay
+from tiering import as_options, file_bytes, wait_for_no_problem
+
+# Limits that the load reaches within minutes, so that what still grows afterwards is a leak.
+SETTINGS = {
+    "memory.bytes": "64MiB",
+    "wal.total.bytes": "32MiB",
+    "wal.file.bytes": "4MiB",
+    "log.segment.bytes": "256KiB",
+    "log.retention.check.interval.ms": "2s",
+    "log.cleaner.backoff.ms": "2s",
+    "log.scrub.interval.ms": "10m",
+    "auto.create.topics.enable": "false",
+    "offsets.topic.num.partitions": 3,
+    "offsets.retention.minutes": "5m",
+    "transaction.state.log.num.partitions": 3,
+    "producer.id.expiration.ms": "10m",
+    "object.store.upload.bytes": "1MiB",
+    "object.store.upload.interval.ms": "10s",
+    "object.store.recovery.interval.ms": "30s",
+    "object.store.recovery.points": 3,
+}
+# A shorter run ends before the cluster is warm.
+VERDICT_SECONDS = 1_800
+SAMPLES = 720
+
+
+def resources(node):
+    process = pathlib.Path(f"/proc/{node.process.pid}")
+    status = dict(line.split(":", 1) for line in (process / "status").read_text().splitlines())
+    return {
+        "memory": int(status["RssAnon"].split()[0]) << 10,
+        "descriptors": len(os.listdir(process / "fd")),
+        "threads": int(status["Threads"]),
+        "disk": file_bytes(node.data_dir),
+    }
+
+
+class Soak:
+    def __init__(self, cluster, bucket, seed, seconds):
+        self.cluster, self.bucket, self.seed, self.seconds = cluster, bucket, seed, seconds
+        self.random = random.Random(seed)
+        self.samples = collections.defaultdict(list)
+        self.totals = collections.defaultdict(list)
+        self.fault_counts = collections.Counter()
+        self.loads, self.relays = [], []
+        self.began = self.next_sample = 0
+
+    @property
+    def elapsed(self):
+        return time.monotonic() - self.began
+
+    def run(self):
+        """Raises a finding, or returns what grows."""
+        try:
+            self.start()
+            faults = Faults(self.cluster, self.relays, self.random)
+            # Short runs get short faults, so that they see several.
+            scale = min(1, self.seconds / 300)
+            while self.elapsed < self.seconds:
+                self.watch(self.random.uniform(10, 40) * scale)
+                fault = faults.draw()
+                with fault() as target:
+                    self.say(f"{fault.__name__}: {target}")
+                    self.watch(self.random.uniform(1, 20) * scale)
+                self.fault_counts[fault.__name__] += 1
+                self.recover()
+            for load in self.loads:
+                load.finish()
+                load.check()
+            self.compare_replicas()
+            return self.verdict()
+        finally:
+            for load in self.loads:
+                load.stop()
+            for relay in self.relays:
+                relay.close()
+
+    def start(self):
+        settings = as_options(f"{key}={value}" for key, value in SETTINGS.items())
+        for node in self.cluster.nodes:
+            relay = StoreRelay(self.cluster.network.gateway(node.number), self.bucket.endpoint)
+            self.relays.append(relay)
+            node.start(*settings, *self.bucket.options(relay.endpoint))
+        self.cluster.wait_ready().wait_healthy()
+        self.loads = start_loads(self.cluster, self.seed)
+        self.began = time.monotonic()
+
+    def say(self, text):
+        work = " ".join(f"{load.name}={load.done}" for load in self.loads)
+        say(f"{self.elapsed:7.0f} s  {text}  [{work}]")
+
+    def watch(self, seconds):
+        end = self.elapsed + seconds
+        while self.elapsed < end:
+            self.check()
+            time.sleep(0.2)
+
+    def check(self):
+        for load in self.loads:
+            load.check()
+        if self.elapsed < self.next_sample:
+            return
+        self.next_sample = self.elapsed + max(5, self.seconds / SAMPLES)
+        for load in self.loads:
+            self.totals[load.name].append(load.done)
+        self.samples["bucket", "disk"].append(sum(self.bucket.sizes().values()))
+        for node in self.cluster.up:
+            for kind, value in resources(node).items():
+                self.samples[str(node), kind].append(value)
+            # As a monitoring system would; a node that is starting refuses.
+            with contextlib.suppress(OSError):
+                node.ask("/metrics")
+
+    def recover(self):
+        """After each fault the cluster is whole again, and every load goes on."""
+        for node in self.cluster.nodes:
+            node.wait_ready(SECONDS)
+        self.cluster.wait_healthy(SECONDS)
+        before = [load.done for load in self.loads]
+        for load, progress in zip(self.loads, before, strict=True):
+            self.wait_for_more(load, progress)
+        self.compare_replicas()
+        for node in self.cluster.nodes:
+            wait_for_no_problem(node)
+        crashes = self.cluster.crashes()
+        require(not crashes, f"a node crashed: {crashes[:3]}")
+
+    def wait_for_more(self, load, progress):
+        load.wait(lambda: self.check() or load.done > progress, "goes on")
+
+    def compare_replicas(self):
+        """Every node has the newest acknowledged records, whether it leads or not."""
+        for load in self.loads:
+            for check in load.checks if isinstance(load, Stream) else []:
+                for node in self.cluster.nodes:
+                    self.read_replica(node, load.name, check)
+
+    def read_replica(self, node, topic, check):
+        end = check.acknowledged
+
+        def newest():
+            with node.reader() as reader:
+                fetched = reader.fetch(topic, check.partition, max(0, end - 100), max_bytes=1 << 20)
+            if fetched.error != NONE or fetched.high < end:
+                raise NotServed(f"error {fetched.error}, high watermark {fetched.high}")
+            return fetched
+
+        fetched = eventually(newest, f"{node} has {check.name} up to {end}", SECONDS)
+        for batch in record_batches.split(fetched.records):
+            for offset, _, value in batch.records():
+                check.holds(offset, value)
+
+    def verdict(self):
+        self.say(f"no finding in {self.fault_counts.total()} faults: {dict(self.fault_counts)}")
+        if self.seconds < VERDICT_SECONDS:
+            say(f"a run of less than {VERDICT_SECONDS} s gives no verdict on growth")
+            return []
+        found = [f"{name} slows down" for name, totals in self.totals.items()
+                 if growth.slows_down(totals)]
+        for (subject, kind), samples in self.samples.items():
+            trend = growth.trend(kind, samples)
+            unit, name = (growth.MIB, " MiB") if kind in ("memory", "disk") else (1, "")
+            medians = " ".join(f"{median / unit:8.1f}" for median in trend.medians)
+            say(f"{subject:7} {kind + name:12} {medians}  {'GROWS' if trend.grows else 'steady'}")
+            if trend.grows:
+                found.append(f"{kind} of {subject} grows")
+        return found

@@ -1,0 +1,110 @@
+"""The soak, for CHRONIK_SOAK_HOURS or a few seconds, and its checks against planted violations."""
+
+import os
+import random
+import struct
+
+import pytest
+
+from cluster import say
+from load import setting
+from soak import growth
+from soak.checks import Finding, StreamCheck, TransactionCheck, check_table, stream_value
+from soak.run import Soak
+
+SECONDS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0)) * 3600 or 10
+MIB = growth.MIB
+
+
+def test_the_soak_ends_without_a_finding_or_growth(cluster_factory, network_factory, bucket):
+    seed = setting("CHRONIK_SEED", 0)
+    say(f"CHRONIK_SEED={seed}")
+    cluster = cluster_factory(network=network_factory(seed=seed))
+    assert Soak(cluster, bucket, seed, SECONDS).run() == []
+
+
+def stream_read_to(end):
+    check = StreamCheck("events", 1)
+    for number in range(end):
+        check.acknowledge(number, number)
+        check.consume(number, stream_value(1, number))
+    return check
+
+
+def resume_at(check, offset):
+    check.committed = 3
+    check.reassign()
+    check.consume(offset, stream_value(1, offset))
+
+
+@pytest.mark.parametrize("violation", [
+    pytest.param(lambda check: check.acknowledge(5, 4), id="a record is lost"),
+    pytest.param(lambda check: check.acknowledge(5, 6), id="a record is stored twice"),
+    pytest.param(lambda check: check.consume(6, stream_value(1, 6)), id="a record is skipped"),
+    pytest.param(lambda check: check.consume(5, stream_value(0, 5)), id="another value"),
+    pytest.param(lambda check: resume_at(check, 2), id="a committed offset is lost"),
+    pytest.param(lambda check: resume_at(check, 6), id="a group resumes too late"),
+    pytest.param(lambda check: (check.acknowledge(5, 5), check.finish()), id="the end is missing"),
+])
+def test_the_check_of_a_stream_finds(violation):
+    check = stream_read_to(5)
+    check.finish()
+    with pytest.raises(Finding):
+        violation(check)
+
+
+def test_a_group_may_read_again_what_it_has_not_committed():
+    check = stream_read_to(5)
+    resume_at(check, 3)
+    assert (check.position, check.read) == (4, 5)
+
+
+def play_transactions(transactions):
+    """Each is its outcome and the partitions that show it."""
+    check = TransactionCheck(partitions=2, size=2)
+    for number, (committed, partitions) in enumerate(transactions):
+        for partition in partitions:
+            check.consume(partition, number, 0)
+            check.consume(partition, number, 1)
+        check.end(number, committed)
+    return check
+
+
+@pytest.mark.parametrize("transaction", [(True, []), (True, [0]), (False, [0, 1]), (None, [1]),
+                                         (True, [0, 0, 1])])
+def test_the_check_of_transactions_finds_a_wrong_outcome(transaction):
+    with pytest.raises(Finding):
+        play_transactions([(True, [0, 1]), transaction, (True, [0, 1])]).finish()
+
+
+def test_the_check_of_transactions_forgets_what_it_has_judged():
+    check = play_transactions([(False, []), (None, []), (None, [0, 1]), (True, [0, 1])] * 1_000)
+    assert len(check.outcomes) == len(check.seen) == 1
+    check.finish()
+    assert check.judged == 4_000
+
+
+def test_the_check_of_a_compacted_topic_finds_lost_and_returning_values():
+    old, new = struct.pack(">q", 1), struct.pack(">q", 2)
+    check_table({b"a": new}, [(b"a", old), (b"b", old), (b"a", new), (b"b", None)])
+    for records in [[], [(b"a", old)], [(b"a", new), (b"b", old)], [(b"a", new)] * 2]:
+        with pytest.raises(Finding):
+            check_table({b"a": new}, records)
+
+
+@pytest.mark.parametrize("shape, grows", [
+    pytest.param(lambda n: 100 * MIB, False, id="flat"),
+    pytest.param(lambda n: min(n, 200) * MIB // 2, False, id="a cache that fills"),
+    pytest.param(lambda n: (80 + n % 40) * MIB, False, id="a sawtooth"),
+    pytest.param(lambda n: 100 * MIB + n * 20_000, True, id="a leak of 7 MiB in an hour"),
+    pytest.param(lambda n: (130 if n > 600 else 100) * MIB, True, id="a late step"),
+])
+def test_the_verdict_on_two_hours_of_memory(shape, grows):
+    noise = random.Random(1)
+    samples = [shape(n) + noise.randrange(2 * MIB) for n in range(720)]
+    assert growth.trend("memory", samples).grows == grows
+
+
+def test_a_load_that_falls_to_a_quarter_of_its_rate_is_noticed():
+    assert not growth.slows_down([4 * n for n in range(100)])
+    assert growth.slows_down([4 * min(n, 50) + max(0, n - 50) for n in range(100)])
