@@ -45,6 +45,7 @@ struct CertificateCheck {
         let check: NodeCertificateCheck
         switch role {
         case .node(_, let given): check = given
+        case .client: return []
         case .listener:
             try refuse(for: validityError(own, "it") ?? serverUsageError ?? issuerError)
             return []

@@ -13,7 +13,7 @@ final class Credentials: @unchecked Sendable {
 
     let context: OpaquePointer
     let contents: Contents
-    /// The own certificate first.
+    /// The own certificate first; empty only for a client.
     let chain: [Certificate]
     let authorities: [Certificate]
 
@@ -25,7 +25,9 @@ final class Credentials: @unchecked Sendable {
     init(_ contents: Contents, _ role: TLSRole) throws(TLSError) {
         ErrorQueue.clear()
         self.contents = contents
-        chain = try Self.certificates(contents.certificate, role.certificateFile)
+        chain =
+            role.presentsCertificate
+            ? try Self.certificates(contents.certificate, role.certificateFile) : []
         if let file = role.authorityFile {
             authorities = try Self.certificates(contents.authority, file)
         } else {
@@ -36,7 +38,7 @@ final class Credentials: @unchecked Sendable {
         self.context = context
         SSL_CTX_set_verify(context, role.verifyMode, nil)
         try useCertificates(role.certificateFile)
-        try useKey(role)
+        if role.presentsCertificate { try useKey(role) }
         if let file = role.authorityFile { try trustAuthorities(file) }
         if case .listener = role { try serveClients(role) }
     }
@@ -75,6 +77,9 @@ final class Credentials: @unchecked Sendable {
                 ?? "no private key in it; expected PEM"
         }
         guard text.contains("ENCRYPTED") else { return "its private key is malformed" }
+        if case .client = role {
+            return "its key is encrypted, and the password is missing or wrong"
+        }
         guard role.keyPassword == nil else { return "ssl.key.password does not decrypt it" }
         return "its key is encrypted; decrypt it with `openssl pkey -in \(role.keyFile)`, or for a "
             + "Kafka listener set ssl.key.password"
@@ -139,8 +144,12 @@ extension Credentials {
         private static let maxBytes = 1 << 20
 
         init(_ role: TLSRole, _ system: FileSystem) throws(TLSError) {
-            certificate = try Self.read(role.certificateFile, system)
-            key = try Self.read(role.keyFile, system)
+            if role.presentsCertificate {
+                certificate = try Self.read(role.certificateFile, system)
+                key = try Self.read(role.keyFile, system)
+            } else {
+                (certificate, key) = (ByteSlice(), ByteSlice())
+            }
             if let file = role.authorityFile {
                 authority = try Self.read(file, system)
             } else {

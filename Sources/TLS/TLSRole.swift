@@ -8,11 +8,18 @@ enum TLSRole: Sendable {
     case node(CredentialFiles, NodeCertificateCheck)
     /// For clients.
     case listener(ListenerTLSSettings)
+    /// Of a client, which need not have a certificate.
+    case client(ClientTLS.Files)
+
+    var presentsCertificate: Bool {
+        if case .client(let files) = self { files.identity != nil } else { true }
+    }
 
     var certificateFile: String {
         switch self {
         case .node(let files, _): files.certificate
         case .listener(let settings): settings.certificateFile
+        case .client(let files): files.identity?.certificate ?? ""
         }
     }
 
@@ -20,24 +27,31 @@ enum TLSRole: Sendable {
         switch self {
         case .node(let files, _): files.key
         case .listener(let settings): settings.keyFile
+        case .client(let files): files.identity?.key ?? ""
         }
     }
 
     var keyPassword: KeyPassword? {
-        if case .listener(let settings) = self { settings.keyPassword } else { nil }
+        switch self {
+        case .node: nil
+        case .listener(let settings): settings.keyPassword
+        case .client(let files): files.keyPassword
+        }
     }
 
-    /// `nil` where no peer is asked for a certificate.
+    /// `nil` where no peer is asked for a certificate, or a client trusts the system's authorities.
     var authorityFile: String? {
         switch self {
         case .node(let files, _): files.authority
         case .listener(let settings):
             settings.clientAuthentication == .none ? nil : settings.authorityFile
+        case .client(let files): files.authority
         }
     }
 
     /// In OpenSSL's numbers.
     var versions: ClosedRange<Int32> {
+        if case .client = self { return TLS1_2_VERSION...TLS1_3_VERSION }
         guard case .listener(let settings) = self else { return TLS1_3_VERSION...TLS1_3_VERSION }
         let numbers = settings.versions.map { $0 == .tls12 ? TLS1_2_VERSION : TLS1_3_VERSION }
         return (numbers.min() ?? TLS1_3_VERSION)...(numbers.max() ?? TLS1_3_VERSION)

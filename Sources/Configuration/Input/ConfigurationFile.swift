@@ -1,9 +1,9 @@
 /// A configuration file as dotted keys with their values, in the order of the text.
-struct ConfigurationFile {
-    struct Entry: Equatable {
-        let key: String
-        var value: String
-        let line: Int
+package struct ConfigurationFile {
+    package struct Entry: Equatable {
+        package let key: String
+        package var value: String
+        package let line: Int
     }
 
     /// Parts of one dotted key, and arrays or inline tables inside each other.

@@ -2,8 +2,8 @@ import CTOML
 import Platform
 
 /// Reads TOML; elements of arrays are numbered, as in `nodes[0].id`.
-enum TOMLFile {
-    static func entries(
+package enum TOMLFile {
+    package static func entries(
         of text: String,
         path: String
     ) throws(ConfigurationError) -> [ConfigurationFile.Entry] {

@@ -1,0 +1,42 @@
+package import Authentication
+package import Platform
+package import Security
+
+/// How a client connects to every broker of a cluster.
+package struct ClientSettings: Sendable {
+    package var clientID: String
+    package var tls: (any TLSConnector)?
+    package var sasl: SaslLogin?
+    /// For the TCP connection, and again for each of the TLS handshake, ApiVersions and SASL.
+    package var connectTimeout = Int64.seconds(10)
+    /// Longer than the 30 s that requests give the broker, so that its own timeout comes first.
+    package var requestTimeout = Int64.seconds(35)
+    /// How long a request that keeps failing is sent again, from its first failure.
+    package var retryTimeout = Int64.seconds(15)
+    package var maxResponseBytes = 256 << 20
+
+    package init(clientID: String) { self.clientID = clientID }
+}
+
+/// The client's side of TLS; the program supplies OpenSSL's.
+package protocol TLSConnector: Sendable {
+    /// Performs the handshake and verifies that the certificate names the address's host.
+    ///
+    /// Closing `socket` ends the handshake. After an error the caller closes it.
+    func secure(_ socket: Socket, to address: SocketAddress) async throws(ClientError) -> Socket
+}
+
+/// A SASL mechanism with its credentials.
+package enum SaslLogin: Sendable {
+    case plain(user: String, password: [UInt8])
+    case scram(ScramMechanism, user: String, password: [UInt8], nonces: SecureRandom)
+    case oauthBearer(token: [UInt8])
+
+    package var mechanism: SaslMechanism {
+        switch self {
+        case .plain: .plain
+        case .scram(let hash, _, _, _): hash == .sha256 ? .scramSHA256 : .scramSHA512
+        case .oauthBearer: .oauthBearer
+        }
+    }
+}

@@ -1,0 +1,38 @@
+import KafkaMessages
+import Platform
+
+/// Lends each request a connection of its own, so that a long poll delays no other request.
+final class ConnectionPool {
+    /// Below the idle timeouts of brokers and load balancers.
+    private static let maxIdleNanoseconds = Int64.seconds(45)
+
+    private let settings: ClientSettings
+    private let loop: EventLoop
+    private var idle: [SocketAddress: [(connection: BrokerConnection, since: Int64)]] = [:]
+
+    init(_ settings: ClientSettings, on loop: EventLoop) {
+        self.settings = settings
+        self.loop = loop
+    }
+
+    func take(_ address: SocketAddress) async throws(ClientError) -> BrokerConnection {
+        while let (connection, since) = idle[address]?.popLast() {
+            let isFresh = loop.clock.monotonicNanoseconds - since < Self.maxIdleNanoseconds
+            if isFresh && connection.isReusable { return connection }
+            connection.close()
+        }
+        return try await BrokerConnection.connect(to: address, settings, on: loop)
+    }
+
+    /// A connection that has ended discredits the idle ones to the same broker.
+    func giveBack(_ connection: BrokerConnection) {
+        guard connection.isOpen else { return close(connection.address) }
+        idle[connection.address, default: []].append((connection, loop.clock.monotonicNanoseconds))
+    }
+
+    func close() { idle.keys.forEach(close) }
+
+    private func close(_ address: SocketAddress) {
+        for entry in idle.removeValue(forKey: address) ?? [] { entry.connection.close() }
+    }
+}

@@ -1,0 +1,52 @@
+internal import Bytes
+internal import COpenSSL
+package import Platform
+package import Security
+
+/// TLS for a client: version 1.2 or 1.3, with the server's chain and host name verified.
+package final class ClientTLS: Sendable {
+    /// Files in PEM.
+    package struct Files: Sendable {
+        /// `nil` for the system's authorities.
+        package var authority: String?
+        /// For servers that ask the client for a certificate.
+        package var identity: (certificate: String, key: String)?
+        package var keyPassword: KeyPassword?
+
+        package init() {}
+    }
+
+    private let credentials: Credentials
+    private let worker: Worker
+
+    /// Reads the files here and now; `worker` reads the file regions that connections send.
+    package init(_ files: Files, fileSystem: FileSystem, worker: Worker) throws(TLSError) {
+        let role = TLSRole.client(files)
+        credentials = try Credentials(Credentials.Contents(role, fileSystem), role)
+        self.worker = worker
+        if files.authority == nil, SSL_CTX_set_default_verify_paths(credentials.context) != 1 {
+            throw .unusable(file: "the system's trust store", reason: ErrorQueue.take().text)
+        }
+    }
+
+    /// Performs the handshake, which closing `socket` ends.
+    ///
+    /// After an error the caller closes it.
+    package func secure(_ socket: Socket, host: String) async throws(TLSError) -> Socket {
+        let secured = try TLSSocket(socket, .client, credentials, fileReader: worker)
+        // Proxies route by the server name indication, which never holds an address (RFC 6066).
+        if !Certificate.isAddress(host) {
+            var name = Array(host.utf8CString)
+            let type = Int(TLSEXT_NAMETYPE_host_name)
+            guard SSL_ctrl(secured.ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, type, &name) == 1 else {
+                throw .handshake(reason: ErrorQueue.take().text)
+            }
+        }
+        try await secured.handshake()
+        guard let certificate = secured.certificate else { throw .noCertificate }
+        guard certificate.isOf(host) else {
+            throw .wrongName(node: host, expected: host, presented: certificate.hosts)
+        }
+        return secured
+    }
+}
