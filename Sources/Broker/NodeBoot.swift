@@ -293,10 +293,12 @@ struct NodeBoot {
             shards: shards,
             published: published,
             metadata: metadata,
+            groups: groups,
             link: link,
             wal: wal,
             clock: platform.clock,
             worker: platform.makeWorker(name: "admin"),
+            diskWorker: platform.makeWorker(name: "admin-disk"),
             recoveryPoints: recoveryPoints,
             metrics: metrics
         )

@@ -118,6 +118,11 @@ struct BatchWindow {
             .map { RecordBatch(committed: $0.bytes) }
     }
 
+    /// The batches from the one that holds an offset on.
+    func batches(from offset: Offset) -> some Sequence<RecordBatch> {
+        slots[place(of: offset.rawValue)...].lazy.map { RecordBatch(committed: $0.bytes) }
+    }
+
     var unflushed: [RecordBatch] {
         slots[firstUnflushed...].map { RecordBatch(committed: $0.bytes) }
     }

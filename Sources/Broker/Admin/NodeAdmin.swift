@@ -27,6 +27,7 @@ package final class NodeAdmin: AdminView {
     let worker: Worker
     /// `nil` without an object store.
     let recoveryPointService: RecoveryPointService?
+    let statistics: ClusterStatistics
     private let clusterID: String
     private let wal: GroupCommitWAL
     private let isStopping = Atomic(false)
@@ -39,10 +40,12 @@ package final class NodeAdmin: AdminView {
         shards: [PartitionShard],
         published: PublishedImage,
         metadata: MetadataService,
+        groups: GroupService,
         link: ClusterLink?,
         wal: GroupCommitWAL,
         clock: any Clock,
         worker: Worker,
+        diskWorker: Worker,
         recoveryPoints: RecoveryPointService?,
         metrics: MetricsRegistry
     ) {
@@ -57,6 +60,15 @@ package final class NodeAdmin: AdminView {
         self.worker = worker
         recoveryPointService = recoveryPoints
         self.metrics = metrics
+        statistics = ClusterStatistics(
+            nodeID: nodeID,
+            shards: shards,
+            groups: groups,
+            published: published,
+            calls: link,
+            worker: worker,
+            disk: DeadlineWorker(diskWorker, loop: shards[0].loop)
+        )
         samples.register(in: metrics, nodeID: nodeID)
     }
 
@@ -301,6 +313,7 @@ package final class NodeAdmin: AdminView {
             guard let asked = try? TransferRequest(decoding: payload) else { return nil }
             return await transferHere(asked.id, to: asked.node).encoded()
         case .cutStep, .recoveryPoint: return await recoveryPointService?.serve(operation, payload)
+        case .statistics: return await statistics.serve(payload)
         default: return nil
         }
     }

@@ -103,6 +103,6 @@ extension ClusterView {
 
     private func partition(ofGroup group: UInt64) -> TopicPartition? {
         if group == MetadataService.groupID { return MetadataService.partitionID }
-        return image.groups[group].map { TopicPartition(topic: $0.topic, partition: $0.index) }
+        return image.name(ofGroup: group)
     }
 }

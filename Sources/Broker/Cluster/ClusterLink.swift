@@ -93,7 +93,7 @@ final class ClusterLink: NodeCalls {
         calls.serve { [weak self, weak dispatcher] peer, call in
             guard let operation = NodeOperation(rawValue: call.operation) else { return nil }
             switch operation {
-            case .nodeStatus, .transferLeadership, .cutStep, .recoveryPoint:
+            case .nodeStatus, .transferLeadership, .cutStep, .recoveryPoint, .statistics:
                 let admin = self?.admin.withLock { $0 }
                 return await admin?.serve(operation, call.wholePayload)
             case .repack: return await RepackCall.serve(call.wholePayload, on: shards)

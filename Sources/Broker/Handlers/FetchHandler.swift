@@ -91,6 +91,7 @@ struct FetchHandler: CallbackHandler {
         )
         reader.begin(request, plan: authorization.allowed, mayFollow: mayFollow)
         await reader.read()
+        reader.countTraffic()
         reader.rememberReferrals()
         reader.nameLeaders(version >= 16)
         var response = sessions.close(plan, authorization.results(with: reader.results))

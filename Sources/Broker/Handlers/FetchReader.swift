@@ -115,6 +115,14 @@ struct FetchReader {
         }
     }
 
+    /// Counts the records of the response as fetched.
+    func countTraffic() {
+        for place in known where !results[place].outcome.records.isEmpty {
+            guard let (traffic, offsets) = results[place].outcome.source else { continue }
+            traffic.fetched(records: offsets, bytes: results[place].outcome.records.count)
+        }
+    }
+
     func rememberReferrals() {
         guard rack != nil else { return }
         // Who asks again where there was nothing yet has not been sent in vain.

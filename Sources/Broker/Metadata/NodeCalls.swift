@@ -43,6 +43,8 @@ enum NodeOperation: UInt8, Sendable {
     /// What the bucket has of a partition: a ``PartitionReference``, answered by a ``RemoteLog``.
     /// Since feature level 2.
     case remoteLog = 19
+    /// Sizes, traffic and lag: a ``StatisticsRequest``. Since feature level 2.
+    case statistics = 50
 }
 
 /// Asks other nodes of the cluster.

@@ -40,6 +40,7 @@ final class Partition: @unchecked Sendable {
     /// True while this partition is on the shard's list for produce timeouts.
     private var isSwept = false
     var fetches = PartitionFetches()
+    let traffic = PartitionTraffic()
     let events: PartitionEvents
 
     init(
@@ -205,6 +206,9 @@ final class Partition: @unchecked Sendable {
             throw AppendProblem(proposing: error)
         }
         log.producers.stage(batch, now: now)
+        if !batch.isControl {
+            traffic.produced(records: batch.recordCount, bytes: batch.bytes.count)
+        }
         let base = nextOffset
         nextOffset += Int64(batch.lastOffsetDelta) + 1
         let time = configuration.usesLogAppendTime ? now : RecordBatch.noTimestamp

@@ -47,6 +47,8 @@ struct ReadOutcome: Sendable {
     var download: DownloadCompletion?
     /// The partition's ``PartitionFetches/changeCount`` before the read.
     var changeCount = 0
+    /// Where the records count once they are sent, and how many offsets they span.
+    private(set) var source: (traffic: PartitionTraffic, offsets: Int64)?
 
     enum Omission {
         /// How much to read depends on the partitions before it, which are on other loops.
@@ -55,6 +57,16 @@ struct ReadOutcome: Sendable {
     }
 
     init(error: ErrorCode) { self.error = error }
+
+    mutating func setRecords(
+        _ rope: ByteRope,
+        of partition: Partition,
+        from offset: Int64,
+        to end: Offset
+    ) {
+        records = rope
+        source = (partition.traffic, max(0, end.rawValue - offset))
+    }
 
     fileprivate mutating func setOffsets(of log: PartitionLog) {
         highWatermark = log.logEndOffset.rawValue
@@ -257,7 +269,8 @@ extension PartitionShard {
         checkIndexes(of: cold.segment, in: partition)
         switch found {
         case .success(let read):
-            (outcome.records, outcome.isFinal) = (read.records, true)
+            outcome.setRecords(read.records, of: partition, from: item.offset, to: read.end)
+            outcome.isFinal = true
             outcome.aborted = aborted?.overlapping(Offset(item.offset)..<read.end) ?? []
             if !outcome.aborted.isEmpty { CoverageMark.abortedReadFromSegment.hit() }
         case .failure(let error)
@@ -299,11 +312,11 @@ extension PartitionShard {
         guard outcome.omission == nil else { return nil }
         switch log.read(from: offset, before: end, maxBytes: limit, minOneBatch: mustReturnOne) {
         case .bytes(let rope):
-            outcome.records = rope
+            let next = log.endOfRead(from: offset, byteCount: rope.count)
+            outcome.setRecords(rope, of: partition, from: item.offset, to: next)
             outcome.isFinal = inMemory > rope.count
             if item.isReadCommitted, log.producers.transactions.aborted.count > 0 {
-                let read = offset..<log.endOfRead(from: offset, byteCount: rope.count)
-                outcome.aborted = log.producers.transactions.aborted.overlapping(read)
+                outcome.aborted = log.producers.transactions.aborted.overlapping(offset..<next)
             }
             charge?.add(bytes: rope.residentBytes)
         case .offsetOutOfRange: outcome.error = partition.outOfRange

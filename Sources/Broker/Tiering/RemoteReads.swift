@@ -40,7 +40,8 @@ extension PartitionShard {
             switch try remoteReader(for: log, from: offset).read(fetch) {
             case .records(let records, let next):
                 CoverageMark.remoteRead.hit()
-                (outcome.records, outcome.isFinal) = (records, true)
+                outcome.setRecords(records, of: partition, from: item.offset, to: next)
+                outcome.isFinal = true
                 if item.isReadCommitted {
                     outcome.aborted = log.abortedInBucket.overlapping(offset..<next)
                 }

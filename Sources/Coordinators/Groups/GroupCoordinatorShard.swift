@@ -422,14 +422,25 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     // MARK: Descriptions
 
-    package func list() -> [(id: String, type: GroupType, protocolType: String, state: GroupState)]
-    {
+    package func list() -> [GroupSummary] {
         context.names.sorted.map { id in
             if let group = consumerGroups[id] {
-                return (id, .consumer, ConsumerProtocol.type, group.state)
+                return GroupSummary(
+                    id: id,
+                    type: .consumer,
+                    protocolType: ConsumerProtocol.type,
+                    state: group.state,
+                    members: group.members.count
+                )
             }
             let group = classicGroups[id]
-            return (id, .classic, group?.protocolType ?? "", GroupState(group?.state ?? .empty))
+            return GroupSummary(
+                id: id,
+                type: .classic,
+                protocolType: group?.protocolType ?? "",
+                state: GroupState(group?.state ?? .empty),
+                members: group?.members.count ?? 0
+            )
         }
     }
 

@@ -22,6 +22,24 @@ package enum GroupState: String, Sendable {
     }
 }
 
+/// A group in a list of groups.
+package struct GroupSummary: Sendable, Equatable {
+    package var id: String
+    package var type: GroupType
+    package var protocolType: String
+    package var state: GroupState
+    package var members: Int
+
+    package init(id: String, type: GroupType, protocolType: String, state: GroupState, members: Int)
+    {
+        self.id = id
+        self.type = type
+        self.protocolType = protocolType
+        self.state = state
+        self.members = members
+    }
+}
+
 /// A group's membership protocol.
 package enum GroupType: String, Sendable {
     case classic, consumer

@@ -1,0 +1,90 @@
+import KafkaProtocol
+import LogStorage
+import Platform
+import Synchronization
+
+/// Finds the ``Backlog`` behind offsets of the partitions that this node leads.
+///
+/// The times of records in segments are read on a worker for at most ``diskTimeout``, and kept: a
+/// group that has stopped asks for the same offset at every scrape.
+final class BacklogReader: Sendable {
+    static let diskTimeout = Int64.milliseconds(250)
+    private static let maxCached = 65_536
+
+    private let shards: [PartitionShard]
+    private let disk: DeadlineWorker
+    private let clock: any Clock
+    /// By the offset at which the search began, which is not below the log's start.
+    private let cache = Mutex<[OffsetReference: NextRecordLookup.Outcome]>([:])
+
+    init(shards: [PartitionShard], disk: DeadlineWorker) {
+        self.shards = shards
+        self.disk = disk
+        clock = shards[0].loop.clock
+    }
+
+    /// One element per offset; `nil` where this node does not lead.
+    func backlogs(of offsets: [OffsetReference]) async -> [Backlog?] {
+        var found: [OffsetReference: LeaderReading] = [:]
+        for shard in shards {
+            let own = offsets.filter {
+                Placement.loop(of: $0.raftGroupID, of: shards.count) == shard.loop.index
+            }
+            if !own.isEmpty { found.merge(await shard.readAsLeader(own)) { first, _ in first } }
+        }
+        await readSegments(offsets.compactMap { found[$0] })
+        let now = clock.wallMilliseconds
+        let cached = cache.withLock { $0 }
+        return offsets.map { offset in
+            guard let reading = found[offset] else { return nil }
+            let age: Int64? =
+                switch reading.lookup.time(given: cached[reading.start]) {
+                case .noRecord: 0
+                case .at(let time) where time >= 0: max(0, now - time)
+                case .at, .unknown: nil
+                }
+            return Backlog(endOffset: reading.endOffset, milliseconds: age)
+        }
+    }
+
+    private func readSegments(_ readings: [LeaderReading]) async {
+        let missing = cache.withLock { cache in
+            readings.filter { $0.lookup.needsDisk(given: cache[$0.start]) }
+        }
+        guard !missing.isEmpty else { return }
+        let deadline = clock.monotonicNanoseconds + Self.diskTimeout
+        await disk.run(until: deadline) { [self] in
+            cache.withLock { if $0.count + missing.count > Self.maxCached { $0 = [:] } }
+            for reading in missing where clock.monotonicNanoseconds < deadline {
+                // The reads of consumers and the scrubber report damage.
+                guard let outcome = try? reading.lookup.perform() else { continue }
+                cache.withLock { $0[reading.start] = outcome }
+            }
+        }
+    }
+}
+
+private struct LeaderReading: Sendable {
+    let start: OffsetReference
+    let endOffset: Int64
+    let lookup: NextRecordLookup
+}
+
+extension PartitionShard {
+    fileprivate func readAsLeader(_ offsets: [OffsetReference]) -> [OffsetReference: LeaderReading]
+    {
+        var readings: [OffsetReference: LeaderReading] = [:]
+        for asked in offsets {
+            guard let partition = partition(ofGroup: asked.raftGroupID),
+                partition.checkLeadership(clientEpoch: -1) == nil
+            else { continue }
+            let lookup = partition.log.lookUpNextRecord(from: Offset(asked.offset))
+            readings[asked] = LeaderReading(
+                start: .init(raftGroupID: asked.raftGroupID, offset: lookup.start.rawValue),
+                endOffset: partition.log.logEndOffset.rawValue,
+                lookup: lookup
+            )
+        }
+        return readings
+    }
+}

@@ -1,0 +1,273 @@
+import Bytes
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Synchronization
+
+/// Computes the sizes and traffic of partitions and the lag of groups, for metrics and the console.
+///
+/// Other nodes are asked at once and in batches. What a node has not said within ``timeout`` is
+/// left out, never taken for zero; so is all of other nodes below feature level 2. Nothing here
+/// checks ACLs.
+final class ClusterStatistics: Sendable {
+    static let timeout = Int64.milliseconds(500)
+
+    private let nodeID: Int32
+    private let shards: [PartitionShard]
+    private let coordinators: GroupService
+    private let published: PublishedImage
+    private let calls: (any NodeCalls)?
+    private let backlogs: BacklogReader
+    private let disk: DeadlineWorker
+    private let space = Mutex<DiskSpace?>(nil)
+    private let clock: any Clock
+    /// Takes what grows with the number of partitions or groups off the loops.
+    private let worker: Worker
+
+    init(
+        nodeID: Int32,
+        shards: [PartitionShard],
+        groups: GroupService,
+        published: PublishedImage,
+        calls: (any NodeCalls)?,
+        worker: Worker,
+        disk: DeadlineWorker
+    ) {
+        self.nodeID = nodeID
+        self.shards = shards
+        coordinators = groups
+        self.published = published
+        self.calls = calls
+        self.worker = worker
+        self.disk = disk
+        backlogs = BacklogReader(shards: shards, disk: disk)
+        clock = shards[0].loop.clock
+    }
+
+    /// The volume of this node's data directory; the last reading while the disk is slow.
+    func diskSpace() async -> DiskSpace? {
+        let (files, path) = (shards[0].environment.files, shards[0].environment.dataDirectory)
+        await disk.run(until: clock.monotonicNanoseconds + .milliseconds(50)) { [self] in
+            let found = try? DiskSpace(
+                totalBytes: files.totalBytes(path),
+                freeBytes: files.availableBytes(path)
+            )
+            space.withLock { $0 = found }
+        }
+        return space.withLock { $0 }
+    }
+
+    // MARK: Partitions
+
+    /// The partitions of these topics, or of all; one is missing if none of its replicas responded.
+    func partitions(of topics: [String]? = nil) async -> [TopicPartition: PartitionStatistics] {
+        let image = published.current
+        let wanted = await worker.run {
+            var wanted: [Int32: [UInt64]] = [:]
+            for topic in topics?.compactMap({ image.topic($0) }) ?? image.sortedTopics {
+                for partition in topic.partitions {
+                    for node in partition.replicas {
+                        wanted[node, default: []].append(partition.groupID)
+                    }
+                }
+            }
+            return wanted
+        }
+        let found = await ask(wanted, StatisticsRequest.replicas) { await self.replicas(of: $0) }
+        return await worker.run {
+            var all: [TopicPartition: PartitionStatistics] = [:]
+            for (node, group, replica) in found {
+                guard let id = image.name(ofGroup: group) else { continue }
+                all[id, default: PartitionStatistics()].replicas[node] = replica
+            }
+            return all
+        }
+    }
+
+    private func replicas(of groups: [UInt64]) async -> [ReplicaStatistics?] {
+        var found: [UInt64: ReplicaStatistics] = [:]
+        for shard in shards {
+            found.merge(await shard.statistics(of: groups)) { first, _ in first }
+        }
+        return groups.map { found[$0] }
+    }
+
+    // MARK: Groups
+
+    /// The groups of the whole cluster, sorted by id; incomplete while a coordinator is missing.
+    func groups() async -> (groups: [GroupOffsets], isComplete: Bool) {
+        let image = published.current
+        let deadline = clock.monotonicNanoseconds + Self.timeout
+        let pages = await withTaskGroup(of: (Int32, GroupPage?).self) { tasks in
+            for node in Set(image.brokers.map(\.id) + [nodeID]).sorted() {
+                tasks.addTask { (node, await self.groups(of: node, until: deadline)) }
+            }
+            return await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+        let expected = image.topic(GroupDriver.topic.rawValue)?.partitions.count ?? 0
+        return await worker.run {
+            // A coordinator that has just moved is reported by two nodes.
+            var seen: Set<String> = []
+            let groups = pages.sorted { $0.key < $1.key }.flatMap(\.value.groups)
+                .filter { seen.insert($0.summary.id).inserted }
+            let read = pages.values.reduce(0) { $0 + $1.coordinatorPartitions }
+            return (groups.sorted { $0.summary.id < $1.summary.id }, read >= expected)
+        }
+    }
+
+    private func groups(of node: Int32, until deadline: Int64) async -> GroupPage? {
+        if node == nodeID { return await localGroups() }
+        var all = GroupPage(coordinatorPartitions: 0, isLast: false, groups: [])
+        while !all.isLast {
+            let request = StatisticsRequest.groups(after: all.groups.last?.summary.id)
+            guard let response = await call(node, request, until: deadline),
+                let page = try? GroupPage(decoding: response)
+            else { return nil }
+            all.groups += page.groups
+            (all.coordinatorPartitions, all.isLast) = (page.coordinatorPartitions, page.isLast)
+        }
+        return all
+    }
+
+    /// The groups that this node coordinates.
+    func localGroups() async -> GroupPage {
+        let image = published.current
+        var parts: [[GroupOffsets]] = []
+        for leader in await coordinators.currentLeaders() {
+            let part = await leader.runtime.read(partition: leader.partition) { shard in
+                shard.list().map { summary in
+                    GroupOffsets(
+                        summary: summary,
+                        offsets: shard.offsets(of: summary.id, in: image)
+                    )
+                }
+            }
+            if let part { parts.append(part) }
+        }
+        return await worker.run { [parts] in
+            let groups = parts.joined().sorted { $0.summary.id < $1.summary.id }
+            return GroupPage(coordinatorPartitions: parts.count, groups: groups)
+        }
+    }
+
+    /// The lag of groups, from the leaders of their partitions.
+    func lag(of groups: [GroupOffsets]) async -> [GroupLag] {
+        let image = published.current
+        let leaders = shards[0].environment.leaders
+        let wanted = await worker.run {
+            var wanted: [Int32: [OffsetReference]] = [:]
+            var seen: Set<OffsetReference> = []
+            for offset in groups.lazy.flatMap(\.offsets) where seen.insert(offset).inserted {
+                guard let partition = image.partition(ofGroup: offset.raftGroupID),
+                    let leader = leaders.leader(of: partition, in: image)
+                else { continue }
+                wanted[leader, default: []].append(offset)
+            }
+            return wanted
+        }
+        let found = await ask(wanted, StatisticsRequest.backlogs) {
+            await self.backlogs.backlogs(of: $0)
+        }
+        return await worker.run {
+            let backlogs = Dictionary(found.map { ($0.item, $0.value) }) { first, _ in first }
+            return groups.map { group in
+                let partitions = group.offsets.compactMap { offset in
+                    image.name(ofGroup: offset.raftGroupID).map {
+                        PartitionLag(
+                            id: $0,
+                            committedOffset: offset.offset,
+                            backlog: backlogs[offset]
+                        )
+                    }
+                }
+                return GroupLag(summary: group.summary, partitions: partitions)
+            }
+        }
+    }
+
+    // MARK: Calls
+
+    /// Asks each node about its items, and returns those that it knows.
+    private func ask<Item: Sendable, Value: StatisticsItem>(
+        _ wanted: [Int32: [Item]],
+        _ request: @escaping @Sendable ([Item]) -> StatisticsRequest,
+        here: @escaping @Sendable ([Item]) async -> [Value?]
+    ) async -> [(node: Int32, item: Item, value: Value)] {
+        let deadline = clock.monotonicNanoseconds + Self.timeout
+        return await withTaskGroup(of: [(node: Int32, item: Item, value: Value)].self) { tasks in
+            for (node, all) in wanted.sorted(by: { $0.key < $1.key }) {
+                for start in stride(from: 0, to: all.count, by: StatisticsRequest.maxItems) {
+                    let items = Array(all[start...].prefix(StatisticsRequest.maxItems))
+                    tasks.addTask { [self] in
+                        let values =
+                            node == nodeID
+                            ? await here(items)
+                            : await call(node, request(items), until: deadline)
+                                .flatMap { try? Value.decode($0, count: items.count) }
+                        return zip(items, values ?? []).compactMap { item, value in
+                            value.map { (node, item, $0) }
+                        }
+                    }
+                }
+            }
+            return await tasks.reduce(into: []) { $0 += $1 }
+        }
+    }
+
+    private func call(
+        _ node: Int32,
+        _ request: StatisticsRequest,
+        until deadline: Int64
+    ) async -> ByteSlice? {
+        let left = deadline - clock.monotonicNanoseconds
+        guard let calls, calls.heard[node] != nil, left > 0,
+            published.current.featureLevel >= .level2
+        else { return nil }
+        return try? await calls.call(node, .statistics, request.encoded(), within: left)
+    }
+
+    /// Responds to another node; `nil` for a malformed request.
+    func serve(_ payload: ByteSlice) async -> ByteSlice? {
+        switch try? StatisticsRequest(decoding: payload) {
+        case .replicas(let groups): return ReplicaStatistics.encode(await replicas(of: groups))
+        case .backlogs(let offsets): return Backlog.encode(await backlogs.backlogs(of: offsets))
+        case .groups(let after):
+            let all = await localGroups()
+            return await worker.run { all.page(after: after).encoded() }
+        case nil: return nil
+        }
+    }
+}
+
+extension MetadataImage {
+    /// The partition that a Raft group holds.
+    func name(ofGroup id: UInt64) -> TopicPartition? {
+        groups[id].map { TopicPartition(topic: $0.topic, partition: $0.index) }
+    }
+}
+
+extension PartitionShard {
+    fileprivate func statistics(of groups: [UInt64]) -> [UInt64: ReplicaStatistics] {
+        var found: [UInt64: ReplicaStatistics] = [:]
+        for id in groups { found[id] = partition(ofGroup: id).map(ReplicaStatistics.init) }
+        return found
+    }
+}
+
+extension GroupCoordinatorShard {
+    /// Without the commits in deleted topics, and the negative ones that stand for none.
+    fileprivate func offsets(of group: String, in image: MetadataImage) -> [OffsetReference] {
+        committedOffsets(group: group).flatMap { name, partitions -> [OffsetReference] in
+            guard let topic = image.topic(name) else { return [] }
+            return partitions.compactMap { index, committed in
+                guard committed.offset >= 0,
+                    committed.topicID == .zero || committed.topicID == topic.id,
+                    let partition = topic.partitions[checked: index]
+                else { return nil }
+                return OffsetReference(raftGroupID: partition.groupID, offset: committed.offset)
+            }
+        }
+    }
+}

@@ -1,0 +1,54 @@
+import Coordinators
+import KafkaProtocol
+
+/// An offset in the partition that a Raft group holds.
+struct OffsetReference: Sendable, Hashable {
+    let raftGroupID: UInt64
+    let offset: Int64
+}
+
+/// What a partition's leader knows of the records from some offset on.
+struct Backlog: Sendable, Equatable {
+    var endOffset: Int64
+    /// The age of the first of them, 0 if there are none; `nil` if it could not be read in time.
+    var milliseconds: Int64?
+}
+
+/// A consumer group as its coordinator has it.
+struct GroupOffsets: Sendable, Equatable {
+    var summary: GroupSummary
+    /// Its commits in the partitions that exist, sorted by topic and partition.
+    var offsets: [OffsetReference]
+}
+
+/// How far a group is behind in one partition.
+struct PartitionLag: Sendable, Equatable {
+    let id: TopicPartition
+    let committedOffset: Int64
+    /// `nil` if the partition has no leader, or that did not respond in time.
+    let backlog: Backlog?
+
+    var endOffset: Int64? { backlog?.endOffset }
+    var records: Int64? { backlog.map { max(0, $0.endOffset - committedOffset) } }
+    /// The age of the oldest record that the group has not committed.
+    var seconds: Double? { backlog?.milliseconds.map { Double($0) / 1_000 } }
+}
+
+/// A group with its lag in each partition that it has committed an offset for.
+struct GroupLag: Sendable, Equatable {
+    let summary: GroupSummary
+    /// Sorted by topic and partition.
+    let partitions: [PartitionLag]
+}
+
+extension Sequence<PartitionLag> {
+    /// `nil` if the lag of any partition is unknown.
+    var totalRecords: Int64? {
+        reduce(0) { total, lag in total.flatMap { total in lag.records.map { total &+ $0 } } }
+    }
+
+    /// `nil` if the lag of any partition is unknown.
+    var maxSeconds: Double? {
+        reduce(0) { most, lag in most.flatMap { most in lag.seconds.map { Swift.max(most, $0) } } }
+    }
+}

@@ -1,0 +1,65 @@
+import Synchronization
+
+/// What clients have produced and fetched, in batches as they are stored.
+struct Traffic: Sendable, Equatable {
+    var recordsIn: Int64 = 0
+    var bytesIn: Int64 = 0
+    /// Counted in offsets, so it includes transaction markers and records that compaction removed.
+    var recordsOut: Int64 = 0
+    var bytesOut: Int64 = 0
+
+    static func + (left: Traffic, right: Traffic) -> Traffic {
+        Traffic(
+            recordsIn: left.recordsIn &+ right.recordsIn,
+            bytesIn: left.bytesIn &+ right.bytesIn,
+            recordsOut: left.recordsOut &+ right.recordsOut,
+            bytesOut: left.bytesOut &+ right.bytesOut
+        )
+    }
+
+    /// The growth since an earlier reading of the same replica, which may have restarted from zero.
+    func since(_ earlier: Traffic) -> Traffic {
+        guard recordsIn >= earlier.recordsIn, bytesIn >= earlier.bytesIn,
+            recordsOut >= earlier.recordsOut, bytesOut >= earlier.bytesOut
+        else { return self }
+        return Traffic(
+            recordsIn: recordsIn - earlier.recordsIn,
+            bytesIn: bytesIn - earlier.bytesIn,
+            recordsOut: recordsOut - earlier.recordsOut,
+            bytesOut: bytesOut - earlier.bytesOut
+        )
+    }
+}
+
+/// Counts the ``Traffic`` of one replica since it started.
+///
+/// Produces are counted on the partition's loop. A fetch may read a partition several times and drop
+/// what it read, so it is counted when its response is final, on the connection's loop.
+final class PartitionTraffic: @unchecked Sendable {
+    // Unchecked: the plain counters are confined to the partition's loop.
+    private var recordsIn: Int64 = 0
+    private var bytesIn: Int64 = 0
+    private let recordsOut = Atomic<Int64>(0)
+    private let bytesOut = Atomic<Int64>(0)
+
+    /// On the partition's loop.
+    var current: Traffic {
+        Traffic(
+            recordsIn: recordsIn,
+            bytesIn: bytesIn,
+            recordsOut: recordsOut.load(ordering: .relaxed),
+            bytesOut: bytesOut.load(ordering: .relaxed)
+        )
+    }
+
+    /// On the partition's loop.
+    func produced(records: Int32, bytes: Int) {
+        recordsIn &+= Int64(records)
+        bytesIn &+= Int64(bytes)
+    }
+
+    func fetched(records: Int64, bytes: Int) {
+        recordsOut.wrappingAdd(records, ordering: .relaxed)
+        bytesOut.wrappingAdd(Int64(bytes), ordering: .relaxed)
+    }
+}

@@ -1,0 +1,239 @@
+import Bytes
+import Coordinators
+import KafkaMessages
+
+/// What one node asks another for its ``ClusterStatistics``; since feature level 2.
+///
+///     kind u8, then to the end of the payload
+///     1 replicas  Raft group u64 each
+///     2 backlogs  Raft group u64, offset i64 each
+///     3 groups    nothing for the first page, or the last group id of the page before as a text
+///
+/// A text is a u32 length and bytes.
+enum StatisticsRequest: Sendable, Equatable {
+    /// Answered by a ``ReplicaStatistics`` per Raft group, where the node has a replica.
+    case replicas([UInt64])
+    /// Answered by a ``Backlog`` per offset, where the node leads.
+    case backlogs([OffsetReference])
+    /// Answered by a ``GroupPage``.
+    case groups(after: String?)
+
+    /// Keeps a call far below the limit of payloads.
+    static let maxItems = 16_384
+
+    func encoded() -> ByteSlice {
+        var writer = ByteWriter(capacity: 256)
+        switch self {
+        case .replicas(let groups):
+            writer.write(UInt8(1))
+            for group in groups { writer.write(group) }
+        case .backlogs(let offsets):
+            writer.write(UInt8(2))
+            for offset in offsets { offset.write(to: &writer) }
+        case .groups(let after):
+            writer.write(UInt8(3))
+            if let after { writer.write(wireText: after) }
+        }
+        return writer.finishContiguous()
+    }
+
+    init(decoding payload: ByteSlice) throws(MalformedBytes) {
+        var reader = ByteReader(payload)
+        let kind: UInt8 = try reader.read()
+        switch kind {
+        case 1:
+            var groups: [UInt64] = []
+            while reader.remaining > 0, groups.count < Self.maxItems {
+                groups.append(try reader.read())
+            }
+            self = .replicas(groups)
+        case 2:
+            var offsets: [OffsetReference] = []
+            while reader.remaining > 0, offsets.count < Self.maxItems {
+                offsets.append(try OffsetReference(from: &reader))
+            }
+            self = .backlogs(offsets)
+        case 3: self = .groups(after: reader.remaining > 0 ? try reader.readWireText() : nil)
+        default: throw .unsupportedVersion(Int16(kind))
+        }
+        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+    }
+}
+
+/// An element of the response to a ``StatisticsRequest`` with a list.
+///
+///     per item of the request: is known u8, and if so the element
+protocol StatisticsItem: Sendable {
+    func write(to writer: inout ByteWriter)
+    init(from reader: inout ByteReader) throws(MalformedBytes)
+}
+
+extension StatisticsItem {
+    static func encode(_ items: [Self?]) -> ByteSlice {
+        var writer = ByteWriter(capacity: 256)
+        for item in items {
+            writer.write(UInt8(item == nil ? 0 : 1))
+            item?.write(to: &writer)
+        }
+        return writer.finishContiguous()
+    }
+
+    static func decode(_ response: ByteSlice, count: Int) throws(MalformedBytes) -> [Self?] {
+        var reader = ByteReader(response)
+        var items: [Self?] = []
+        for _ in 0..<count {
+            items.append(try reader.read(UInt8.self) == 0 ? nil : try Self(from: &reader))
+        }
+        guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+        return items
+    }
+}
+
+/// Leader epoch i32 (-1: a follower), then its other numbers in their order, i64 each.
+extension ReplicaStatistics: StatisticsItem {
+    func write(to writer: inout ByteWriter) {
+        writer.write(leaderEpoch ?? -1)
+        for number in [
+            startOffset, endOffset, localBytes, remoteBytes, traffic.recordsIn, traffic.bytesIn,
+            traffic.recordsOut, traffic.bytesOut,
+        ] { writer.write(number) }
+    }
+
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        let epoch: Int32 = try reader.read()
+        leaderEpoch = epoch < 0 ? nil : epoch
+        startOffset = try reader.readNonNegative()
+        endOffset = try reader.readNonNegative()
+        localBytes = try reader.readNonNegative()
+        remoteBytes = try reader.readNonNegative()
+        traffic = Traffic(
+            recordsIn: try reader.readNonNegative(),
+            bytesIn: try reader.readNonNegative(),
+            recordsOut: try reader.readNonNegative(),
+            bytesOut: try reader.readNonNegative()
+        )
+    }
+}
+
+/// End offset i64, milliseconds i64 (-1: unknown).
+extension Backlog: StatisticsItem {
+    func write(to writer: inout ByteWriter) {
+        writer.write(endOffset)
+        writer.write(milliseconds ?? -1)
+    }
+
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        endOffset = try reader.readNonNegative()
+        let age = try reader.readInt64()
+        milliseconds = age < 0 ? nil : age
+    }
+}
+
+/// Some of the groups that a node coordinates, sorted by id.
+///
+///     coordinator partitions u32, is the last page u8, then to the end of the payload per group:
+///     id, type, protocol type and state as texts, members u32,
+///     count u32, Raft group u64 and offset i64 each
+struct GroupPage: Sendable, Equatable {
+    /// A page ends with the group that takes it to about this size.
+    private static let bytes = 2 << 20
+
+    /// How many partitions of `__consumer_offsets` the node has read.
+    var coordinatorPartitions: Int
+    var isLast = true
+    var groups: [GroupOffsets]
+
+    /// The first groups after the one with that id.
+    func page(after id: String?) -> GroupPage {
+        let rest = groups.drop { group in id.map { group.summary.id <= $0 } ?? false }
+        var bytes = 0
+        let taken = rest.prefix { group in
+            let texts = group.summary.id.utf8.count + group.summary.protocolType.utf8.count
+            defer { bytes += 64 + texts + 16 * group.offsets.count }
+            return bytes < Self.bytes
+        }
+        return GroupPage(
+            coordinatorPartitions: coordinatorPartitions,
+            isLast: taken.count == rest.count,
+            groups: Array(taken)
+        )
+    }
+
+    func encoded() -> ByteSlice {
+        var writer = ByteWriter(capacity: 256)
+        writer.write(UInt32(clamping: coordinatorPartitions))
+        writer.write(UInt8(isLast ? 1 : 0))
+        for group in groups {
+            let summary = group.summary
+            for text in [
+                summary.id, summary.type.rawValue, summary.protocolType, summary.state.rawValue,
+            ] { writer.write(wireText: text) }
+            writer.write(UInt32(clamping: summary.members))
+            writer.write(UInt32(group.offsets.count))
+            for offset in group.offsets { offset.write(to: &writer) }
+        }
+        return writer.finishContiguous()
+    }
+}
+
+extension GroupPage {
+    init(decoding response: ByteSlice) throws(MalformedBytes) {
+        var reader = ByteReader(response)
+        coordinatorPartitions = Int(try reader.readUInt32())
+        isLast = try reader.read(UInt8.self) != 0
+        groups = []
+        while reader.remaining > 0 {
+            let id = try reader.readWireText()
+            let type = GroupType(rawValue: try reader.readWireText())
+            let protocolType = try reader.readWireText()
+            guard let type, let state = GroupState(rawValue: try reader.readWireText()) else {
+                throw .unsupportedVersion(0)
+            }
+            let summary = GroupSummary(
+                id: id,
+                type: type,
+                protocolType: protocolType,
+                state: state,
+                members: Int(try reader.readUInt32())
+            )
+            var offsets: [OffsetReference] = []
+            for _ in 0..<(try reader.readUInt32()) {
+                offsets.append(try OffsetReference(from: &reader))
+            }
+            groups.append(GroupOffsets(summary: summary, offsets: offsets))
+        }
+    }
+}
+
+extension OffsetReference {
+    fileprivate func write(to writer: inout ByteWriter) {
+        writer.write(raftGroupID)
+        writer.write(offset)
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
+        raftGroupID = try reader.read()
+        offset = try reader.readNonNegative()
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func write(wireText text: String) {
+        let bytes = text.wireBytes
+        write(UInt32(bytes.count))
+        write(ByteSlice(bytes))
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readWireText() throws(MalformedBytes) -> String {
+        let length = Int(try readUInt32())
+        return String(wireBytes: try readSlice(length).array)
+    }
+
+    fileprivate mutating func readNonNegative() throws(MalformedBytes) -> Int64 {
+        let number = try readInt64()
+        guard number >= 0 else { throw .invalidLength(number) }
+        return number
+    }
+}
