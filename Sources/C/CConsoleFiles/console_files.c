@@ -5,6 +5,24 @@
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const console_file files[] = {
+    {"api.js", (const unsigned char[]){
+#embed "../../../console/api.js" suffix(, 0)
+    }},
+    {"app.js", (const unsigned char[]){
+#embed "../../../console/app.js" suffix(, 0)
+    }},
+    {"base.css", (const unsigned char[]){
+#embed "../../../console/base.css" suffix(, 0)
+    }},
+    {"dialog.js", (const unsigned char[]){
+#embed "../../../console/dialog.js" suffix(, 0)
+    }},
+    {"dom.js", (const unsigned char[]){
+#embed "../../../console/dom.js" suffix(, 0)
+    }},
+    {"format.js", (const unsigned char[]){
+#embed "../../../console/format.js" suffix(, 0)
+    }},
     {"icon.svg", (const unsigned char[]){
 #embed "../../../console/icon.svg" suffix(, 0)
     }},
@@ -13,6 +31,66 @@ static const console_file files[] = {
     }},
     {"openapi.json", (const unsigned char[]){
 #embed "../../../console/openapi.json" suffix(, 0)
+    }},
+    {"pages/group.js", (const unsigned char[]){
+#embed "../../../console/pages/group.js" suffix(, 0)
+    }},
+    {"pages/groups.js", (const unsigned char[]){
+#embed "../../../console/pages/groups.js" suffix(, 0)
+    }},
+    {"pages/login.js", (const unsigned char[]){
+#embed "../../../console/pages/login.js" suffix(, 0)
+    }},
+    {"pages/messages.js", (const unsigned char[]){
+#embed "../../../console/pages/messages.js" suffix(, 0)
+    }},
+    {"pages/nodes.js", (const unsigned char[]){
+#embed "../../../console/pages/nodes.js" suffix(, 0)
+    }},
+    {"pages/overview.js", (const unsigned char[]){
+#embed "../../../console/pages/overview.js" suffix(, 0)
+    }},
+    {"pages/record.js", (const unsigned char[]){
+#embed "../../../console/pages/record.js" suffix(, 0)
+    }},
+    {"pages/reset.js", (const unsigned char[]){
+#embed "../../../console/pages/reset.js" suffix(, 0)
+    }},
+    {"pages/security.js", (const unsigned char[]){
+#embed "../../../console/pages/security.js" suffix(, 0)
+    }},
+    {"pages/tiering.js", (const unsigned char[]){
+#embed "../../../console/pages/tiering.js" suffix(, 0)
+    }},
+    {"pages/topic.js", (const unsigned char[]){
+#embed "../../../console/pages/topic.js" suffix(, 0)
+    }},
+    {"pages/topics.js", (const unsigned char[]){
+#embed "../../../console/pages/topics.js" suffix(, 0)
+    }},
+    {"pages/transactions.js", (const unsigned char[]){
+#embed "../../../console/pages/transactions.js" suffix(, 0)
+    }},
+    {"parts.css", (const unsigned char[]){
+#embed "../../../console/parts.css" suffix(, 0)
+    }},
+    {"parts.js", (const unsigned char[]){
+#embed "../../../console/parts.js" suffix(, 0)
+    }},
+    {"payload.js", (const unsigned char[]){
+#embed "../../../console/payload.js" suffix(, 0)
+    }},
+    {"plot.js", (const unsigned char[]){
+#embed "../../../console/plot.js" suffix(, 0)
+    }},
+    {"position.js", (const unsigned char[]){
+#embed "../../../console/position.js" suffix(, 0)
+    }},
+    {"table.js", (const unsigned char[]){
+#embed "../../../console/table.js" suffix(, 0)
+    }},
+    {"visit.js", (const unsigned char[]){
+#embed "../../../console/visit.js" suffix(, 0)
     }},
 };
 

@@ -1,0 +1,195 @@
+// The entry point: the session, the navigation, and the page that the address names.
+
+import { asFailure, logOut, request, sessionEvents } from "./api.js";
+import { closeDialog } from "./dialog.js";
+import { h, patch } from "./dom.js";
+import { groupPage } from "./pages/group.js";
+import { groupsPage } from "./pages/groups.js";
+import { loginPage } from "./pages/login.js";
+import { nodesPage } from "./pages/nodes.js";
+import { overviewPage } from "./pages/overview.js";
+import { aclsPage, usersPage } from "./pages/security.js";
+import { tieringPage } from "./pages/tiering.js";
+import { topicPage } from "./pages/topic.js";
+import { topicsPage } from "./pages/topics.js";
+import { transactionsPage } from "./pages/transactions.js";
+import { failed, heading, icon, name, notice, placeholder } from "./parts.js";
+import { Visit, address } from "./visit.js";
+
+/** @typedef {import("./dom.js").Child} Child */
+/** @typedef {import("./visit.js").Page} Page */
+/** @typedef {NonNullable<Api.Session["caller"]>} Caller */
+
+/**
+ * `#/ID` is a section's page, and `#/ID/NAME` that of one item. `needs` only spares a user the
+ * links that would be refused: the node checks every request.
+ * @typedef {{id: import("./parts.js").Icon, title: string, page: Page, item?: Page,
+ *     needs?: keyof Caller["may"]}} Section
+ * @type {Section[]}
+ */
+const SECTIONS = [
+    { id: "overview", title: "Overview", page: overviewPage, needs: "describe_cluster" },
+    { id: "nodes", title: "Nodes", page: nodesPage, needs: "describe_cluster" },
+    { id: "topics", title: "Topics", page: topicsPage, item: topicPage },
+    { id: "groups", title: "Groups", page: groupsPage, item: groupPage },
+    {
+        id: "transactions", title: "Transactions", page: transactionsPage,
+        needs: "describe_transactions",
+    },
+    { id: "tiering", title: "Tiering", page: tieringPage, needs: "describe_cluster" },
+    { id: "users", title: "Users", page: usersPage, needs: "describe_security" },
+    { id: "acls", title: "ACLs", page: aclsPage, needs: "describe_security" },
+];
+
+const root = /** @type {HTMLElement} */ (document.getElementById("app"));
+
+/** @type {Api.Session | null} */
+let session = null;
+/** @type {{path: string, visit: Visit, view: () => Child} | null} */
+let current = null;
+let isMenuOpen = false;
+let logoutProblem = "";
+
+function redraw() {
+    if (current) patch(root, current.view());
+}
+
+function focusMain() {
+    const main = document.querySelector("main");
+    if (main) main.focus({ preventScroll: true });
+    window.scrollTo(0, 0);
+}
+
+function leave() {
+    if (current) current.visit.hasEnded = true;
+    current = null;
+    closeDialog();
+}
+
+/** Starts again as this caller, with nothing left of what the last one saw. */
+function adopt(/** @type {Api.Session} */ next) {
+    session = next;
+    logoutProblem = "";
+    leave();
+    navigate();
+}
+
+async function loadSession() {
+    try {
+        adopt(await request("GET session"));
+    } catch (error) {
+        leave();
+        patch(root, h("main.alone", {}, failed(asFailure(error), loadSession)));
+    }
+}
+
+function navigate() {
+    if (!session) return;
+    const { caller } = session;
+    const [path, search] = location.hash.replace(/^#\/?/, "").split("?");
+    if (caller && (path === "" || (path === "login" && caller.kind !== "anonymous"))) {
+        history.replaceState(null, "", address(allowed(caller)[0].id));
+        navigate();
+        return;
+    }
+    isMenuOpen = false;
+    if (current && current.path === path) {
+        current.visit.query = new URLSearchParams(search);
+        current.visit.reload();
+        return;
+    }
+    // On the first page, the first Tab is to reach the skip link.
+    const isFirst = root.childElementCount === 0;
+    leave();
+    const visit = new Visit(new URLSearchParams(search), redraw);
+    const isLogin = !caller || path === "login";
+    const view = isLogin ? loginPage(visit, session, adopt) : open(visit, path, session, caller);
+    current = { path, visit, view };
+    redraw();
+    const first = isLogin && root.querySelector("input");
+    if (first) first.focus();
+    else if (!isFirst) focusMain();
+}
+
+/** @param {Caller} caller */
+function allowed(caller) {
+    return SECTIONS.filter(({ needs }) => !needs || caller.may[needs]);
+}
+
+/** @param {Visit} visit @param {string} path @param {Api.Session} node @param {Caller} caller */
+function open(visit, path, node, caller) {
+    const [id, item, ...rest] = decode(path);
+    const section = SECTIONS.find((one) => one.id === id);
+    const page = section && rest.length === 0 && (item === undefined ? section.page : section.item);
+    document.title = `${page ? item || section.title : "Not found"} · Chronik`;
+    const content = (page || unknownPage)(visit, item);
+    const skip = (/** @type {Event} */ event) => {
+        event.preventDefault();
+        focusMain();
+    };
+    return () => [
+        h("a.skip", { href: "#main", onclick: skip }, "Skip to content"),
+        sidebar(id, node, caller),
+        h("main", { id: "main", key: path, tabindex: -1 }, content()),
+    ];
+}
+
+/** The parts of a path; none if it is malformed. */
+function decode(/** @type {string} */ path) {
+    try {
+        return path.split("/").map(decodeURIComponent);
+    } catch (error) {
+        return [];
+    }
+}
+
+/** @type {Page} */
+function unknownPage() {
+    return () => [
+        heading("Not found", "The console has no page at this address."),
+        placeholder("empty", "No such page", h("a", { href: "#/" }, "Go to the start page")),
+    ];
+}
+
+/** @param {string} currentID @param {Api.Session} node @param {Caller} caller */
+function sidebar(currentID, node, caller) {
+    const toggle = () => {
+        isMenuOpen = !isMenuOpen;
+        redraw();
+    };
+    const links = allowed(caller).map(({ id, title }) =>
+        h("a", { key: id, href: address(id), "aria-current": id === currentID && "page" },
+            icon(id), title));
+    return h("header.sidebar", { "data-open": isMenuOpen },
+        h("div.brand", {},
+            h("img", { src: "console/icon.svg", alt: "" }), "Chronik",
+            h("button.menu", {
+                type: "button", "aria-label": "Menu", "aria-expanded": String(isMenuOpen),
+                onclick: toggle,
+            }, icon("menu"))),
+        h("nav", { "aria-label": "Sections" }, links),
+        h("div.account", {},
+            h("p.principal", {}, name(caller.principal)),
+            h("p", {}, `Node ${node.node_id} · version ${node.version}`),
+            logoutProblem && notice("bad", logoutProblem),
+            caller.kind !== "anonymous"
+                ? h("button", { type: "button", onclick: endSession }, "Log out")
+                : node.login.password && h("a.button", { href: address("login") }, "Log in")));
+}
+
+async function endSession() {
+    try {
+        const next = await logOut();
+        history.replaceState(null, "", address());
+        adopt(next);
+    } catch (error) {
+        logoutProblem = `You are still logged in. ${asFailure(error).message}`;
+        redraw();
+    }
+}
+
+window.addEventListener("hashchange", navigate);
+// Another tab has logged in or out.
+window.addEventListener("storage", loadSession);
+sessionEvents.addEventListener("expired", loadSession);
+loadSession();

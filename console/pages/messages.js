@@ -1,0 +1,245 @@
+// The message viewer: a scan from a position, or a live tail, either with a filter.
+
+import { asFailure, request } from "../api.js";
+import { h } from "../dom.js";
+import * as format from "../format.js";
+import { failed, field, form, loading, muted, notice, options, placeholder } from "../parts.js";
+import { preview } from "../payload.js";
+import { position, positionField } from "../position.js";
+import { table } from "../table.js";
+import { pause } from "../visit.js";
+import { openRecord } from "./record.js";
+
+const SCAN_RECORDS = 50;
+const KEPT_RECORDS = 500;
+const TAIL_RECORDS = 100;
+const TAIL_MS = 500;
+/** A tail that is still behind after so many requests skips to the end. */
+const CATCH_UP_REQUESTS = 5;
+/** The node scans no more partitions at once. */
+const SCANNED_PARTITIONS = 500;
+
+/** @typedef {Api.Operations["GET topics/{topic}/records"]["parameters"]} Query */
+/** @typedef {import("../api.js").Failure} Failure */
+
+/** What one scan or tail has found. A new one takes its place, which ends this one. */
+class Reading {
+    /** @param {Query} query */
+    constructor(query) {
+        this.query = query;
+        /**
+         * Oldest first.
+         * @type {Api.Record[]}
+         */
+        this.records = [];
+        /** @type {Api.Records["problems"]} */
+        this.problems = [];
+        this.cursor = "";
+        this.isAtEnd = false;
+        this.scanned = 0;
+        this.skips = 0;
+        /** @type {{is: "reading" | "tailing" | "stopped"} | {is: "failed", failure: Failure}} */
+        this.state = { is: "reading" };
+    }
+
+    /** The next records: from the query's position at first, and then after the last. */
+    next() {
+        const { topic, filter, isolation, limit } = this.query;
+        return request("GET topics/{topic}/records",
+            this.cursor ? { topic, filter, isolation, limit, cursor: this.cursor } : this.query);
+    }
+
+    /** @param {Api.Records} found @param {number} kept */
+    add(found, kept) {
+        this.records = [...this.records, ...found.records].slice(-kept);
+        this.problems = found.problems;
+        this.cursor = found.cursor;
+        this.isAtEnd = found.at_end;
+        this.scanned += found.scanned;
+    }
+}
+
+export class MessageViewer {
+    /**
+     * @param {import("../visit.js").Visit} visit
+     * @param {string} topic
+     * @param {number} partitions
+     */
+    constructor(visit, topic, partitions) {
+        this.visit = visit;
+        this.topic = topic;
+        /** The choice in the field "From". */
+        this.from = "newest";
+        this.reading = new Reading({
+            topic, from: "newest", limit: SCAN_RECORDS, isolation: "read_committed",
+            partition: partitions > SCANNED_PARTITIONS ? 0 : undefined,
+        });
+        this.scan(this.reading);
+    }
+
+    get isTailing() {
+        return this.reading.state.is === "tailing";
+    }
+
+    /** @param {Record<string, string>} fields @param {"scan" | "tail"} mode */
+    start(fields, mode) {
+        const query = /** @type {Query} */ ({
+            topic: this.topic,
+            partition: fields.partition ? Number(fields.partition) : undefined,
+            filter: fields.filter || undefined,
+            isolation: fields.isolation,
+            ...(mode === "tail"
+                ? { from: "end", limit: TAIL_RECORDS }
+                : { from: fields.from, limit: SCAN_RECORDS, ...position(fields) }),
+        });
+        this.reading = new Reading(query);
+        if (mode === "tail") this.tail(this.reading);
+        else this.scan(this.reading);
+        this.visit.redraw();
+    }
+
+    /** @param {Reading} reading */
+    async scan(reading) {
+        reading.state = { is: "reading" };
+        try {
+            reading.add(await reading.next(), KEPT_RECORDS);
+            reading.state = { is: "stopped" };
+        } catch (error) {
+            reading.state = { is: "failed", failure: asFailure(error) };
+        }
+        this.visit.redraw();
+    }
+
+    /** @param {Reading} reading */
+    async tail(reading) {
+        const tailing = /** @type {const} */ ({ is: "tailing" });
+        const goesOn = () =>
+            reading.state === tailing && reading === this.reading && !this.visit.hasEnded;
+        reading.state = tailing;
+        try {
+            for (let behind = 0; goesOn();) {
+                if (behind === CATCH_UP_REQUESTS) {
+                    reading.cursor = "";
+                    reading.skips++;
+                }
+                const found = await reading.next();
+                if (!goesOn()) return;
+                reading.add(found, TAIL_RECORDS);
+                this.visit.redraw();
+                behind = found.at_end ? 0 : (behind % CATCH_UP_REQUESTS) + 1;
+                if (behind % CATCH_UP_REQUESTS === 0) await pause(TAIL_MS);
+            }
+        } catch (error) {
+            reading.state = { is: "failed", failure: asFailure(error) };
+            this.visit.redraw();
+        }
+    }
+
+    stopTail() {
+        if (this.isTailing) this.reading.state = { is: "stopped" };
+    }
+
+    /** @param {number} partitions */
+    view(partitions) {
+        const { reading } = this;
+        return [
+            this.controls(partitions),
+            reading.problems.map((problem) =>
+                notice("warning", `Partition ${problem.partition}: ${problem.message}`)),
+            reading.skips > 0 && notice("warning", "Records arrive faster than the tail reads, so "
+                + "it has skipped some. Choose one partition, or search from an offset."),
+            h("div.results", { tabindex: -1 }, this.results()),
+        ];
+    }
+
+    /** @param {number} partitions */
+    controls(partitions) {
+        const { query } = this.reading;
+        const onchange = (/** @type {{target: HTMLSelectElement}} */ { target }) => {
+            this.from = target.value;
+            this.visit.redraw();
+        };
+        const toggleTail = (/** @type {{currentTarget: HTMLButtonElement}} */ event) => {
+            const fields = new FormData(event.currentTarget.form || undefined);
+            if (this.isTailing) this.stopTail();
+            else this.start(/** @type {any} */ (Object.fromEntries(fields)), "tail");
+            this.visit.redraw();
+        };
+        return form("controls", (fields) => this.start(fields, "scan"),
+            field("Filter", h("input", {
+                name: "filter", type: "search", maxlength: 256, autocomplete: "off",
+                placeholder: "Text in a key, value or header", value: query.filter || "",
+            })),
+            field("Partition", h("input", {
+                name: "partition", type: "number", min: 0, max: partitions - 1, placeholder: "All",
+                value: query.partition === undefined ? "" : query.partition,
+            })),
+            field("From", h("select", { name: "from", value: this.from, onchange }, options([
+                ["newest", "Newest"], ["start", "Oldest"], ["offset", "Offset"], ["time", "Time"],
+            ]))),
+            positionField(this.from),
+            field("Transactions", h("select", { name: "isolation", value: query.isolation },
+                options([["read_committed", "Committed"], ["read_uncommitted", "All"]]))),
+            h("div.actions", {},
+                h("button.primary", {}, "Search"),
+                h("button.tail", {
+                    type: "button", "aria-pressed": String(this.isTailing), onclick: toggleTail,
+                }, "Live tail")));
+    }
+
+    results() {
+        const { reading } = this;
+        const { state, query, records } = reading;
+        const isTail = query.from === "end";
+        const resume = () => {
+            if (reading.state.is === "reading") return;
+            if (isTail) this.tail(reading);
+            else this.scan(reading);
+            this.visit.redraw();
+        };
+        if (state.is === "failed") return failed(state.failure, resume);
+        if (!reading.cursor && state.is !== "stopped" && reading.skips === 0) return loading();
+        const isNewestFirst = isTail || query.from === "newest";
+        const summary = `${format.plural(records.length, "message")} of `
+            + `${format.count(reading.scanned)} scanned, `
+            + `${isNewestFirst ? "newest" : "oldest"} first`;
+        return [
+            records.length === 0 ? this.nothing() : this.table(isNewestFirst),
+            h("div.pager", {},
+                h("span", {}, summary),
+                !isTail && h("button", { type: "button", onclick: resume },
+                    reading.isAtEnd ? "Look for newer" : "Scan on")),
+        ];
+    }
+
+    nothing() {
+        const { query, isAtEnd } = this.reading;
+        if (this.isTailing) {
+            return placeholder("overview", "Waiting for messages", "New ones appear here.");
+        }
+        if (!isAtEnd) return placeholder("empty", "No messages yet", "There is more to scan.");
+        return query.filter
+            ? placeholder("empty", "No messages match", query.from === "newest"
+                ? "The last 10,000 were scanned. Search from the oldest for more."
+                : "None from this position on contains the text.")
+            : placeholder("empty", "No messages", "There are none from this position on.");
+    }
+
+    /** @param {boolean} isNewestFirst */
+    table(isNewestFirst) {
+        const { records, query } = this.reading;
+        const rows = isNewestFirst ? [...records].reverse() : records;
+        return table("Messages", rows, (record) => `${record.partition} ${record.offset}`, [
+            {
+                title: "Partition / offset",
+                cell: (record) => h("button.plain", {
+                    type: "button", onclick: () => openRecord(query, record),
+                    "aria-label": `Partition ${record.partition}, offset ${record.offset}`,
+                }, muted(`${record.partition} / `), record.offset),
+            },
+            { title: "Time", cell: (one) => h("time", {}, format.dateTime(one.timestamp_ms)) },
+            { title: "Key", cell: (record) => preview(record.key) },
+            { title: "Value", isWide: true, cell: (record) => preview(record.value) },
+        ]);
+    }
+}

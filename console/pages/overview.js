@@ -1,0 +1,94 @@
+// Health with its reasons, totals, recent load, and where to look first.
+
+import { request } from "../api.js";
+import { h } from "../dom.js";
+import * as format from "../format.js";
+import {
+    badge, card, groupLink, heading, icon, name, placeholder, show, tiles, topicLink,
+} from "../parts.js";
+import { Plot } from "../plot.js";
+import { table } from "../table.js";
+
+const TOP_ROWS = 5;
+
+/** @type {import("../visit.js").Page} */
+export function overviewPage(visit) {
+    const overview = visit.watch(() => request("GET overview"));
+    const top = /** @type {const} */ ({ order: "desc", limit: TOP_ROWS });
+    const topics = visit.watch(() => request("GET topics", { sort: "rate", ...top }));
+    const groups = visit.watch(() => request("GET groups", { sort: "lag", ...top }));
+    const plots = [
+        new Plot("Throughput", [
+            { label: "In", value: (sample) => sample.bytes_in_per_second },
+            { label: "Out", value: (sample) => sample.bytes_out_per_second },
+        ], format.byteRate, 1024, visit.redraw),
+        new Plot("Produce latency", [
+            { label: "Median", value: (sample) => sample.produce_p50_ms },
+            { label: "p99", value: (sample) => sample.produce_p99_ms },
+        ], format.milliseconds, 1000, visit.redraw),
+    ];
+    return () => [
+        heading("Overview", "The cluster as this node sees it."),
+        show(overview, (data) => [
+            health(data.health),
+            totals(data),
+            h("div.columns", {},
+                plots.map((plot) => plot.view(data.history)),
+                card("Busiest topics", show(topics, (list) => busiest(list.topics))),
+                card("Groups furthest behind", show(groups, (list) => behind(list.groups)))),
+        ]),
+    ];
+}
+
+/** @param {Api.Health} health */
+function health({ healthy, counts, reasons }) {
+    const total = format.sum(Object.values(counts), (count) => count);
+    const isServing = counts.leaderless + counts.disk_full + counts.offline + counts.damaged === 0;
+    const tone = healthy ? "good" : isServing ? "warning" : "bad";
+    const kinds = Object.entries(counts).filter(([, count]) => count > 0)
+        .map(([kind, count]) => badge(`${format.words(kind)}: ${format.count(count)}`, tone));
+    return h("section.health", { "data-tone": tone },
+        h("header", { role: "status" },
+            icon(healthy ? "good" : "warning"),
+            h("h2", {}, healthy ? "Healthy" : format.plural(total, "problem")),
+            healthy ? h("p", {}, "Every node is up, and every replica is in sync.") : kinds),
+        reasons.length > 0 && h("ul", { tabindex: 0, "aria-label": "Reasons" },
+            reasons.map((reason) => h("li", {},
+                h("b", {}, format.words(reason.kind)),
+                h("span", {}, name(reason.message), " ", reason.topic && topicLink(reason.topic)))),
+            total > reasons.length && h("li", {}, `and ${total - reasons.length} more`)));
+}
+
+/** @param {Api.Overview} data */
+function totals(data) {
+    const last = data.history[data.history.length - 1];
+    return tiles([
+        ["Nodes up", format.count(data.nodes_alive), `of ${data.nodes}`],
+        ["Topics", format.count(data.topics), format.plural(data.partitions, "partition")],
+        ["Groups", format.count(data.groups)],
+        ["Size", format.bytes(data.size_bytes), "before replication"],
+        ["Records in", format.rate(last && last.records_in_per_second)],
+    ]);
+}
+
+/** @param {Api.Topic[]} topics */
+function busiest(topics) {
+    if (topics.length === 0) return placeholder("empty", "No topics", "None that you may see.");
+    return table("Busiest topics", topics, (topic) => topic.name, [
+        { title: "Topic", cell: (topic) => topicLink(topic.name) },
+        { title: "In", kind: "number", cell: (one) => format.byteRate(one.bytes_in_per_second) },
+        { title: "Out", kind: "number", cell: (one) => format.byteRate(one.bytes_out_per_second) },
+        { title: "Size", kind: "number", cell: (topic) => format.bytes(topic.size_bytes) },
+    ]);
+}
+
+/** @param {Api.Group[]} groups */
+function behind(groups) {
+    if (groups.length === 0) return placeholder("empty", "No groups", "None that you may see.");
+    return table("Groups furthest behind", groups, (group) => group.id, [
+        { title: "Group", cell: (group) => groupLink(group.id) },
+        { title: "Members", kind: "number", cell: (group) => format.count(group.members) },
+        { title: "Lag", kind: "number", cell: (group) => format.count(group.lag) },
+        { title: "Behind", kind: "number", cell: (group) => format.seconds(group.lag_seconds) },
+    ]);
+}

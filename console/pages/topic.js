@@ -1,0 +1,122 @@
+// One topic: its messages, partitions, groups and configuration.
+
+import { request } from "../api.js";
+import { h } from "../dom.js";
+import * as format from "../format.js";
+import {
+    badge, groupLink, heading, muted, name, notice, placeholder, show, tiles,
+} from "../parts.js";
+import { Listing, table } from "../table.js";
+import { address } from "../visit.js";
+import { MessageViewer } from "./messages.js";
+import { topicBadges } from "./topics.js";
+
+const TABS = ["partitions", "messages", "groups", "configuration"];
+
+/** @type {import("../visit.js").Page} */
+export function topicPage(visit, topic) {
+    const details = visit.watch(() => request("GET topics/{topic}", { topic }));
+    const listing = new Listing(visit, "partitions");
+    const tab = () => TABS.find((one) => one === visit.query.get("tab")) || TABS[0];
+    /**
+     * It reads records only once it is shown.
+     * @type {MessageViewer | undefined}
+     */
+    let viewer;
+
+    /** @param {Api.TopicDetails} data */
+    function content(data) {
+        if (viewer && tab() !== "messages") viewer.stopTail();
+        switch (tab()) {
+            case "messages":
+                if (!data.may_read) {
+                    return placeholder("forbidden", "Not allowed",
+                        "Reading messages needs a user with Read on this topic.");
+                }
+                viewer = viewer || new MessageViewer(visit, topic, data.topic.partitions);
+                return viewer.view(data.topic.partitions);
+            case "groups": return groups(data.topic);
+            case "configuration": return configuration(data.configuration);
+            default:
+                return listing.view(listing.slice(data.partitions), data.partitions.length,
+                    (partition) => partition.partition, PARTITION_COLUMNS, "");
+        }
+    }
+
+    const tabs = () => h("nav.tabs", { "aria-label": "Views of the topic" }, TABS.map((one) =>
+        h("a", {
+            href: `${address("topics", topic)}?tab=${one}`, "aria-current": one === tab() && "true",
+        }, format.words(one))));
+
+    return () => [
+        heading(name(topic), [
+            h("a", { href: address("topics") }, "All topics"),
+            "data" in details.state && topicBadges(details.state.data.topic),
+        ]),
+        show(details, (data) => [
+            totals(data.topic), h("section.card", {}, tabs(), content(data)),
+        ]),
+    ];
+}
+
+/** @param {Api.Topic} topic */
+const totals = (topic) => tiles([
+    ["Partitions", format.count(topic.partitions),
+        `${format.plural(topic.replication_factor, "replica")} each`],
+    ["Records", format.count(topic.records)],
+    ["Size", format.bytes(topic.size_bytes), "before replication"],
+    ["In", format.byteRate(topic.bytes_in_per_second),
+        `${format.compact(topic.records_in_per_second)} records/s`],
+    ["Out", format.byteRate(topic.bytes_out_per_second)],
+]);
+
+/** @type {import("../table.js").Column<Api.Partition>[]} */
+const PARTITION_COLUMNS = [
+    { title: "Partition", cell: (one) => `Partition ${one.partition}` },
+    {
+        title: "Leader",
+        cell: (one) => (one.leader === null ? badge("None", "bad") : `Node ${one.leader}`),
+    },
+    {
+        title: "Replicas",
+        cell: (one) => one.replicas.map((node) => (one.in_sync_replicas.includes(node)
+            ? badge(String(node)) : badge(`${node} out of sync`, "warning"))),
+    },
+    { title: "Start offset", kind: "number", cell: (one) => one.start_offset || format.UNKNOWN },
+    { title: "End offset", kind: "number", cell: (one) => one.end_offset || format.UNKNOWN },
+    { title: "Size", kind: "number", cell: (one) => format.bytes(one.size_bytes) },
+];
+
+/** @param {Api.Topic} topic */
+function groups(topic) {
+    if (topic.group_count === 0) {
+        return placeholder("empty", "No groups", "No group that you may see has offsets here.");
+    }
+    return [
+        table("Groups", topic.groups, (one) => one.group, [
+            { title: "Group", cell: (one) => groupLink(one.group) },
+            { title: "Lag", kind: "number", cell: (one) => format.count(one.lag) },
+        ]),
+        topic.group_count > topic.groups.length && notice("info",
+            `These are the ${topic.groups.length} of ${topic.group_count} that lag most.`),
+    ];
+}
+
+/** @param {Api.TopicDetails["configuration"]} entries */
+function configuration(entries) {
+    if (!entries) {
+        return placeholder("forbidden", "Not allowed",
+            "The configuration needs a user with DescribeConfigs on this topic.");
+    }
+    const isDefault = (/** @type {{source: string}} */ entry) => Number(entry.source === "default");
+    const changedFirst = [...entries].sort((one, other) => isDefault(one) - isDefault(other));
+    return table("Configuration", changedFirst, (entry) => entry.name, [
+        { title: "Name", cell: (entry) => h("code", {}, entry.name) },
+        { title: "Value", cell: (entry) => h("code", {}, entry.value || muted(format.UNKNOWN)) },
+        {
+            title: "Source",
+            cell: (entry) =>
+                (isDefault(entry) ? muted("Default") : badge(format.words(entry.source), "info")),
+        },
+    ]);
+}

@@ -1,0 +1,22 @@
+// The fields that name a place in a partition, for reading from it and for resetting a group to it.
+
+import { h } from "./dom.js";
+import { field } from "./parts.js";
+
+/** The field that a choice of "offset" or "time" needs. */
+export function positionField(/** @type {string} */ choice) {
+    if (choice === "offset") {
+        return field("Offset", h("input", {
+            name: "offset", required: true, inputmode: "numeric", pattern: "[0-9]{1,19}",
+            title: "A whole number, from 0", autocomplete: "off",
+        }));
+    }
+    return choice === "time" && field("Local time", h("input", {
+        name: "time", required: true, type: "datetime-local", step: 1,
+        min: "1970-01-02T00:00", max: "9999-12-31T00:00",
+    }));
+}
+
+/** What was entered there, as the API takes it. */
+export const position = (/** @type {Record<string, string>} */ { offset, time }) =>
+    ({ offset, time_ms: time ? new Date(time).getTime() : undefined });
