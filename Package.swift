@@ -130,7 +130,7 @@ let package = Package(
                 "RaftRuntime", "LogStorage", "ClusterMetadata", "Broker",
             ]
         ),
-        module("Admin", ["Platform", "Security", "Authentication"]),
+        module("Admin", ["Platform", "KafkaMessages", "Security", "Authentication"]),
         module("AdminHTTP", ["Bytes", "Platform", "Security", "Admin", "CMicroHTTPD"]),
         module("ConsoleAssets", ["CConsoleFiles"]),
         module("Simulator", ["Bytes", "Platform"]),

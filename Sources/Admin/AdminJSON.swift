@@ -1,4 +1,4 @@
-import Platform
+package import Platform
 
 /// How the values of ``AdminView`` look as JSON.
 extension ClusterMembers {
@@ -12,7 +12,7 @@ extension ClusterMembers {
 }
 
 extension ClusterMembers.Member {
-    var json: JSONValue {
+    package var json: JSONValue {
         .object([
             "id": .integer(id), "kafka_address": .optional(kafkaAddress),
             "raft_address": .optional(raftAddress), "rack": .optional(rack),

@@ -1,4 +1,5 @@
 package import Platform
+import Security
 
 /// An HTTP request, reduced to what the routes look at.
 package struct AdminRequest: Sendable {
@@ -12,6 +13,17 @@ package struct AdminRequest: Sendable {
     package var host: String?
     /// The client's IP address.
     package var clientHost: String
+    /// Only the console reads these.
+    package var query: [Argument] = []
+    package var body: [UInt8] = []
+    package var cookies: String?
+    /// `Sec-Fetch-Site`: how the page that sends the request relates to this origin.
+    package var fetchSite: String?
+    /// `X-Chronik-Console`.
+    package var consoleKey: String?
+
+    /// Percent escapes undone.
+    package typealias Argument = (name: String, value: String)
 
     package init(
         method: String,
@@ -27,6 +39,14 @@ package struct AdminRequest: Sendable {
         self.origin = origin
         self.host = host
         self.clientHost = clientHost
+    }
+
+    func identity(_ principal: Principal) -> ClientIdentity {
+        ClientIdentity(
+            principal: principal,
+            host: clientHost,
+            listener: AdminAuthentication.listener
+        )
     }
 }
 

@@ -51,6 +51,7 @@ package final class AdminRoutes: Sendable {
     private struct Published {
         let view: any AdminView
         let access: (any AdminAccess)?
+        let console: ConsoleRoutes.Node?
     }
 
     private static let fixed: [(path: String, route: Route)] = [
@@ -71,27 +72,42 @@ package final class AdminRoutes: Sendable {
     private let authentication: AdminAuthentication
     private let hosts: AllowedHosts
     private let logins = PendingLogins()
+    private let console: ConsoleRoutes?
     private let published = Mutex<Published?>(nil)
 
     /// `hosts` guard a server that serves requests without credentials; any name reaches another.
     package init(
         token: AdminToken?,
         users: AdminUsers = .none,
-        hosts: AllowedHosts = AllowedHosts()
+        hosts: AllowedHosts = AllowedHosts(),
+        console: ConsoleSettings? = nil
     ) {
         authentication = AdminAuthentication(token: token, users: users)
         self.hosts = hosts
+        self.console = console.map { [authentication, logins] in
+            ConsoleRoutes($0, authentication: authentication, hosts: hosts, logins: logins)
+        }
     }
 
     /// From now on the node answers; until then, and after ``withdraw()``, it is not ready.
-    package func publish(_ node: any AdminView, access: (any AdminAccess)? = nil) {
+    package func publish(
+        _ node: any AdminView,
+        access: (any AdminAccess)? = nil,
+        console backend: (any ConsoleBackend)? = nil
+    ) {
         precondition(access != nil || authentication.users == .none, "users, and none to check")
-        published.withLock { $0 = Published(view: node, access: access) }
+        let console = access.flatMap { access in
+            backend.map { ConsoleRoutes.Node(backend: $0, access: access) }
+        }
+        published.withLock { $0 = Published(view: node, access: access, console: console) }
     }
 
     package func withdraw() { published.withLock { $0 = nil } }
 
     package func answer(_ request: AdminRequest) -> AdminAnswer {
+        if let console, ConsoleRoutes.serves(request.path) {
+            return console.answer(request, published.withLock { $0?.console })
+        }
         if authentication.admitsAnonymous, !hosts.allows(request.host) {
             let message =
                 "the Host '\(request.host?.prefix(256) ?? "")' is not a name of this node; use its "
@@ -100,11 +116,11 @@ package final class AdminRoutes: Sendable {
         }
         let node = published.withLock { $0 }
         let route = Self.route(request.path)
-        let anonymous = Self.identity(.anonymous, request)
+        let anonymous = request.identity(.anonymous)
         let isProbe = (try? route.get().needs == nil) ?? false
         switch isProbe ? .anonymous : authentication.credentials(in: request.authorization) {
         case .token:
-            let holder = Self.identity(AdminAuthentication.tokenPrincipal, request)
+            let holder = request.identity(AdminAuthentication.tokenPrincipal)
             return Self.answer(request, route, AdminCaller(identity: holder, acls: nil), node)
         case .anonymous:
             let caller = AdminCaller(identity: anonymous, acls: node?.access)
@@ -129,15 +145,6 @@ package final class AdminRoutes: Sendable {
         }
     }
 
-    private static func identity(_ principal: Principal, _ request: AdminRequest) -> ClientIdentity
-    {
-        ClientIdentity(
-            principal: principal,
-            host: request.clientHost,
-            listener: AdminAuthentication.listener
-        )
-    }
-
     private func logIn(
         _ user: [UInt8],
         _ password: [UInt8],
@@ -146,17 +153,11 @@ package final class AdminRoutes: Sendable {
         _ node: Published?
     ) async -> AdminAnswer {
         guard let access = node?.access else { return .now(Self.notServing) }
-        var login = AdminLogin.busy
-        if logins.begin(request.clientHost) {
-            let client = Self.identity(.anonymous, request)
-            login = await access.logIn(user: user, password: password, from: client)
-            logins.end(request.clientHost)
-        }
-        switch login {
+        switch await logins.check(user, password, of: request.identity(.anonymous), with: access) {
         case .busy: return .now(.error(503, "too many passwords are being checked; retry"))
         case .rejected: return .now(authentication.challenge)
         case .accepted(let principal):
-            let caller = AdminCaller(identity: Self.identity(principal, request), acls: access)
+            let caller = AdminCaller(identity: request.identity(principal), acls: access)
             return Self.answer(request, route, caller, node)
         }
     }

@@ -1,3 +1,4 @@
+import Security
 import Synchronization
 
 /// Bounds the requests whose password is being checked, or whose rejection is being delayed.
@@ -9,6 +10,18 @@ final class PendingLogins: Sendable {
     static let limitPerHost = 16
 
     private let hosts = Mutex<[String]>([])
+
+    /// Checks a password, or is busy at a limit.
+    func check(
+        _ user: [UInt8],
+        _ password: [UInt8],
+        of client: ClientIdentity,
+        with access: any AdminAccess
+    ) async -> AdminLogin {
+        guard begin(client.host) else { return .busy }
+        defer { end(client.host) }
+        return await access.logIn(user: user, password: password, from: client)
+    }
 
     /// False at a limit; otherwise ``end(_:)`` must follow.
     func begin(_ host: String) -> Bool {

@@ -1,4 +1,4 @@
-import Platform
+package import Platform
 
 /// A recovery point in the object store.
 package struct RecoveryPointSummary: Sendable, Equatable {
@@ -38,7 +38,7 @@ package enum RecoveryPointOutcome: Sendable, Equatable {
     var response: AdminResponse {
         switch self {
         case .written(let point): .json(point.json)
-        case .noStore: .noStore
+        case .noStore: ConsoleError.noStore.response
         case .failed(let reason): .error(503, reason)
         }
     }
@@ -52,22 +52,24 @@ package enum RecoveryPointListing: Sendable, Equatable {
     case failed(reason: String)
 
     var response: AdminResponse {
+        do { return .json(try json()) } catch { return error.response }
+    }
+
+    package func json() throws(ConsoleError) -> JSONValue {
         switch self {
         case .listed(let points, let unreadable):
-            .json(
-                .object([
-                    "recovery_points": .array(points.map(\.json)),
-                    "unreadable": .array(unreadable.map { .string($0) }),
-                ])
-            )
-        case .noStore: .noStore
-        case .failed(let reason): .error(503, reason)
+            .object([
+                "recovery_points": .array(points.map(\.json)),
+                "unreadable": .array(unreadable.map { .string($0) }),
+            ])
+        case .noStore: throw .noStore
+        case .failed(let reason): throw ConsoleError(503, reason)
         }
     }
 }
 
-extension AdminResponse {
-    fileprivate static var noStore: AdminResponse {
-        .error(409, "this node has no object store; set object.store.url on every node")
+extension ConsoleError {
+    fileprivate static var noStore: ConsoleError {
+        ConsoleError(409, "this node has no object store; set object.store.url on every node")
     }
 }

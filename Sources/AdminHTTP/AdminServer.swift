@@ -192,7 +192,7 @@ package final class AdminServer: Sendable {
         url,
         method,
         _,
-        _,
+        body,
         bodyCount,
         slot in
         guard let context, let connection, let url, let method, let bodyCount, let slot else {
@@ -206,10 +206,10 @@ package final class AdminServer: Sendable {
         }
         let exchange = Unmanaged<Exchange>.fromOpaque(held).takeUnretainedValue()
         if bodyCount.pointee > 0 {
-            // Nothing is wanted of a body; one without end is cut off.
-            let total = exchange.read(bodyCount.pointee)
+            // A chunked body states no length, and is cut off at the limit.
+            let bytes = UnsafeRawBufferPointer(start: body, count: bodyCount.pointee)
             bodyCount.pointee = 0
-            return total > server.limits.bodyBytes ? .NO : .YES
+            return exchange.read(bytes, limit: server.limits.bodyBytes) ? .YES : .NO
         }
         if let response = exchange.response { return server.send(response, connection) }
         return server.answer(
@@ -246,7 +246,10 @@ package final class AdminServer: Sendable {
     private func begin(_ connection: OpaquePointer) -> MHD_Result {
         guard let text = Self.header("Content-Length", of: connection) else { return .YES }
         guard let length = Int(text), length <= limits.bodyBytes else {
-            return send(.error(413, "no request has a body"), connection)
+            return send(
+                .error(413, "a body may have at most \(limits.bodyBytes) bytes"),
+                connection
+            )
         }
         return .YES
     }
@@ -257,7 +260,7 @@ package final class AdminServer: Sendable {
         path: String,
         method: String
     ) -> MHD_Result {
-        let request = AdminRequest(
+        var request = AdminRequest(
             method: method,
             path: path,
             authorization: Self.header("Authorization", of: connection),
@@ -265,6 +268,11 @@ package final class AdminServer: Sendable {
             host: Self.header("Host", of: connection),
             clientHost: Self.clientHost(of: connection)
         )
+        request.query = Self.query(of: connection)
+        request.body = exchange.body
+        request.cookies = Self.header("Cookie", of: connection)
+        request.fetchSite = Self.header("Sec-Fetch-Site", of: connection)
+        request.consoleKey = Self.header("X-Chronik-Console", of: connection)
         switch routes.answer(request) {
         case .now(let response): return send(response, connection)
         case .asking(let ask): return start(exchange, connection, ask, deadlines)
@@ -318,6 +326,7 @@ package final class AdminServer: Sendable {
         defer { MHD_destroy_response(made) }
         MHD_add_response_header(made, "Content-Type", response.contentType)
         MHD_add_response_header(made, "Cache-Control", "no-store")
+        MHD_add_response_header(made, "X-Content-Type-Options", "nosniff")
         for header in response.headers { MHD_add_response_header(made, header.name, header.value) }
         return MHD_queue_response(connection, UInt32(response.status), made)
     }
@@ -326,6 +335,24 @@ package final class AdminServer: Sendable {
         var text = [UInt8](repeating: 0, count: 64)
         chronik_mhd_peer(connection, &text, text.count)
         return ClientIdentity.host(ofPeer: String(decoding: text.prefix { $0 != 0 }, as: UTF8.self))
+    }
+
+    private static func query(of connection: OpaquePointer) -> [AdminRequest.Argument] {
+        let collect: MHD_KeyValueIteratorN = { context, _, name, nameCount, value, valueCount in
+            let texts = [(name, nameCount), (value, valueCount)].map {
+                String(decoding: UnsafeRawBufferPointer(start: $0, count: $1), as: UTF8.self)
+            }
+            // An empty argument, as after a trailing "&".
+            guard nameCount > 0 || valueCount > 0 else { return .YES }
+            context?.assumingMemoryBound(to: [AdminRequest.Argument].self).pointee
+                .append((texts[0], texts[1]))
+            return .YES
+        }
+        var arguments: [AdminRequest.Argument] = []
+        withUnsafeMutablePointer(to: &arguments) {
+            _ = MHD_get_connection_values_n(connection, .GET_ARGUMENT_KIND, collect, $0)
+        }
+        return arguments
     }
 
     private static func header(_ name: String, of connection: OpaquePointer) -> String? {

@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// | state | means | next |
 /// |---|---|---|
-/// | reading | the body is passed over | answered, waiting |
+/// | reading | the body is collected | answered, waiting |
 /// | waiting | the connection is suspended, a task asks the node | answered, once: by the task, the deadline or the stop |
 /// | answered | the response is, or can be, written | – |
 final class Exchange: Sendable {
@@ -18,10 +18,18 @@ final class Exchange: Sendable {
     }
 
     private let state = Mutex(State.reading)
-    private let bodyBytes = Atomic(0)
+    private let received = Mutex<[UInt8]>([])
 
-    /// Counts what was read of the body.
-    func read(_ bytes: Int) -> Int { bodyBytes.add(bytes, ordering: .relaxed).newValue }
+    var body: [UInt8] { received.withLock { $0 } }
+
+    /// Adds to the body; false if that would exceed `limit`.
+    func read(_ bytes: UnsafeRawBufferPointer, limit: Int) -> Bool {
+        received.withLock { body in
+            guard body.count + bytes.count <= limit else { return false }
+            body += bytes
+            return true
+        }
+    }
 
     /// The connection will be resumed once there is an answer.
     func wait(_ connection: MHDConnection) {
