@@ -37,6 +37,7 @@ actor NodeLife: LoopActor {
         _ openDoor: @Sendable () async throws(ConfigurationError) -> AdminDoor?
     ) async {
         let began = loop.clock.monotonicNanoseconds
+        ServiceManager.notify(.starting)
         do {
             admin = try await openDoor()
         } catch {
@@ -65,6 +66,7 @@ actor NodeLife: LoopActor {
                     "milliseconds": "\(took)",
                 ]
             )
+            ServiceManager.notify(.ready)
         } catch {
             Self.log.error("the broker cannot start: \(Self.describe(error))")
             end(1)
@@ -84,6 +86,7 @@ actor NodeLife: LoopActor {
     private func stop() async {
         guard !isStopping else { return }
         isStopping = true
+        ServiceManager.notify(.stopping)
         guard let node else {
             // It may wait for other nodes, for however long. What it promised so far is durable, as
             // it is at any time, and clients were not served yet.
