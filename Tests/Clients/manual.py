@@ -19,11 +19,13 @@ PAGES = [
 BLOCK_SECONDS = 120
 NOT_RUN = re.compile(r"<!-- not run: .+ -->$")
 # The last line of each block that is shown without being run. These start this suite or a broker
-# for good, build a program, measure at full load, or need files from outside the repository.
+# for good, build or install a program, measure at full load, or need files from outside the
+# repository.
 NOT_RUN_COMMANDS = [
     "make run",
     "make test",
     "make build-sim",
+    "echo hello | chronik produce greetings",
     "scripts/benchmark cluster",
     '    --broker "kafka syncing=$KAFKA_ADDRESS" --topic-config "kafka syncing=flush.messages=1"',
     ".build/release/chronik-bench raft-wire",

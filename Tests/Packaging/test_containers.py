@@ -1,0 +1,71 @@
+"""The files for containers, without an engine: linted, and their settings read by the server."""
+
+import json
+import pathlib
+import re
+import sys
+
+import pytest
+import yaml
+from installed import run
+
+from broker import ROOT, SERVER
+
+TOOLS = pathlib.Path(sys.executable).parent
+DOCKERFILE = (ROOT / "Dockerfile").read_text()
+COMPOSE, KUBERNETES = ROOT / "deploy/compose.yaml", ROOT / "deploy/kubernetes.yaml"
+
+
+def instruction(name):
+    return re.findall(rf"^{name} (.*)", DOCKERFILE, re.MULTILINE)[-1]
+
+
+def effective_settings(folder, variables, arguments=None):
+    """What the image's server makes of a container's variables, with its secrets in `folder`."""
+    environment = dict(pair.split("=") for pair in instruction("ENV").split())
+    for name, value in variables.items():
+        if value.startswith("/run/secrets/"):
+            value = folder / pathlib.Path(value).name
+            value.write_text("0123456789abcdef" * 4 + "\n")
+        environment[name] = str(value)
+    assert json.loads(instruction("ENTRYPOINT")) == [pathlib.Path(SERVER).name]
+    arguments = arguments or json.loads(instruction("CMD"))
+    return run(SERVER, *arguments, "--config-check", env=environment)
+
+
+def check_image(image):
+    assert image.split(":")[1] in run(SERVER, "--version").split()
+
+
+def test_the_linters_accept_the_files():
+    run(TOOLS / "hadolint", ROOT / "Dockerfile")
+    run(TOOLS / "check-jsonschema", "--builtin-schema", "vendor.compose-spec", COMPOSE)
+    run(TOOLS / "kubernetes-validate", "--strict", KUBERNETES)
+
+
+def test_the_image_runs_a_broker_as_a_user(tmp_path):
+    assert instruction("USER") == "964:964" and "/readyz" in DOCKERFILE.split("HEALTHCHECK")[1]
+    assert "0.0.0.0:9092" in effective_settings(tmp_path, {})
+
+
+@pytest.mark.parametrize("node", [1, 2, 3])
+def test_the_server_accepts_the_settings_of_compose(tmp_path, node):
+    service = yaml.safe_load(COMPOSE.read_text())["services"][f"node{node}"]
+    check_image(service["image"])
+    settings = effective_settings(tmp_path, service["environment"])
+    assert f"HOST://127.0.0.1:{node}9092" in settings and "node3:5001" in settings
+
+
+@pytest.mark.parametrize("pod", [0, 1, 2])
+def test_the_server_accepts_the_settings_of_the_stateful_set(tmp_path, pod):
+    *_, stateful_set = yaml.safe_load_all(KUBERNETES.read_text())
+    (container,) = stateful_set["spec"]["template"]["spec"]["containers"]
+    check_image(container["image"])
+    fields = {"metadata.name": f"chronik-{pod}", "metadata.namespace": "streams",
+              "metadata.labels['apps.kubernetes.io/pod-index']": str(pod)}
+    variables = {}
+    for entry in container["env"]:
+        value = entry.get("value") or fields[entry["valueFrom"]["fieldRef"]["fieldPath"]]
+        variables[entry["name"]] = re.sub(r"\$\((\w+)\)", lambda name: variables[name[1]], value)
+    settings = effective_settings(tmp_path, variables, container["args"])
+    assert f"chronik-{pod}.chronik.streams.svc:9092" in settings

@@ -1,0 +1,94 @@
+"""The Debian package, the tarball and the systemd unit, away from the checkout."""
+
+import re
+import shlex
+import socket
+import subprocess
+
+import pytest
+from installed import pass_a_first_message, run, running
+
+from broker import ROOT
+from ports import free_address
+
+PROGRAMS = ["chronik", "chronik-server", "chronik-bench"]
+UNIT = "lib/systemd/system/chronik.service"
+
+
+@pytest.fixture(scope="module")
+def root(dist, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("root")
+    run("dpkg-deb", "--extract", dist[0], folder)
+    return folder
+
+
+def test_the_package_passes_a_first_message_with_the_command_alone(root, tmp_path):
+    pass_a_first_message(root / "usr", tmp_path)
+
+
+def test_the_tarball_has_the_same_programs_and_a_unit_for_its_place(dist, root, tmp_path):
+    run("tar", "-xzf", dist[1], "-C", tmp_path, "--strip-components=1")
+    for program in PROGRAMS:
+        run("cmp", tmp_path / "bin" / program, root / "usr/bin" / program)
+    assert 'ExecStart="/usr/local/bin/chronik-server"' in (tmp_path / UNIT).read_text()
+
+
+@pytest.mark.parametrize("program", PROGRAMS)
+def test_a_program_is_stripped_and_has_its_manual_page_and_completion(root, program):
+    assert ".symtab" not in run("readelf", "--sections", root / "usr/bin" / program)
+    page = run("zcat", root / f"usr/share/man/man1/{program}.1.gz")
+    rendered = subprocess.run(["groff", "-man", "-ww", "-Tutf8", "-k", "-P-cbou"], input=page,
+                              capture_output=True, text=True, check=True)
+    assert rendered.stderr == "" and "--help" in rendered.stdout
+    run("bash", "-n", root / "usr/share/bash-completion/completions" / program)
+
+
+def test_the_package_names_every_library_that_is_linked_or_loaded(dist, root):
+    depends = run("dpkg-deb", "--field", dist[0], "Depends")
+    named = {entry.split()[0] for entry in depends.split(",")}
+    needed = set()
+    for program in PROGRAMS:
+        # The names of linked libraries, and those given to dlopen, are strings in the file.
+        content = (root / "usr/bin" / program).read_bytes()
+        needed |= set(map(bytes.decode, re.findall(rb"\0(lib[\w+-]+\.so[.\d]+)(?=\0)", content)))
+        dynamic = run("readelf", "--dynamic", root / "usr/bin" / program)
+        needed |= set(re.findall(r"\(NEEDED\).*\[(.+)\]", dynamic))
+    assert {"libuv.so.1", "libcurl.so.4"} <= needed
+    for library in sorted(needed):
+        found = run("dpkg", "--search", f"*/{library}")
+        owners = {line.split(":")[0] for line in found.splitlines()}
+        assert owners & named, f"{library} is in {owners}"
+
+
+def test_systemd_accepts_the_unit_and_finds_it_hardened(root, tmp_path):
+    unit = tmp_path / "chronik.service"
+    unit.write_text((root / UNIT).read_text().replace("/usr/bin/", f"{root}/usr/bin/"))
+    verified = subprocess.run(["systemd-analyze", "verify", "--man=no", unit],
+                              capture_output=True, text=True)
+    assert verified.returncode == 0 and "chronik" not in verified.stderr, verified.stderr
+    # Exposure runs from 0 to 100; a network service cannot reach 0.
+    run("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
+
+
+@pytest.mark.parametrize("abstract", [False, True])
+def test_the_units_command_notifies_systemd(root, tmp_path, abstract):
+    (line,) = re.findall(r"^ExecStart=(.*)", (root / UNIT).read_text(), re.MULTILINE)
+    command = [f"{root}{word}" if word[0] == "/" else word for word in shlex.split(line)]
+    address = free_address()
+    path = f"@chronik-{address}" if abstract else str(tmp_path / "notify")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(path.replace("@", "\0"))
+        manager.settimeout(30)
+        places = ["--data-dir", tmp_path / "data", "--listen-addr", address, "--admin-addr", "none"]
+        with running([*command, *places], env={"NOTIFY_SOCKET": path}):
+            assert manager.recv(1000).startswith(b"STATUS=starting")
+            assert manager.recv(1000).startswith(b"READY=1\n")
+            host, port = address.split(":")
+            socket.create_connection((host, int(port))).close()
+        assert manager.recv(1000).startswith(b"STOPPING=1\n")
+
+
+def test_a_relative_prefix_is_refused(tmp_path):
+    done = subprocess.run([ROOT / "scripts/install", "here"], cwd=tmp_path, capture_output=True)
+    assert done.returncode == 2 and b"absolute path" in done.stderr
+    assert list(tmp_path.iterdir()) == []

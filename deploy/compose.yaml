@@ -1,0 +1,56 @@
+# Three nodes on one machine, for clients on it (127.0.0.1:19092) and in its network (node1:9092).
+# Linted, and its settings are tested, but no test runs it: docs/installing.md.
+name: chronik
+
+x-node: &node
+  build: ..
+  image: chronik:0.2.0
+  restart: unless-stopped
+  stop_grace_period: 90s
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  secrets: [admin-token]
+
+x-settings: &settings
+  CHRONIK_PEERS: 1@node1:5001,2@node2:5001,3@node3:5001
+  CHRONIK_RAFT_ADDR: 0.0.0.0:5001
+  CHRONIK_LISTEN_ADDR: INSIDE://0.0.0.0:9092,HOST://0.0.0.0:9093
+  CHRONIK_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,HOST:PLAINTEXT
+  CHRONIK_ADMIN_ADDR: 0.0.0.0:9644
+  CHRONIK_ADMIN_TOKEN_FILE: /run/secrets/admin-token
+
+services:
+  node1:
+    <<: *node
+    environment:
+      <<: *settings
+      CHRONIK_NODE_ID: "1"
+      CHRONIK_ADVERTISED_ADDR: INSIDE://node1:9092,HOST://127.0.0.1:19092
+    ports: ["127.0.0.1:19092:9093", "127.0.0.1:19644:9644"]
+    volumes: ["node1:/var/lib/chronik"]
+  node2:
+    <<: *node
+    environment:
+      <<: *settings
+      CHRONIK_NODE_ID: "2"
+      CHRONIK_ADVERTISED_ADDR: INSIDE://node2:9092,HOST://127.0.0.1:29092
+    ports: ["127.0.0.1:29092:9093", "127.0.0.1:29644:9644"]
+    volumes: ["node2:/var/lib/chronik"]
+  node3:
+    <<: *node
+    environment:
+      <<: *settings
+      CHRONIK_NODE_ID: "3"
+      CHRONIK_ADVERTISED_ADDR: INSIDE://node3:9092,HOST://127.0.0.1:39092
+    ports: ["127.0.0.1:39092:9093", "127.0.0.1:39644:9644"]
+    volumes: ["node3:/var/lib/chronik"]
+
+volumes:
+  node1:
+  node2:
+  node3:
+
+secrets:
+  admin-token:
+    file: admin-token
