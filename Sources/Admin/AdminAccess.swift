@@ -17,6 +17,15 @@ package protocol AdminAccess: Sendable {
 
     /// Whether no topic of the cluster is hidden from the client.
     func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool
+
+    /// Whether the client may describe the group that a metric's `consumergroup` label names.
+    func mayDescribeGroup(_ client: ClientIdentity, labelled label: String) -> Bool
+}
+
+extension AdminAccess {
+    package func mayDescribeGroup(_ client: ClientIdentity, labelled label: String) -> Bool {
+        allows(client, .describe, on: .group, label)
+    }
 }
 
 /// What the check of a password came to.

@@ -14,27 +14,16 @@ struct AdminCaller: Sendable {
         acls?.allows(identity, .describe, on: .topic, topic) ?? true
     }
 
-    /// The text of the metrics without the samples of topics that the caller may not describe.
+    /// The metrics without the samples of topics and groups that the caller may not describe.
     func visible(metrics text: String) -> String {
-        guard let acls, !acls.mayDescribeEveryTopic(identity) else { return text }
-        var visible = ""
-        for line in text.utf8.split(separator: UInt8(ascii: "\n")) {
-            if let topic = Self.topicLabel(in: line), !mayDescribe(topic: topic) { continue }
-            visible += Substring(line)
-            visible += "\n"
+        guard let acls else { return text }
+        let seesEveryTopic = acls.mayDescribeEveryTopic(identity)
+        return SampleFilter.filter(text) { label, value in
+            switch label {
+            case .topic: seesEveryTopic || mayDescribe(topic: value)
+            case .group: acls.mayDescribeGroup(identity, labelled: value)
+            }
         }
-        return visible
-    }
-
-    /// A quote within a label's value is escaped, and a topic's name has none.
-    private static func topicLabel(in line: Substring.UTF8View) -> String? {
-        var parts = line.split(separator: UInt8(ascii: "\""), omittingEmptySubsequences: false)[...]
-        while let part = parts.popFirst() {
-            let name = Substring(part)
-            guard name.hasSuffix("{topic=") || name == ",topic=" else { continue }
-            return parts.first.map { String(decoding: $0, as: UTF8.self) }
-        }
-        return nil
     }
 
     /// The problems whose details the caller may read.

@@ -99,6 +99,7 @@ package struct ServerConfiguration: Sendable {
     package var adminAddress = AdminAddress.at(SocketAddress(host: "127.0.0.1", port: 9644))
     package var adminTokenFile: String?
     package var adminAllowedHosts: [String]?
+    package var metricsMaxSeries = 50_000
     package var adminTLSOptions = AdminTLSOptions()
     package var logLevel = Logger.Level.info
     package var logFormat = Logger.Format.text

@@ -462,6 +462,12 @@ package enum ServerSettings {
                 .hostNames,
                 "Where no credentials are needed: names that a request's Host header may have, besides IP addresses, localhost, the machine's name and the node's configured addresses."
             ),
+            Setting(
+                "metrics.max.series",
+                \.metricsMaxSeries,
+                .count(0...10_000_000),
+                "Series of topics and groups in one scrape; those of partitions are left out first. The other metrics do not count."
+            ),
         ] + AdminTLSOptions.settings
     )
 

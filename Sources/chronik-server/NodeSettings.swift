@@ -119,6 +119,7 @@ enum NodeSettings {
         }
         broker.maxIdleMilliseconds = Int64(configuration.connectionsMaxIdleMilliseconds)
         broker.retentionCheckMilliseconds = Int64(configuration.logRetentionCheckMilliseconds)
+        broker.maxMetricSeries = configuration.metricsMaxSeries
         broker.scrubIntervalMilliseconds = Int64(configuration.logScrubIntervalMilliseconds)
         broker.backgroundBytesPerSecond = configuration.logBackgroundBytesPerSecond
         broker.producerExpirationMilliseconds = Int64(

@@ -43,7 +43,10 @@ final class ClusterSamples: Sendable {
         gauge("raft_metadata_has_leader", "Whether this node knows a leader of the metadata.") {
             $0.knowsMetadataLeader ? 1 : 0
         }
-        gauge("chronik_fenced_brokers", "Brokers the metadata's leader does not hear.") {
+        gauge(
+            "chronik_fenced_brokers",
+            "Brokers from which the metadata leader gets no heartbeats."
+        ) {
             $0.fencedBrokers
         }
         gauge("chronik_leaderless_partitions", "Partitions without a leader.") { $0.leaderless }
@@ -51,7 +54,7 @@ final class ClusterSamples: Sendable {
             "chronik_under_replicated_partitions",
             "Partitions with replicas that are not in sync."
         ) { $0.underReplicated }
-        gauge("chronik_raft_awake_groups", "Raft groups of this node that are not silent.") {
+        gauge("chronik_raft_awake_groups", "Raft groups of this node that are not quiesced.") {
             $0.awake
         }
         gauge("chronik_damaged_segments", "Segments of this node with unrepaired damage.") {
@@ -73,7 +76,7 @@ final class ClusterSamples: Sendable {
         }
         registry.collected(
             "raft_proposals_total",
-            "Entries this node took into a partition's log as its leader.",
+            "Entries that this node appended to a partition's log as its leader.",
             kind: .counter,
             labels: ["node_id", "topic", "partition"]
         ) { [self] in
@@ -121,12 +124,30 @@ final class ClusterSamples: Sendable {
 extension NodeAdmin {
     package func sampleMetrics() async {
         await recoveryPointService?.sampleMetrics()
+        async let disk = statistics.diskSpace()
+        async let lags = statistics.lag(of: statistics.localGroups().groups)
+        let began = clock.monotonicNanoseconds
         let readings = await readings()
         let now = clock.monotonicNanoseconds
         let view = await view()
         let damage = await damagedRecords()
+        let (groups, space) = await (lags, disk)
         await worker.run { [self] in
-            var values = self.values(view, readings, at: now)
+            let statuses = view.statuses(readings)
+            let sorted = readings.joined().sorted {
+                ($0.key.topic, $0.key.partition) < ($1.key.topic, $1.key.partition)
+            }
+            topicsAndGroups.update(
+                .init(
+                    view: view,
+                    statuses: statuses,
+                    replicas: sorted.map { ($0.key, $0.value.statistics) },
+                    readDuring: began...now,
+                    groups: groups,
+                    disk: space
+                )
+            )
+            var values = self.values(view, statuses, sorted, at: now)
             let segments = Set(damage.map { "\($0.topic)-\($0.partition)/\($0.file)" })
             values.damagedSegments = segments.count
             values.damage = Array(damage.prefix(ReplicaReport.maxListedDamage))
@@ -136,19 +157,17 @@ extension NodeAdmin {
 
     private func values(
         _ view: ClusterView,
-        _ readings: [PartitionReadings],
+        _ statuses: [PartitionStatus],
+        _ sorted: [(key: TopicPartition, value: PartitionReading)],
         at now: Int64
     ) -> ClusterSamples.Values {
         var values = ClusterSamples.Values()
         values.leadsMetadata = view.metadataLeader == nodeID
         values.knowsMetadataLeader = view.metadataLeader != nil
         values.fencedBrokers = view.image.brokers.count { $0.isFenced }
-        for status in view.statuses(readings) {
+        for status in statuses {
             if !view.canServe(status) { values.leaderless += 1 }
             if !view.missingReplicas(status).isEmpty { values.underReplicated += 1 }
-        }
-        let sorted = readings.joined().sorted {
-            ($0.key.topic, $0.key.partition) < ($1.key.topic, $1.key.partition)
         }
         values.awake = sorted.count { $0.value.isAwake }
         values.proposals = sorted.map { ($0.key, $0.value.proposals) }

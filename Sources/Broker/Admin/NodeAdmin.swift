@@ -28,6 +28,7 @@ package final class NodeAdmin: AdminView {
     /// `nil` without an object store.
     let recoveryPointService: RecoveryPointService?
     let statistics: ClusterStatistics
+    let topicsAndGroups: TopicAndGroupMetrics
     private let clusterID: String
     private let wal: GroupCommitWAL
     private let isStopping = Atomic(false)
@@ -47,7 +48,8 @@ package final class NodeAdmin: AdminView {
         worker: Worker,
         diskWorker: Worker,
         recoveryPoints: RecoveryPointService?,
-        metrics: MetricsRegistry
+        metrics: MetricsRegistry,
+        maxSeries: Int = BrokerSettings().maxMetricSeries
     ) {
         self.nodeID = nodeID
         self.clusterID = clusterID
@@ -69,6 +71,7 @@ package final class NodeAdmin: AdminView {
             worker: worker,
             disk: DeadlineWorker(diskWorker, loop: shards[0].loop)
         )
+        topicsAndGroups = TopicAndGroupMetrics(in: metrics, maxSeries: maxSeries)
         samples.register(in: metrics, nodeID: nodeID)
     }
 

@@ -58,10 +58,10 @@ enum NodeMetrics {
             "The highest feature level this node accepts.",
             kind: .gauge
         ) { Double(supportedLevel.rawValue) }
-        registry.sampled("chronik_topics", "Topics there are.", kind: .gauge) {
+        registry.sampled("chronik_topics", "Topics in the cluster.", kind: .gauge) {
             Double(published.current.topicCount)
         }
-        registry.sampled("chronik_partitions", "Partitions there are.", kind: .gauge) {
+        registry.sampled("chronik_partitions", "Partitions in the cluster.", kind: .gauge) {
             Double(published.current.partitionCount)
         }
         registry.sampled(

@@ -20,7 +20,8 @@ struct PartitionReading: Sendable {
     let oldestTransaction: Int64?
     let abortedTransactions: Int
     let proposals: Int
-    /// Whether its group talks: after a while without anything to do it falls silent.
+    let statistics: ReplicaStatistics
+    /// Whether its Raft group is not quiesced.
     let isAwake: Bool
     /// The end of its Raft log, and how much of it the slowest voter is known to have; of a leader.
     let replication: (end: UInt64, slowest: UInt64)?
@@ -58,6 +59,7 @@ extension PartitionReading {
         oldestTransaction = transactions.open.first?.since
         abortedTransactions = transactions.aborted.count
         proposals = replica.proposals
+        statistics = ReplicaStatistics(partition)
         isAwake = !info.isQuiescent && !replica.isAlone
         replication =
             leaderEpoch == nil

@@ -57,6 +57,10 @@ package final class NodeAdminAccess: AdminAccess {
         authorizer.permissions(of: client).operations(on: type, name).contains(operation)
     }
 
+    package func mayDescribeGroup(_ client: ClientIdentity, labelled label: String) -> Bool {
+        allows(client, .describe, on: .group, GroupLabel.id(of: label))
+    }
+
     package func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool {
         let permissions = authorizer.permissions(of: client)
         if case .everything = permissions { return true }

@@ -240,6 +240,7 @@ package struct BrokerSettings: Sendable {
     /// Records of the metadata after which a snapshot of it is written, so that what a start
     /// replays does not grow for ever; at least, as a large one is written less often.
     package var metadataSnapshotRecords: Int64 = 10_000
+    package var maxMetricSeries = 50_000
     package var fetchSessionSlots = 1_000
     package var fetchMaxBytes = 57_671_680
     package var connection = ConnectionLimits()

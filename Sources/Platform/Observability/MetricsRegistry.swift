@@ -30,7 +30,8 @@ public final class MetricsRegistry: Sendable {
     }
     private struct Family {
         let help: String
-        let kind: Kind
+        /// `nil` for an untyped family.
+        let kind: Kind?
         /// By their labels as they are printed.
         var members: [String: Metric] = [:]
     }
@@ -107,6 +108,17 @@ public final class MetricsRegistry: Sendable {
         labels: [String],
         _ read: @escaping @Sendable () -> [Sample]
     ) {
+        collected(name, help, kindIfAny: kind, labels: labels, read)
+    }
+
+    /// The same for a family that may be untyped.
+    package func collected(
+        _ name: String,
+        _ help: String,
+        kindIfAny kind: Kind?,
+        labels: [String],
+        _ read: @escaping @Sendable () -> [Sample]
+    ) {
         precondition(labels.allSatisfy(Self.isLabelName), "labels \(labels) of \(name)")
         _ = member(name, help, kind, [:]) { .collected(labels: labels, read) }
     }
@@ -123,7 +135,7 @@ public final class MetricsRegistry: Sendable {
     private func member(
         _ name: String,
         _ help: String,
-        _ kind: Kind,
+        _ kind: Kind?,
         _ labels: KeyValuePairs<String, String>,
         _ make: () -> Metric
     ) -> Metric {
@@ -134,8 +146,11 @@ public final class MetricsRegistry: Sendable {
         let text = Self.text(of: labels)
         return families.withLock { families in
             if families[name] == nil { families[name] = Family(help: help, kind: kind) }
-            let known = families[name]?.kind ?? kind
-            precondition(known == kind, "\(name) is a \(known) and a \(kind)")
+            let known = families[name]?.kind
+            precondition(
+                known == kind,
+                "\(name) is a \(known?.rawValue ?? "untyped") and a \(kind?.rawValue ?? "untyped")"
+            )
             if let found = families[name]?.members[text] { return found }
             let metric = make()
             families[name]?.members[text] = metric
@@ -155,7 +170,7 @@ public final class MetricsRegistry: Sendable {
         var out = ""
         for (name, family) in all {
             out += "# HELP \(name) \(Self.escaped(family.help, quotes: false))\n"
-            out += "# TYPE \(name) \(family.kind.rawValue)\n"
+            out += "# TYPE \(name) \(family.kind?.rawValue ?? "untyped")\n"
             for (labels, metric) in family.members.sorted(by: { $0.key < $1.key }) {
                 Self.write(name, labels, metric, &out)
             }
@@ -174,14 +189,30 @@ public final class MetricsRegistry: Sendable {
         case .counter(let counter): out += "\(name)\(braces) \(counter.current)\n"
         case .gauge(let gauge): out += "\(name)\(braces) \(gauge.current)\n"
         case .sampled(let read): out += "\(name)\(braces) \(number(read()))\n"
-        case .collected(let names, let read):
-            for sample in read() {
-                precondition(sample.labels.count == names.count, "\(name) with \(sample.labels)")
-                let text = zip(names, sample.labels).map { label($0, $1) }.joined(separator: ",")
-                out += "\(name)\(text.isEmpty ? "" : "{\(text)}") \(number(sample.value))\n"
-            }
+        case .collected(let names, let read): write(name, names, read(), &out)
         case .histogram(let histogram): write(name, labels, histogram, &out)
         case .latency(let latency): write(name, labels, latency.histogram, &out)
+        }
+    }
+
+    /// These are most of a scrape, so a sample is appended in pieces and allocates nothing.
+    private static func write(
+        _ name: String,
+        _ labels: [String],
+        _ samples: [Sample],
+        _ out: inout String
+    ) {
+        let openings = labels.enumerated().map { ($0 == 0 ? "{" : "\",") + $1 + "=\"" }
+        for sample in samples {
+            precondition(sample.labels.count == labels.count, "\(name) with \(sample.labels)")
+            out += name
+            for (opening, value) in zip(openings, sample.labels) {
+                out += opening
+                out += escaped(value, quotes: true)
+            }
+            out += labels.isEmpty ? " " : "\"} "
+            out += number(sample.value)
+            out += "\n"
         }
     }
 
@@ -211,6 +242,10 @@ public final class MetricsRegistry: Sendable {
 
     /// The format knows three escapes and takes every other character as it is.
     private static func escaped(_ text: String, quotes: Bool) -> String {
+        let isSpecial = { (byte: UInt8) in
+            byte == UInt8(ascii: "\\") || byte == UInt8(ascii: "\n") || byte == UInt8(ascii: "\"")
+        }
+        guard text.utf8.contains(where: isSpecial) else { return text }
         var out = ""
         for scalar in text.unicodeScalars {
             switch scalar {
@@ -226,7 +261,7 @@ public final class MetricsRegistry: Sendable {
     private static func number(_ value: Double) -> String {
         if value.isNaN { return "NaN" }
         if value.isInfinite { return value < 0 ? "-Inf" : "+Inf" }
-        return Int64(exactly: value).map { "\($0)" } ?? "\(value)"
+        return Int64(exactly: value).map { String($0) } ?? "\(value)"
     }
 
     private static func isMetricName(_ name: String) -> Bool {

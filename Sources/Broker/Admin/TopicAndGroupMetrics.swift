@@ -1,0 +1,239 @@
+import Admin
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import Platform
+import Synchronization
+
+/// The series whose number grows with topics and groups, as of the last scrape.
+///
+/// The `kafka_` names and their labels are those of kafka_exporter. Its dashboards add series up, so
+/// each comes from one node:
+///
+/// | series | from |
+/// |---|---|
+/// | brokers; a topic's partitions, their leaders and replicas | the metadata leader |
+/// | a partition's offsets | its leader |
+/// | a group's members, offsets and lag | its coordinator |
+final class TopicAndGroupMetrics: Sendable {
+    /// What a scrape has read.
+    struct Sources: Sendable {
+        let view: ClusterView
+        let statuses: [PartitionStatus]
+        /// This node's replicas, sorted.
+        let replicas: [(id: TopicPartition, statistics: ReplicaStatistics)]
+        /// From before the first replica was read until after the last, by the monotonic clock.
+        let readDuring: ClosedRange<Int64>
+        let groups: [GroupLag]
+        let disk: DiskSpace?
+    }
+
+    private let maxSeries: Int
+    private let series = Mutex(SeriesSet(limit: 0))
+    private let traffic = Mutex(TopicTraffic())
+
+    init(in registry: MetricsRegistry, maxSeries: Int) {
+        self.maxSeries = maxSeries
+        for family in SeriesFamily.allCases {
+            let (name, kind, labels, help) = family.definition
+            registry.collected(name, help, kindIfAny: kind, labels: labels) { [self] in
+                series.withLock { $0[family] }
+            }
+        }
+        registry.sampled(
+            "chronik_metrics_omitted_series",
+            "Series of topics and groups left out of this scrape because of metrics.max.series.",
+            kind: .gauge
+        ) { [self] in Double(series.withLock { $0.omitted }) }
+    }
+
+    /// Sums come before the series of partitions, so the limit takes the details first.
+    func update(_ sources: Sources) {
+        var set = SeriesSet(limit: maxSeries)
+        let leadsMetadata = sources.view.metadataLeader == sources.view.nodeID
+        let statuses = leadsMetadata ? sources.statuses.runs { $0.topic }.dropFirst() : []
+        let replicas = sources.replicas.filter { $0.id != MetadataService.partitionID }
+        let totals = traffic.withLock { $0.add(replicas, readDuring: sources.readDuring) }
+        let topics = replicas.runs { $0.id.topic }
+        let groups = sources.groups.map { group in
+            (GroupLabel.text(of: group.summary.id), group, group.partitions.runs { $0.id.topic })
+        }
+        if let disk = sources.disk { set.add(disk) }
+        if leadsMetadata { set.add(brokers: sources.view.image.brokers) }
+        for (label, group, topics) in groups { set.add(sumsOf: group, label, topics) }
+        for (topic, replicas) in topics { set.add(sumsOf: topic, replicas, totals[topic]) }
+        for (topic, partitions) in statuses {
+            set.add([(.topicPartitions, .init([topic], Double(partitions.count)))])
+        }
+        for (_, replicas) in topics { set.add(offsetsOf: replicas) }
+        for (label, _, topics) in groups {
+            for (_, partitions) in topics { set.add(partitions, ofGroup: label) }
+        }
+        for (_, partitions) in statuses { set.add(replicationOf: partitions) }
+        series.withLock { [set] in $0 = set }
+    }
+}
+
+/// The samples of one scrape, within a limit on their number.
+struct SeriesSet: Sendable {
+    typealias Series = (family: SeriesFamily, sample: MetricsRegistry.Sample)
+
+    private var remaining: Int
+    private(set) var omitted = 0
+    private var samples = SeriesFamily.allCases.map { _ in [MetricsRegistry.Sample]() }
+
+    init(limit: Int) { remaining = limit }
+
+    subscript(family: SeriesFamily) -> [MetricsRegistry.Sample] { samples[family.rawValue] }
+
+    /// Takes all or none, so that a sum over a topic's partitions is right or absent.
+    mutating func add(_ series: [Series]) {
+        guard series.count <= remaining else { return omitted += series.count }
+        remaining -= series.count
+        addBeyondLimit(series)
+    }
+
+    private mutating func addBeyondLimit(_ series: [Series]) {
+        for (family, sample) in series { samples[family.rawValue].append(sample) }
+    }
+
+    fileprivate mutating func add(_ disk: DiskSpace) {
+        addBeyondLimit([
+            (.diskTotal, .init([], Double(disk.totalBytes))),
+            (.diskFree, .init([], Double(disk.freeBytes))),
+            (.diskUsed, .init([], Double(disk.usedBytes))),
+        ])
+    }
+
+    /// As in a Metadata response, fenced brokers do not count.
+    fileprivate mutating func add(brokers: [MetadataImage.Broker]) {
+        let live = brokers.filter { !$0.isFenced }
+        addBeyondLimit([(.brokers, .init([], Double(live.count)))])
+        for broker in live {
+            guard let main = broker.mainAddress else { continue }
+            let address = SocketAddress(host: main.host, port: main.port)
+            addBeyondLimit([(.brokerInfo, .init(["\(broker.id)", "\(address)"], 1))])
+        }
+    }
+
+    fileprivate mutating func add(
+        sumsOf group: GroupLag,
+        _ label: String,
+        _ topics: [(String, ArraySlice<PartitionLag>)]
+    ) {
+        var series: [Series] = [(.groupMembers, .init([label], Double(group.summary.members)))]
+        for (topic, partitions) in topics {
+            let labels = [label, topic]
+            let committed = partitions.reduce(0) { $0 + Double($1.committedOffset) }
+            series.append((.groupOffsetSum, .init(labels, committed)))
+            if let records = partitions.totalRecords {
+                series.append((.groupLagSum, .init(labels, Double(records))))
+            }
+            if let seconds = partitions.maxSeconds {
+                series.append((.groupMaxLagSeconds, .init(labels, seconds)))
+            }
+        }
+        add(series)
+    }
+
+    fileprivate mutating func add(_ partitions: ArraySlice<PartitionLag>, ofGroup label: String) {
+        var series: [Series] = []
+        for lag in partitions {
+            let labels = [label, lag.id.topic, String(lag.id.partition)]
+            series.append((.groupOffset, .init(labels, Double(lag.committedOffset))))
+            if let records = lag.records {
+                series.append((.groupLag, .init(labels, Double(records))))
+            }
+            if let seconds = lag.seconds {
+                series.append((.groupLagSeconds, .init(labels, seconds)))
+            }
+        }
+        add(series)
+    }
+
+    fileprivate mutating func add(
+        sumsOf topic: String,
+        _ replicas: ArraySlice<(id: TopicPartition, statistics: ReplicaStatistics)>,
+        _ traffic: Traffic?
+    ) {
+        let (labels, traffic) = ([topic], traffic ?? Traffic())
+        let bytes = replicas.reduce(0) { $0 + $1.statistics.localBytes }
+        add([
+            (.topicSize, .init(labels, Double(bytes))),
+            (.topicRecordsIn, .init(labels, Double(traffic.recordsIn))),
+            (.topicBytesIn, .init(labels, Double(traffic.bytesIn))),
+            (.topicRecordsOut, .init(labels, Double(traffic.recordsOut))),
+            (.topicBytesOut, .init(labels, Double(traffic.bytesOut))),
+        ])
+    }
+
+    fileprivate mutating func add(
+        offsetsOf replicas: ArraySlice<(id: TopicPartition, statistics: ReplicaStatistics)>
+    ) {
+        var series: [Series] = []
+        for (id, replica) in replicas where replica.leaderEpoch != nil {
+            let labels = [id.topic, String(id.partition)]
+            series.append((.partitionEnd, .init(labels, Double(replica.endOffset))))
+            series.append((.partitionStart, .init(labels, Double(replica.startOffset))))
+            series.append((.partitionSize, .init(labels, Double(replica.localBytes))))
+        }
+        add(series)
+    }
+
+    fileprivate mutating func add(replicationOf partitions: ArraySlice<PartitionStatus>) {
+        var series: [Series] = []
+        for status in partitions {
+            let labels = [status.topic, String(status.partition)]
+            let (replicas, inSync) = (status.replicas.count, status.inSyncReplicas.count)
+            if let leader = status.leader {
+                series.append((.partitionLeader, .init(labels, Double(leader))))
+            }
+            let isPreferred = status.leader == status.replicas.first
+            series.append((.partitionLeaderIsPreferred, .init(labels, isPreferred ? 1 : 0)))
+            series.append((.partitionReplicas, .init(labels, Double(replicas))))
+            series.append((.partitionInSync, .init(labels, Double(inSync))))
+            series.append((.partitionUnderReplicated, .init(labels, inSync < replicas ? 1 : 0)))
+        }
+        add(series)
+    }
+}
+
+/// A node's traffic per topic; unlike a sum over its replicas, it does not fall when one leaves.
+struct TopicTraffic: Sendable {
+    private var totals: [String: Traffic] = [:]
+    private var last: [TopicPartition: Traffic] = [:]
+    private var lastRead = Int64.min
+
+    /// Adds the growth since the last call, and returns the totals.
+    mutating func add(
+        _ replicas: [(id: TopicPartition, statistics: ReplicaStatistics)],
+        readDuring time: ClosedRange<Int64>
+    ) -> [String: Traffic] {
+        // The older readings of a concurrent scrape would pass for counters that have restarted.
+        guard time.lowerBound >= lastRead else { return totals }
+        var next: [String: Traffic] = [:]
+        for (id, replica) in replicas {
+            let total = next[id.topic] ?? totals[id.topic] ?? Traffic()
+            next[id.topic] = total + replica.traffic.since(last[id] ?? Traffic())
+        }
+        last = Dictionary(
+            uniqueKeysWithValues: replicas.lazy.map { ($0.id, $0.statistics.traffic) }
+        )
+        (totals, lastRead) = (next, time.upperBound)
+        return totals
+    }
+}
+
+extension Array {
+    /// The runs of neighbours with the same key.
+    fileprivate func runs(by key: (Element) -> String) -> [(String, ArraySlice<Element>)] {
+        var runs: [(String, ArraySlice<Element>)] = []
+        var rest = self[...]
+        while let name = rest.first.map(key) {
+            let run = rest.prefix { key($0) == name }
+            runs.append((name, run))
+            rest = rest.dropFirst(run.count)
+        }
+        return runs
+    }
+}
