@@ -30,7 +30,7 @@ PYTEST := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-ser
 .PHONY: help setup setup-tests run build build-sim build-tests check test test-long test-quick \
 	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
-	test-object-storage lint format clean
+	test-object-storage console-picture lint format clean
 
 help: ## what each target does
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1: \2/p' Makefile
@@ -79,7 +79,7 @@ test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bu
 
 # Their stages
 
-lint: setup-tests ## the Swift formatter, ruff, mypy and shellcheck have nothing to say
+lint: setup-tests ## the Swift formatter, ruff, mypy, shellcheck, ESLint and tsc have nothing to say
 	scripts/lint
 	swift format lint --strict --parallel --recursive $(SOURCES)
 
@@ -154,6 +154,10 @@ simulate: build-sim ## whole clusters under faults, one seed after the other, un
 
 docs: ## the documentation of the Raft library, under .build/docs
 	scripts/docs
+
+console-picture: setup-tests build ## retake docs/console.png, of three nodes after four minutes of traffic
+	CHRONIK_SERVER=$(CURDIR)/.build/release/chronik-server PYTHONPATH=Tests/Clients:scripts \
+		.venv/bin/python Tests/Cluster/shop.py docs/console.png
 
 format: ## the sources as the formatter wants them
 	swift format --in-place --parallel --recursive $(SOURCES)
