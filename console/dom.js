@@ -116,7 +116,7 @@ function create(parent, child) {
     const [name, ...classes] = child.tag.split(".");
     const isSVG = name === "svg" || parent.namespaceURI === SVG;
     const element = isSVG ? document.createElementNS(SVG, name) : document.createElement(name);
-    element.classList.add(...classes);
+    if (classes.length > 0) element.classList.add(...classes);
     return element;
 }
 

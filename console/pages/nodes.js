@@ -3,7 +3,7 @@
 import { request } from "../api.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
-import { badge, bar, heading, lines, muted, name, show } from "../parts.js";
+import { badge, bar, heading, lines, name, show } from "../parts.js";
 
 /** @type {import("../visit.js").Page} */
 export function nodesPage(visit) {
@@ -24,8 +24,8 @@ function state(member) {
 
 /** @param {Api.Node} node */
 function nodeCard({ member, status, ...node }) {
-    const listeners = member.listeners.map((one) => [h("code", {}, one.address), " ",
-        muted(one.name)]);
+    const listeners = member.listeners.map((one) =>
+        [h("code", {}, one.address), h("small.muted", {}, one.name)]);
     /** @type {[string, import("../dom.js").Child][]} */
     const facts = [
         ["Leads", `${format.count(node.leaders)} of ${format.plural(node.replicas, "replica")}`],
