@@ -161,6 +161,7 @@ let package = Package(
                 "Configuration", "Coordinators", "KafkaMessages", "KafkaProtocol", "Raft",
                 "RaftGRPC", "RaftRuntime", "RaftTransport", "TLS", "WriteAheadLog", "Inspection",
                 "ObjectStorage", "Authentication", "HTTP", "OIDC", "S3", "Security",
+                "ConsoleAssets",
             ]
         ),
         program(

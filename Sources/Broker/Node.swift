@@ -49,6 +49,7 @@ package final class Node: Sendable {
     package let metrics: MetricsRegistry
     package let admin: NodeAdmin
     package let audit: AuditLog
+    let consoleService: ConsoleService
     private let wal: GroupCommitWAL
     private let server: KafkaServer
     private let shards: [PartitionShard]
@@ -64,6 +65,7 @@ package final class Node: Sendable {
         metrics: MetricsRegistry,
         admin: NodeAdmin,
         audit: AuditLog,
+        consoleService: ConsoleService,
         wal: GroupCommitWAL,
         server: KafkaServer,
         shards: [PartitionShard],
@@ -76,6 +78,7 @@ package final class Node: Sendable {
         self.metrics = metrics
         self.admin = admin
         self.audit = audit
+        self.consoleService = consoleService
         self.wal = wal
         self.server = server
         self.shards = shards
@@ -99,6 +102,7 @@ package final class Node: Sendable {
                 metrics: parts.metrics,
                 admin: parts.admin,
                 audit: parts.audit,
+                consoleService: parts.consoleService,
                 wal: parts.wal,
                 server: parts.server,
                 shards: parts.shards,
@@ -108,6 +112,9 @@ package final class Node: Sendable {
             )
         }
     }
+
+    /// Begins the history that the consoles of all nodes plot; they show `release` as its version.
+    package func recordActivity(release: String) { consoleService.activity.start(release: release) }
 
     /// With very many partitions, what a stop does not write in that time the next start replays.
     private static let flushNanoseconds = Int64.seconds(10)

@@ -18,6 +18,7 @@ struct NodeBoot {
         let metrics: MetricsRegistry
         let admin: NodeAdmin
         let audit: AuditLog
+        let consoleService: ConsoleService
         let wal: GroupCommitWAL
         let server: KafkaServer
         let shards: [PartitionShard]
@@ -358,6 +359,8 @@ struct NodeBoot {
             supportedLevel: settings.broker.maxFeatureLevel
         )
         NodeMetrics.register(in: metrics, environment.quarantine, on: environment.coldReader)
+        let consoleService = ConsoleService(broker, router: router, server: server)
+        link?.serve(consoleService)
         link?.serve(admin)
         link?.serve(ForwardedProduces(broker, gate: gate, budget: environment.budget, on: loop))
         // A client that finds nobody asks another node; one that is let in waits for its answer.
@@ -376,6 +379,7 @@ struct NodeBoot {
                 metrics: metrics,
                 admin: admin,
                 audit: audit,
+                consoleService: consoleService,
                 wal: wal,
                 server: server,
                 shards: shards,

@@ -100,9 +100,3 @@ extension ServerConfiguration {
         listenerOptions.givenAdvertised(for: listenerOptions.addresses[0].effectiveName)
     }
 }
-
-extension ListenerSettings {
-    var admitsAnonymousClients: Bool {
-        !securityProtocol.usesSASL && tls?.clientAuthentication != .required
-    }
-}

@@ -100,6 +100,7 @@ package struct ServerConfiguration: Sendable {
     package var adminTokenFile: String?
     package var adminAllowedHosts: [String]?
     package var metricsMaxSeries = 50_000
+    package var consoleIsEnabled = true
     package var adminTLSOptions = AdminTLSOptions()
     package var logLevel = Logger.Level.info
     package var logFormat = Logger.Format.text

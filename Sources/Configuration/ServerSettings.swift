@@ -460,7 +460,13 @@ package enum ServerSettings {
                 "admin.allowed.hosts",
                 optional: \.adminAllowedHosts,
                 .hostNames,
-                "Where no credentials are needed: names that a request's Host header may have, besides IP addresses, localhost, the machine's name and the node's configured addresses."
+                "For the console, and where no credentials are needed: names that a request's Host header may have, besides IP addresses, localhost, the machine's name and the node's configured addresses."
+            ),
+            Setting(
+                "admin.console.enable",
+                \.consoleIsEnabled,
+                .flag,
+                "Serve the console and its API on the admin port."
             ),
             Setting(
                 "metrics.max.series",

@@ -28,6 +28,11 @@ package struct ListenerSettings: Sendable {
         self.advertised = advertised
     }
 
+    /// Whether it serves a client that does not say who it is.
+    package var admitsAnonymousClients: Bool {
+        !securityProtocol.usesSASL && tls?.clientAuthentication != .required
+    }
+
     /// Where the clients of this listener are told to connect.
     package var advertisedAddress: SocketAddress {
         guard let advertised else { return address }

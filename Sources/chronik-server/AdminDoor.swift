@@ -1,7 +1,9 @@
 import Admin
 import AdminHTTP
+import Authentication
 import Broker
 import Configuration
+import ConsoleAssets
 import Platform
 import Security
 import TLS
@@ -13,6 +15,8 @@ struct AdminDoor: Sendable {
     let server: AdminServer
     private let tls: (any TLSAcceptor)?
     private let passwordWorker: Worker?
+    /// `nil` if the console is turned off.
+    private let consoleWorker: Worker?
 
     /// `nil` when none is wanted.
     static func open(
@@ -23,7 +27,8 @@ struct AdminDoor: Sendable {
         let routes = AdminRoutes(
             token: try configuration.readAdminToken().flatMap(AdminToken.init),
             users: users(configuration),
-            hosts: AllowedHosts(configuration.adminHostNames)
+            hosts: AllowedHosts(configuration.adminHostNames),
+            console: console(configuration, on: platform)
         )
         let tls = try makeTLS(configuration, on: platform)
         let loop = platform.loops[0]
@@ -44,7 +49,14 @@ struct AdminDoor: Sendable {
             let worker =
                 configuration.authenticationIsOn
                 ? platform.makeWorker(name: "admin-passwords") : nil
-            return AdminDoor(routes: routes, server: server, tls: tls, passwordWorker: worker)
+            return AdminDoor(
+                routes: routes,
+                server: server,
+                tls: tls,
+                passwordWorker: worker,
+                consoleWorker: configuration.consoleIsEnabled
+                    ? platform.makeWorker(name: "console") : nil
+            )
         } catch {
             throw ConfigurationError(
                 "the admin server cannot listen on \(error); set admin.addr to another address, "
@@ -62,7 +74,8 @@ struct AdminDoor: Sendable {
             passwordWorker: passwordWorker,
             loop: loop
         )
-        routes.publish(node.admin, access: access)
+        let console = consoleWorker.map { NodeConsole(node, worker: $0) }
+        routes.publish(node.admin, access: access, console: console)
     }
 
     private static func registerExpiry(of tls: any TLSAcceptor, in metrics: MetricsRegistry) {
@@ -71,6 +84,20 @@ struct AdminDoor: Sendable {
             "When the admin port's certificate expires, in seconds since 1970.",
             kind: .gauge
         ) { Double(tls.certificateExpiry) }
+    }
+
+    private static func console(
+        _ configuration: ServerConfiguration,
+        on platform: RealPlatform
+    ) -> ConsoleSettings? {
+        guard configuration.consoleIsEnabled else { return nil }
+        return ConsoleSettings(
+            files: ConsoleAssets.files.mapValues { ($0.contentType, $0.text) },
+            version: ChronikServer.version,
+            usesTLS: configuration.adminTLSOptions.tls != nil,
+            clock: platform.clock,
+            random: SecureRandom(platform)
+        )
     }
 
     private static func users(_ configuration: ServerConfiguration) -> AdminUsers {

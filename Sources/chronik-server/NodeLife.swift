@@ -48,6 +48,7 @@ actor NodeLife: LoopActor {
             let node = try await Node.start(settings, on: platform)
             self.node = node
             ProcessMetrics.register(in: node.metrics, version: ChronikServer.version)
+            node.recordActivity(release: ChronikServer.version)
             admin?.publish(node, authorization: settings.broker.authorization, loop: loop)
             let took = (loop.clock.monotonicNanoseconds - began) / 1_000_000
             Self.log.info(

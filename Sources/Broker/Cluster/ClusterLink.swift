@@ -23,6 +23,7 @@ final class ClusterLink: NodeCalls {
     private let published = Mutex<PublishedImage?>(nil)
     private let admin = Mutex<NodeAdmin?>(nil)
     private let produces = Mutex<ForwardedProduces?>(nil)
+    private let console = Mutex<ConsoleService?>(nil)
     /// Who votes on the metadata, as far as this node has its log.
     private let voters = Mutex<[Int32]>([])
 
@@ -96,6 +97,9 @@ final class ClusterLink: NodeCalls {
             case .nodeStatus, .transferLeadership, .cutStep, .recoveryPoint, .statistics:
                 let admin = self?.admin.withLock { $0 }
                 return await admin?.serve(operation, call.wholePayload)
+            case .consoleRequest, .nodeActivity:
+                let console = self?.console.withLock { $0 }
+                return await console?.serve(operation, call.wholePayload)
             case .repack: return await RepackCall.serve(call.wholePayload, on: shards)
             case .cleanedOffsets:
                 return await CleanedOffsets.serve(call.wholePayload, from: shards)
@@ -241,6 +245,9 @@ final class ClusterLink: NodeCalls {
     /// From now on other nodes may pass produces on to this one.
     func serve(_ produces: ForwardedProduces) { self.produces.withLock { $0 = produces } }
 
+    /// From now on the consoles of other nodes may ask this one.
+    func serve(_ console: ConsoleService) { self.console.withLock { $0 = console } }
+
     /// What passes produces on to other nodes; `nil` unless this node is to.
     func makeProxy(_ metrics: MetricsRegistry) -> ProduceProxy? {
         guard settings.proxiesProduces else { return nil }
@@ -294,6 +301,7 @@ final class ClusterLink: NodeCalls {
         calls.stop()
         admin.withLock { $0 = nil }
         produces.withLock { $0 = nil }
+        console.withLock { $0 = nil }
         dispatcher.withLock { $0 }?.fallSilent()
         await wire.stop()
     }

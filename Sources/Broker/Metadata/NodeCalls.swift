@@ -43,6 +43,10 @@ enum NodeOperation: UInt8, Sendable {
     /// What the bucket has of a partition: a ``PartitionReference``, answered by a ``RemoteLog``.
     /// Since feature level 2.
     case remoteLog = 19
+    /// A Kafka request of a console's user: a ``ForwardedRequest``. Since feature level 2.
+    case consoleRequest = 40
+    /// Nothing, answered by a ``NodeActivity``. Since feature level 2.
+    case nodeActivity = 41
     /// Sizes, traffic and lag: a ``StatisticsRequest``. Since feature level 2.
     case statistics = 50
 }

@@ -210,6 +210,7 @@ actor PartitionShard: LoopActor {
             ),
             clock: loop.clock
         )
+        if !partition.isInternal { partition.traffic.nodeRecords = environment.producedRecords }
         partitions[start.id] = partition
         partitionsByGroup[start.groupID] = partition
         flusher.follow(partition)

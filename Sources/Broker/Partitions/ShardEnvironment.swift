@@ -62,6 +62,8 @@ struct ShardEnvironment: Sendable {
     var configurations: CurrentConfigurations?
     var directWrites = DirectWriteLimits()
     var directWriteMetrics = DirectWriteMetrics()
+    /// Of the whole node, without those of internal topics.
+    let producedRecords = Counter()
 
     var coldReader: Worker { coldReaders[0] }
 

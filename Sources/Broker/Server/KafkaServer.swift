@@ -13,7 +13,7 @@ actor KafkaServer: LoopActor {
     private let settings: BrokerSettings
     private let log: Logger
     private let limiter: LogLimiter
-    private let connectionCount: Gauge
+    nonisolated let connectionCount: Gauge
     private let refusals: Counter
     private let perAddress: ConnectionsPerAddress
     private var listeners: [BoundListener] = []

@@ -59,6 +59,10 @@ final class RequestRouter: Sendable {
         self.accessControl = accessControl
     }
 
+    func latency(of api: APIKey) -> LatencyHistogram? {
+        latencies[checked: Int32(api.rawValue)] ?? nil
+    }
+
     /// Whether a request may start while earlier ones of the same API are in progress.
     ///
     /// These hand their writes to the log in the order they start, before they first wait, so each

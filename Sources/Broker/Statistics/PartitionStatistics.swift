@@ -11,6 +11,8 @@ struct ReplicaStatistics: Sendable, Equatable {
     var localBytes: Int64
     /// Batches in the object store.
     var remoteBytes: Int64
+    /// An estimate of the batches that wait for their upload.
+    var pendingBytes: Int64 = 0
     /// Since the replica started; only a leader counts produces, and followers may serve fetches.
     var traffic: Traffic
 }
@@ -23,6 +25,11 @@ extension ReplicaStatistics {
         endOffset = partition.log.logEndOffset.rawValue
         localBytes = Int64(partition.log.byteCount)
         remoteBytes = Int64(partition.log.remote.byteCount)
+        if partition.isUploading {
+            pendingBytes = Int64(
+                partition.log.estimatedBytes(from: partition.log.uploadedEndOffset)
+            )
+        }
         traffic = partition.traffic.current
     }
 }

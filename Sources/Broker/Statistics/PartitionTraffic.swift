@@ -1,3 +1,4 @@
+import Platform
 import Synchronization
 
 /// What clients have produced and fetched, in batches as they are stored.
@@ -39,6 +40,8 @@ final class PartitionTraffic: @unchecked Sendable {
     // Unchecked: the plain counters are confined to the partition's loop.
     private var recordsIn: Int64 = 0
     private var bytesIn: Int64 = 0
+    /// Also gets the produced records; set before the replica serves.
+    var nodeRecords: Counter?
     private let recordsOut = Atomic<Int64>(0)
     private let bytesOut = Atomic<Int64>(0)
 
@@ -54,6 +57,7 @@ final class PartitionTraffic: @unchecked Sendable {
 
     /// On the partition's loop.
     func produced(records: Int32, bytes: Int) {
+        nodeRecords?.increment(by: max(0, Int(records)))
         recordsIn &+= Int64(records)
         bytesIn &+= Int64(bytes)
     }

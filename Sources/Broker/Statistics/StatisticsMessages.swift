@@ -94,7 +94,8 @@ extension ReplicaStatistics: StatisticsItem {
     func write(to writer: inout ByteWriter) {
         writer.write(leaderEpoch ?? -1)
         for number in [
-            startOffset, endOffset, localBytes, remoteBytes, traffic.recordsIn, traffic.bytesIn,
+            startOffset, endOffset, localBytes, remoteBytes, pendingBytes, traffic.recordsIn,
+            traffic.bytesIn,
             traffic.recordsOut, traffic.bytesOut,
         ] { writer.write(number) }
     }
@@ -106,6 +107,7 @@ extension ReplicaStatistics: StatisticsItem {
         endOffset = try reader.readNonNegative()
         localBytes = try reader.readNonNegative()
         remoteBytes = try reader.readNonNegative()
+        pendingBytes = try reader.readNonNegative()
         traffic = Traffic(
             recordsIn: try reader.readNonNegative(),
             bytesIn: try reader.readNonNegative(),

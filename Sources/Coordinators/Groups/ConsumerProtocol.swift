@@ -1,15 +1,15 @@
-import Bytes
+package import Bytes
 import ClusterMetadata
-import KafkaMessages
+package import KafkaMessages
 
 /// The subscriptions and assignments that consumers embed in JoinGroup and SyncGroup.
-enum ConsumerProtocol {
-    static let type = "consumer"
+package enum ConsumerProtocol {
+    package static let type = "consumer"
 
     /// `nil` when the bytes are no consumer's subscription.
     static func subscription(_ bytes: ByteSlice) -> ConsumerProtocolSubscription? { decode(bytes) }
 
-    static func assignment(_ bytes: ByteSlice) -> ConsumerProtocolAssignment? {
+    package static func assignment(_ bytes: ByteSlice) -> ConsumerProtocolAssignment? {
         // A member has no bytes until its first rebalance ends.
         bytes.isEmpty ? ConsumerProtocolAssignment() : decode(bytes)
     }

@@ -45,9 +45,29 @@ public final class Histogram: Sendable {
 
 /// Times in nanoseconds, printed in seconds: buckets that double from 2 µs to about 34 s.
 public struct LatencyHistogram: Sendable {
-    let histogram = Histogram(first: 2_000, bounds: 25, divisor: 1e9)
+    private static let firstBound = 2_000
+
+    let histogram = Histogram(first: firstBound, bounds: 25, divisor: 1e9)
 
     public init() {}
 
     public func record(_ nanoseconds: Int64) { histogram.record(nanoseconds) }
+
+    /// Per bucket, the times up to its bound; last, all times.
+    package var counts: [UInt64] {
+        let snapshot = histogram.snapshot
+        return snapshot.buckets.map(\.count) + [snapshot.total]
+    }
+
+    /// Interpolates within a bucket, as Prometheus does; `nil` if `counts` has no times.
+    ///
+    /// `counts` may be the difference of two readings.
+    package static func nanoseconds(atQuantile quantile: Double, of counts: [UInt64]) -> Int64? {
+        guard let total = counts.last, total > 0 else { return nil }
+        let rank = quantile * Double(total)
+        let bucket = counts.firstIndex { $0 > 0 && Double($0) >= rank } ?? counts.count - 1
+        let upper = Double(firstBound << bucket)
+        let (lower, below) = bucket == 0 ? (0, 0) : (upper / 2, Double(counts[bucket - 1]))
+        return Int64(lower + (upper - lower) * (rank - below) / (Double(counts[bucket]) - below))
+    }
 }

@@ -1,0 +1,92 @@
+import KafkaMessages
+import Platform
+import Synchronization
+
+/// Keeps the last minutes of a node's throughput and latency, for the console's plots.
+final class ActivityRecorder: Sendable {
+    private struct Totals {
+        let bytesIn: UInt64
+        let bytesOut: UInt64
+        let records: UInt64
+        let latencies: [UInt64]
+    }
+
+    private let router: RequestRouter
+    private let server: KafkaServer
+    private let environment: ShardEnvironment
+    private let loop: EventLoop
+    private let statistics: ClusterStatistics
+    private let began: Int64
+    private let activity = Mutex(NodeActivity())
+
+    init(router: RequestRouter, server: KafkaServer, broker: BrokerServices) {
+        self.router = router
+        self.server = server
+        environment = broker.shards[0].environment
+        loop = broker.shards[0].loop
+        statistics = broker.admin.statistics
+        began = loop.clock.monotonicNanoseconds
+    }
+
+    /// Samples for as long as the recorder lives.
+    func start(release: String) {
+        activity.withLock { $0.release = release }
+        Task(executorPreference: loop) { [weak self, loop] in
+            let interval = NodeActivity.intervalMilliseconds
+            var earlier = self?.totals
+            while let before = earlier {
+                let now = loop.clock.wallMilliseconds
+                await loop.sleep(nanoseconds: .milliseconds(interval - now % interval))
+                earlier = self?.sample(since: before)
+            }
+        }
+    }
+
+    func current() async -> NodeActivity {
+        let now = loop.clock.monotonicNanoseconds
+        var current = activity.withLock { $0 }
+        if let space = await statistics.diskSpace() {
+            (current.freeBytes, current.totalBytes) = (
+                Int64(space.freeBytes), Int64(space.totalBytes)
+            )
+        }
+        current.uptimeMilliseconds = (now - began) / 1_000_000
+        current.connections = server.connectionCount.current
+        return current
+    }
+
+    private var totals: Totals {
+        Totals(
+            bytesIn: router.traffic.received.current,
+            bytesOut: router.traffic.sent.current,
+            records: environment.producedRecords.current,
+            latencies: router.latency(of: .produce)?.counts ?? []
+        )
+    }
+
+    private func sample(since before: Totals) -> Totals {
+        let interval = NodeActivity.intervalMilliseconds
+        let time = (loop.clock.wallMilliseconds + interval / 2) / interval * interval
+        // A timer that fires early must not end the same interval twice.
+        guard activity.withLock({ $0.samples.last?.time }) != time else { return before }
+        let now = totals
+        let counts = zip(now.latencies, before.latencies).map { $0 &- $1 }
+        func microseconds(_ quantile: Double) -> Int64 {
+            LatencyHistogram.nanoseconds(atQuantile: quantile, of: counts).map { $0 / 1_000 } ?? -1
+        }
+        let sample = NodeActivity.Sample(
+            time: time,
+            bytesIn: Int64(clamping: now.bytesIn &- before.bytesIn),
+            bytesOut: Int64(clamping: now.bytesOut &- before.bytesOut),
+            recordsIn: Int64(clamping: now.records &- before.records),
+            median: microseconds(0.5),
+            p99: microseconds(0.99)
+        )
+        activity.withLock {
+            // The clock may have been set back.
+            $0.samples = $0.samples.filter { $0.time < time }.suffix(NodeActivity.maxSamples - 1)
+            $0.samples.append(sample)
+        }
+        return now
+    }
+}

@@ -1,0 +1,111 @@
+import Admin
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+
+/// The console's overview, its list of nodes, and the recovery points.
+struct ClusterPages {
+    let client: ConsoleClient
+
+    private var admin: NodeAdmin { client.broker.admin }
+
+    private func requireDescribe() throws(ConsoleError) {
+        try client.require(.describe, on: .cluster, for: .describeCluster)
+    }
+
+    func overview() async throws(ConsoleError) -> JSONValue {
+        try requireDescribe()
+        async let asked = (admin.health(), admin.statistics.partitions(), admin.statistics.groups())
+        let activities = await client.activities()
+        let (health, partitions, groups) = await asked
+        let nodes = admin.nodeIDs
+        let alive = nodes.count(where: admin.hears)
+        return await client.worker.run { [client] in
+            let topics = client.image.sortedTopics.filter { !$0.isInternal }
+            let size = partitions.values.reduce(0) { $0 &+ ($1.leader?.localBytes ?? 0) }
+            return .object([
+                "health": client.caller.json(of: health), "nodes": .integer(nodes.count),
+                "nodes_alive": .integer(alive), "topics": .integer(topics.count),
+                "partitions": .integer(topics.reduce(0) { $0 + $1.partitions.count }),
+                "groups": .integer(groups.groups.count), "size_bytes": .integer(size),
+                "interval_ms": .integer(NodeActivity.intervalMilliseconds),
+                "history": .array(Self.history(of: Array(activities.values))),
+                "missing_nodes": .integers(nodes.filter { activities[$0] == nil }),
+            ])
+        }
+    }
+
+    private static func history(of nodes: [NodeActivity]) -> [JSONValue] {
+        // Nodes end an interval at slightly different moments, and a partial sum would be a dip.
+        let latest = nodes.compactMap { $0.samples.last?.time }
+        let newest = latest.max() ?? 0
+        let end = latest.filter { newest &- $0 <= NodeActivity.intervalMilliseconds }.min() ?? 0
+        let byTime = Dictionary(
+            grouping: nodes.flatMap(\.samples).filter { $0.time <= end },
+            by: \.time
+        )
+        return byTime.sorted { $0.key < $1.key }.suffix(NodeActivity.maxSamples).map {
+            time,
+            samples in
+            func slowest(_ part: (NodeActivity.Sample) -> Int64) -> JSONValue {
+                .rounded(samples.map(part).filter { $0 >= 0 }.max().map { Double($0) / 1_000 })
+            }
+            return .object([
+                "time_ms": .integer(time), "bytes_in_per_second": rate(samples, \.bytesIn),
+                "bytes_out_per_second": rate(samples, \.bytesOut),
+                "records_in_per_second": rate(samples, \.recordsIn),
+                "produce_p50_ms": slowest(\.median), "produce_p99_ms": slowest(\.p99),
+            ])
+        }
+    }
+
+    private static func rate(
+        _ samples: [NodeActivity.Sample],
+        _ part: (NodeActivity.Sample) -> Int64
+    ) -> JSONValue {
+        let sum = samples.reduce(0.0) { $0 + Double(part($1)) }
+        return .rounded(sum * 1_000 / Double(NodeActivity.intervalMilliseconds))
+    }
+
+    func nodes() async throws(ConsoleError) -> JSONValue {
+        try requireDescribe()
+        let activities = await client.activities()
+        let (cluster, partitions) = (await admin.members(), await admin.partitions())
+        return await client.worker.run {
+            var (replicas, leaders) = ([Int32: Int](), [Int32: Int]())
+            for partition in partitions where partition.topic != MetadataService.partitionID.topic {
+                for node in partition.replicas { replicas[node, default: 0] += 1 }
+                if let node = partition.leader { leaders[node, default: 0] += 1 }
+            }
+            let nodes = cluster.members.map { member in
+                JSONValue.object([
+                    "member": member.json,
+                    "metadata_leader": .bool(member.id == cluster.metadataLeader),
+                    "replicas": .integer(replicas[member.id] ?? 0),
+                    "leaders": .integer(leaders[member.id] ?? 0),
+                    "status": activities[member.id].map(Self.status) ?? .null,
+                ])
+            }
+            return .object(["nodes": .array(nodes)])
+        }
+    }
+
+    private static func status(_ node: NodeActivity) -> JSONValue {
+        let last = Array(node.samples.suffix(1))
+        return .object([
+            "version": .string(node.release), "uptime_ms": .integer(node.uptimeMilliseconds),
+            "connections": .integer(node.connections),
+            "disk_free_bytes": .optional(node.freeBytes < 0 ? nil : node.freeBytes),
+            "disk_total_bytes": .optional(node.totalBytes < 0 ? nil : node.totalBytes),
+            "bytes_in_per_second": rate(last, \.bytesIn),
+            "bytes_out_per_second": rate(last, \.bytesOut),
+        ])
+    }
+
+    func recoveryPoints() async throws(ConsoleError) -> JSONValue {
+        try requireDescribe()
+        return try await admin.recoveryPoints().json()
+    }
+}

@@ -1,0 +1,268 @@
+import Admin
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import RaftRuntime
+import Security
+
+/// The cluster as one caller of the console may use it.
+///
+/// | caller | figures that the metrics have too | other Kafka requests | records and resets |
+/// |---|---|---|---|
+/// | a user | by the ACLs | by the ACLs | by the ACLs |
+/// | anonymous | by the ACLs | by the ACLs | by the ACLs, unless a listener demands a login |
+/// | the token's holder | all | none | none |
+struct ConsoleClient: Sendable {
+    static let callTimeout = Int64.seconds(2)
+
+    let service: ConsoleService
+    let caller: ConsoleCaller
+    /// Takes what grows with the cluster, and all decompression, off the loops.
+    let worker: Worker
+    let image: MetadataImage
+    private let control: AccessControl?
+
+    init(_ service: ConsoleService, caller: ConsoleCaller, worker: Worker) {
+        self.service = service
+        self.caller = caller
+        self.worker = worker
+        let broker = service.broker
+        image = broker.image
+        control = AccessControl(broker.settings, published: broker.published, audit: broker.audit)
+    }
+
+    var broker: BrokerServices { service.broker }
+
+    // MARK: Rights
+
+    /// A refusal is audited under the name of `api`, the Kafka request that tells the same.
+    func access(_ api: APIKey) -> Access {
+        Access(caller.kind == .token ? nil : control, client: caller.identity, api: api)
+    }
+
+    func require(
+        _ operation: AclOperation,
+        on resource: AclResource,
+        for api: APIKey
+    ) throws(ConsoleError) {
+        guard let denial = access(api).denial(of: operation, on: resource) else { return }
+        throw ConsoleError(
+            403,
+            "\(caller.identity.principal.description.wireText) is \(denial.message)"
+        )
+    }
+
+    var maySendRequests: Bool { caller.kind != .token }
+
+    var mayTouchData: Bool {
+        guard caller.kind == .anonymous else { return caller.kind == .user }
+        return broker.listeners.allSatisfy(\.admitsAnonymousClients)
+            && !image.brokers.contains { $0.listeners.contains(where: \.securityProtocol.usesSASL) }
+    }
+
+    func requireDataAccess() throws(ConsoleError) {
+        if !mayTouchData { throw needsUser }
+    }
+
+    private var needsUser: ConsoleError {
+        let reason =
+            caller.kind == .token
+            ? "the admin token does not allow this" : "a Kafka listener demands a login"
+        return ConsoleError(403, "\(reason); log in as a user")
+    }
+
+    /// The refusal comes first, so that it says nothing of whether the topic exists.
+    func topic(
+        _ name: String,
+        for operation: AclOperation,
+        _ api: APIKey
+    ) throws(ConsoleError) -> MetadataImage.Topic {
+        try require(operation, on: .topic(name), for: api)
+        guard let topic = image.topic(name) else {
+            throw ConsoleError(404, "there is no topic '\(name.prefix(256))'")
+        }
+        return topic
+    }
+
+    // MARK: Nodes
+
+    /// The registered nodes that cannot be asked.
+    var missingNodes: [Int32] { image.brokers.map(\.id).filter { !canAsk($0) }.sorted() }
+
+    private func canAsk(_ node: Int32) -> Bool {
+        node == broker.nodeID || image.featureLevel >= .level2 && broker.admin.hears(node)
+    }
+
+    /// The results of `body` for all items at once, in their order.
+    func concurrently<Item: Sendable, Value: Sendable>(
+        _ items: [Item],
+        _ body: @escaping @Sendable (Item) async throws -> Value
+    ) async -> [(item: Item, result: Result<Value, ConsoleError>)] {
+        let tasks = items.map { item in
+            Task(executorPreference: broker.shards[0].loop) { try await body(item) }
+        }
+        var results: [(item: Item, result: Result<Value, ConsoleError>)] = []
+        for (item, task) in zip(items, tasks) {
+            let result = await task.result.mapError {
+                $0 as? ConsoleError ?? ConsoleError(500, "\($0)")
+            }
+            results.append((item, result))
+        }
+        return results
+    }
+
+    /// Of the nodes that respond.
+    func activities() async -> [Int32: NodeActivity] {
+        let results = await concurrently(broker.admin.nodeIDs) { node in
+            node == broker.nodeID
+                ? await service.activity.current()
+                : try NodeActivity(decoding: await call(node, .nodeActivity, ByteSlice()))
+        }
+        return results.reduce(into: [:]) { $0[$1.item] = try? $1.result.get() }
+    }
+
+    private func call(
+        _ node: Int32,
+        _ operation: NodeOperation,
+        _ payload: ByteSlice
+    ) async throws(ConsoleError) -> ByteSlice {
+        guard image.featureLevel >= .level2 else {
+            throw ConsoleError(503, "node \(node) has this; use its console, or finish the upgrade")
+        }
+        guard canAsk(node), let link = broker.admin.link else {
+            throw ConsoleError(503, "node \(node) is down; retry once another has taken over")
+        }
+        do {
+            return try await link.call(node, operation, payload, within: Self.callTimeout)
+        } catch {
+            throw ConsoleError(
+                error == .timedOut ? 504 : 503,
+                "node \(node) did not respond; retry"
+            )
+        }
+    }
+
+    // MARK: Kafka's requests
+
+    /// Sends a request as the caller, by default to this node.
+    func send<Request: KafkaRequest>(
+        _ request: Request,
+        version: Int16,
+        to node: Int32? = nil
+    ) async throws(ConsoleError) -> Request.Response {
+        guard maySendRequests else { throw needsUser }
+        let api = Request.apiKey
+        var header = RequestHeader()
+        (header.requestApiKey, header.requestApiVersion) = (api.rawValue, version)
+        header.clientId = "chronik-console"
+        var writer = ByteWriter(capacity: 256)
+        do {
+            try header.encode(into: &writer, version: api.requestHeaderVersion(for: version))
+            try request.encode(into: &writer, version: version)
+        } catch {
+            throw ConsoleError(400, "no \(api) request can be made of this: \(error)")
+        }
+        let forwarded = ForwardedRequest(from: caller.identity, frame: writer.finishContiguous())
+        let node = node ?? broker.nodeID
+        let bytes =
+            node == broker.nodeID
+            ? await service.respond(to: forwarded)
+            : try await call(node, .consoleRequest, forwarded.encoded())
+        let response = await worker.run { () -> Request.Response? in
+            var reader = ByteReader(bytes)
+            let headerVersion = api.responseHeaderVersion(for: version)
+            guard (try? ResponseHeader(from: &reader, version: headerVersion)) != nil else {
+                return nil
+            }
+            return try? Request.Response(from: &reader, version: version)
+        }
+        guard let response else {
+            throw ConsoleError(
+                503,
+                "the \(api) response of node \(node) is too large or unreadable; use that node's console"
+            )
+        }
+        return response
+    }
+
+    /// Sends one request to each leader of some partitions, and gives every partition its result.
+    func askLeaders<Value: Sendable>(
+        of partitions: [Int32],
+        in topic: MetadataImage.Topic,
+        _ ask:
+            @escaping @Sendable (_ leader: Int32, [Int32]) async throws -> [(
+                partition: Int32, code: Int16, value: Value
+            )]
+    ) async -> [Int32: Result<Value, ConsoleError>] {
+        var results: [Int32: Result<Value, ConsoleError>] = [:]
+        var byLeader: [Int32: [Int32]] = [:]
+        for index in partitions {
+            results[index] = .failure(ConsoleError(503, "the partition has no leader; retry"))
+            if let partition = topic.partitions[checked: index],
+                let leader = broker.leadership(of: partition, in: image)?.leader
+            {
+                byLeader[leader, default: []].append(index)
+            }
+        }
+        for (asked, result) in await concurrently(
+            Array(byLeader),
+            { try await ask($0.key, $0.value) }
+        ) {
+            switch result {
+            case .failure(let error): for index in asked.value { results[index] = .failure(error) }
+            case .success(let found):
+                for (index, code, value) in found where results[index] != nil {
+                    results[index] =
+                        ConsoleError(code: code).map { .failure($0) } ?? .success(value)
+                }
+            }
+        }
+        return results
+    }
+
+    /// ListOffsets: -2 asks for the start and -1 for the end; -1 results if no record is that late.
+    func offsets(
+        at timestamp: Int64,
+        of partitions: [Int32],
+        in topic: MetadataImage.Topic,
+        isReadCommitted: Bool = false
+    ) async -> [Int32: Result<Int64, ConsoleError>] {
+        await askLeaders(of: partitions, in: topic) { leader, indexes in
+            var asked = ListOffsetsRequest.ListOffsetsTopic()
+            asked.name = topic.name
+            asked.partitions = indexes.map {
+                var partition = ListOffsetsRequest.ListOffsetsPartition()
+                (partition.partitionIndex, partition.timestamp) = ($0, timestamp)
+                return partition
+            }
+            var request = ListOffsetsRequest()
+            (request.replicaId, request.isolationLevel) = (-1, isReadCommitted ? 1 : 0)
+            (request.topics, request.timeoutMs) = ([asked], Int32(Self.callTimeout / 1_000_000))
+            return try await send(request, version: 10, to: leader).topics.flatMap(\.partitions)
+                .map { ($0.partitionIndex, $0.errorCode, $0.offset) }
+        }
+    }
+}
+
+extension ConsoleError {
+    /// `nil` for Kafka's code of success.
+    init?(code: Int16, message: String? = nil) {
+        let error = ErrorCode(rawValue: code) ?? .unknownServerError
+        let text = message.flatMap { $0.isEmpty ? nil : $0.wireText } ?? error.name
+        switch error {
+        case .none: return nil
+        case .topicAuthorizationFailed, .groupAuthorizationFailed, .clusterAuthorizationFailed:
+            self.init(403, text)
+        case .unknownMemberId, .illegalGeneration, .rebalanceInProgress:
+            self.init(409, "the group has members; stop its consumers first")
+        default:
+            self.init(error.isRetriable ? 503 : 500, error.isRetriable ? "\(text); retry" : text)
+        }
+    }
+
+    static func check(_ code: Int16, _ message: String? = nil) throws(ConsoleError) {
+        if let error = ConsoleError(code: code, message: message) { throw error }
+    }
+}

@@ -1,0 +1,89 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import RaftRuntime
+import Security
+
+/// What a node does for the console of any node, its own included.
+///
+/// A request goes through the router like one from a connection, so the same code authorizes,
+/// audits and handles it.
+final class ConsoleService: Sendable {
+    private final class Waiter: ResponseOwner {
+        let done = FetchSignal()
+
+        func ended(_ response: PendingResponse) { done.fire() }
+    }
+
+    let broker: BrokerServices
+    let activity: ActivityRecorder
+    private let router: RequestRouter
+    private let loop: EventLoop
+    private let log = Logger("console")
+    private let limiter: LogLimiter
+
+    init(_ broker: BrokerServices, router: RequestRouter, server: KafkaServer) {
+        self.broker = broker
+        self.router = router
+        loop = broker.shards[0].loop
+        limiter = LogLimiter(every: .seconds(1), clock: broker.clock)
+        activity = ActivityRecorder(router: router, server: server, broker: broker)
+    }
+
+    /// Responds to another node; `nil` for a malformed request.
+    func serve(_ operation: NodeOperation, _ payload: ByteSlice) async -> ByteSlice? {
+        guard operation == .consoleRequest else { return await activity.current().encoded() }
+        guard let request = try? ForwardedRequest(decoding: payload) else { return nil }
+        let response = await respond(to: request)
+        return response.count <= PeerCalls.Limits().maxPayloadBytes ? response : ByteSlice()
+    }
+
+    /// Empty if a connection would be closed instead.
+    func respond(to request: ForwardedRequest) async -> ByteSlice {
+        var listener = broker.listeners[0]
+        listener.name = "admin"
+        let client = ClientConnection(
+            peer: "\(SocketAddress(host: request.host, port: 0))",
+            listener: listener,
+            loop: loop,
+            log: log,
+            limiter: limiter
+        )
+        let waiter = Waiter()
+        let pending = PendingResponse(requestBytes: 0, arrived: 0, owner: waiter)
+        loop.execute { [router] in
+            client.authenticate(as: request.principal)
+            do {
+                try router.begin(request.frame, from: client, pending)
+            } catch {
+                pending.end(.close("\(error)"))
+            }
+        }
+        await waiter.done.wait()
+        loop.execute { client.end() }
+        guard case .response(let rope)? = pending.outcome else { return ByteSlice() }
+        if let whole = rope.contiguous { return whole.dropFirst(4) }
+        let reader = broker.shards[0].environment.coldReader
+        return await reader.run { Self.read(rope)?.dropFirst(4) ?? ByteSlice() }
+    }
+
+    /// Blocks: a fetch may respond with regions of files.
+    private static func read(_ rope: ByteRope) -> ByteSlice? {
+        var whole = ByteRope()
+        for piece in rope.pieces {
+            switch piece {
+            case .bytes(let slice): whole.append(slice)
+            case .file(let region):
+                let block = ByteStorage(capacity: region.count)
+                let space = UnsafeMutableRawBufferPointer(start: block.start, count: region.count)
+                guard let file = region.file as? File,
+                    (try? file.read(into: space, at: region.offset)) == region.count
+                else { return nil }
+                whole.append(block.slice(0..<region.count))
+            }
+        }
+        return whole.joined()
+    }
+}

@@ -1,0 +1,202 @@
+import Admin
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+
+/// The console's list of groups, and one group's members and offsets.
+struct GroupPages {
+    private enum Sort: String, CaseIterable { case id, state, members, lag }
+
+    private struct Member {
+        let id: String
+        let instanceID: String?
+        let clientID: String
+        let host: String
+        let assignment: [(topic: String, partitions: [Int32])]
+    }
+
+    let client: ConsoleClient
+
+    /// As in OffsetFetch, the caller needs Describe on a group, and on each of its topics.
+    func lags(
+        inTopic topic: String? = nil,
+        where isWanted: @escaping @Sendable (String) -> Bool = { _ in true }
+    ) async -> (groups: [GroupLag], isComplete: Bool) {
+        let statistics = client.broker.admin.statistics
+        let (all, isComplete) = await statistics.groups()
+        let visible = await client.worker.run { [client] in
+            let access = client.access(.offsetFetch)
+            return all.compactMap { group -> GroupOffsets? in
+                let id = group.summary.id
+                guard isWanted(id), access.allows(.describe, on: .group(id)) else { return nil }
+                let offsets = group.offsets.filter {
+                    guard let name = client.image.name(ofGroup: $0.raftGroupID)?.topic else {
+                        return false
+                    }
+                    return (topic == nil || topic == name) && access.isVisible(name)
+                }
+                return GroupOffsets(summary: group.summary, offsets: offsets)
+            }
+        }
+        return (await statistics.lag(of: visible), isComplete)
+    }
+
+    /// An id that is not UTF-8 is found by the text that the list shows for it.
+    func find(_ text: String) async throws(ConsoleError) -> GroupLag {
+        let id = String(wireBytes: text.utf8)
+        try client.require(.describe, on: .group(id), for: .describeGroups)
+        let (groups, isComplete) = await lags { $0.replacingInvalidUTF8 == id }
+        if let group = groups.first(where: { $0.summary.id == id }) ?? groups.first { return group }
+        throw isComplete
+            ? ConsoleError(404, "there is no group '\(text.prefix(256))'")
+            : ConsoleError(
+                503,
+                "some coordinators did not respond, and no other has this group; retry"
+            )
+    }
+
+    func coordinator(of id: String) throws(ConsoleError) -> Int32 {
+        guard let node = client.broker.groups.coordinator(of: id) else {
+            throw ConsoleError(503, "the group has no coordinator; retry")
+        }
+        return node
+    }
+
+    func list(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
+        let page = try ConsolePage(parameters)
+        let sort: Sort = try parameters.choice("sort", default: .id)
+        let (groups, isComplete) = await lags(where: page.matches)
+        return await client.worker.run {
+            let selected =
+                switch sort {
+                case .id: page.select(groups, sortedBy: \.summary.id)
+                case .state: page.select(groups, sortedBy: \.summary.state.rawValue)
+                case .members: page.select(groups, sortedBy: \.summary.members)
+                case .lag: page.select(groups) { $0.partitions.totalRecords ?? -1 }
+                }
+            return .object([
+                "total": .integer(groups.count), "groups": .array(selected.map(json)),
+                "complete": .bool(isComplete), "missing_nodes": .integers(client.missingNodes),
+            ])
+        }
+    }
+
+    private func json(of group: GroupLag) -> JSONValue {
+        let topics = Set(group.partitions.map(\.id.topic)).sorted()
+        return .object([
+            "id": .wire(group.summary.id), "type": .string(group.summary.type.rawValue),
+            "state": .string(group.summary.state.rawValue),
+            "coordinator": .integer(client.broker.groups.coordinator(of: group.summary.id) ?? -1),
+            "members": .integer(group.summary.members), "topic_count": .integer(topics.count),
+            "topics": .array(topics.prefix(5).map { .string($0) }),
+            "lag": .optional(group.partitions.totalRecords),
+            "lag_seconds": .rounded(group.partitions.maxSeconds),
+        ])
+    }
+
+    func details(of id: String) async throws(ConsoleError) -> JSONValue {
+        let group = try await find(id)
+        let members = client.maySendRequests ? try await members(of: group.summary) : nil
+        return await client.worker.run {
+            let access = client.access(.offsetCommit)
+            var owners: [TopicPartition: String] = [:]
+            let listed = members?.map { member in
+                let assignment = member.assignment.filter { access.isVisible($0.topic) }
+                for (topic, partitions) in assignment {
+                    // A classic group's leader may assign anything.
+                    let existing = client.image.topic(topic)?.partitions
+                    for index in partitions where existing?[checked: index] != nil {
+                        owners[TopicPartition(topic: topic, partition: index)] = member.id
+                    }
+                }
+                return JSONValue.object([
+                    "id": .wire(member.id), "instance_id": .wire(member.instanceID),
+                    "client_id": .wire(member.clientID), "host": .wire(member.host),
+                    "assignment": .array(
+                        assignment.map { .partitions($0.partitions, of: $0.topic) }
+                    ),
+                ])
+            }
+            let mayReset = client.mayTouchData && access.allows(.read, on: .group(group.summary.id))
+            return .object([
+                "group": json(of: group), "members": listed.map(JSONValue.array) ?? .null,
+                "offsets": .array(Self.offsets(of: group, owners)), "may_reset": .bool(mayReset),
+                "missing_nodes": .integers(client.missingNodes),
+            ])
+        }
+    }
+
+    /// Of the partitions that have a commit or an owner.
+    private static func offsets(
+        of group: GroupLag,
+        _ owners: [TopicPartition: String]
+    ) -> [JSONValue] {
+        let lags = Dictionary(group.partitions.map { ($0.id, $0) }) { first, _ in first }
+        let ids = Set(lags.keys).union(owners.keys)
+        return ids.sorted { ($0.topic, $0.partition) < ($1.topic, $1.partition) }.map { id in
+            let lag = lags[id]
+            return .object([
+                "topic": .string(id.topic), "partition": .integer(id.partition),
+                "committed_offset": .offset(lag?.committedOffset),
+                "end_offset": .offset(lag?.endOffset), "lag": .optional(lag?.records),
+                "lag_seconds": .rounded(lag?.seconds), "member": .wire(owners[id]),
+            ])
+        }
+    }
+
+    private func members(of group: GroupSummary) async throws(ConsoleError) -> [Member] {
+        let node = try coordinator(of: group.id)
+        return group.type == .consumer
+            ? try await consumerMembers(of: group.id, on: node)
+            : try await classicMembers(of: group.id, on: node)
+    }
+
+    private func consumerMembers(
+        of id: String,
+        on node: Int32
+    ) async throws(ConsoleError) -> [Member] {
+        var request = ConsumerGroupDescribeRequest()
+        request.groupIds = [id]
+        let groups = try await client.send(request, version: 0, to: node).groups
+        for group in groups { try ConsoleError.check(group.errorCode, group.errorMessage) }
+        return groups.flatMap(\.members).map { member in
+            Member(
+                id: member.memberId,
+                instanceID: member.instanceId,
+                clientID: member.clientId,
+                host: member.clientHost,
+                assignment: member.assignment.topicPartitions.map { ($0.topicName, $0.partitions) }
+            )
+        }
+    }
+
+    private func classicMembers(
+        of id: String,
+        on node: Int32
+    ) async throws(ConsoleError) -> [Member] {
+        var request = DescribeGroupsRequest()
+        request.groups = [id]
+        let groups = try await client.send(request, version: 5, to: node).groups
+        for group in groups { try ConsoleError.check(group.errorCode, group.errorMessage) }
+        return await client.worker.run {
+            groups.flatMap { group in
+                group.members.map { member in
+                    let assignment =
+                        group.protocolType == ConsumerProtocol.type
+                        ? ConsumerProtocol.assignment(member.memberAssignment) : nil
+                    return Member(
+                        id: member.memberId,
+                        instanceID: member.groupInstanceId,
+                        clientID: member.clientId,
+                        host: member.clientHost,
+                        assignment: assignment?.assignedPartitions.map { ($0.topic, $0.partitions) }
+                            ?? []
+                    )
+                }
+            }
+        }
+    }
+}

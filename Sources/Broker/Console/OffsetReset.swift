@@ -1,0 +1,139 @@
+import Admin
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+
+/// Sets the offsets of a group without members in one topic, by an OffsetCommit of the caller's.
+struct OffsetReset {
+    private enum Target: String, CaseIterable { case start, end, offset, time }
+
+    private struct Change {
+        let partition: Int32
+        let offset: Int64
+        let end: Int64
+    }
+
+    private let client: ConsoleClient
+    private let groupID: String
+    private let topic: MetadataImage.Topic
+    private let partitions: [Int32]
+    private let target: Target
+    /// The offset or the time.
+    private let value: Int64
+    private let isDryRun: Bool
+
+    /// Checks what the commit will, so that a dry run is refused where the reset would be.
+    init(_ parameters: ConsoleParameters, client: ConsoleClient) throws(ConsoleError) {
+        self.client = client
+        groupID = try parameters.text("group")
+        target = try parameters.choice("to")
+        isDryRun = try parameters.flag("dry_run")
+        value =
+            switch target {
+            case .start, .end: 0
+            case .offset: Int64(try parameters.integer("offset"))
+            case .time: Int64(try parameters.integer("time_ms"))
+            }
+        try client.requireDataAccess()
+        try client.require(.read, on: .group(String(wireBytes: groupID.utf8)), for: .offsetCommit)
+        let topic = try client.topic(parameters.text("topic"), for: .read, .offsetCommit)
+        self.topic = topic
+        partitions =
+            parameters.has("partitions")
+            ? try parameters.partitions("partitions") : topic.partitions.map(\.index)
+        if let unknown = partitions.first(where: { topic.partitions[checked: $0] == nil }) {
+            throw ConsoleError(404, "there is no partition \(topic.name)-\(unknown)")
+        }
+    }
+
+    func run() async throws(ConsoleError) -> JSONValue {
+        let group = try await GroupPages(client: client).find(groupID)
+        guard group.summary.members == 0 else {
+            throw ConsoleError(409, "the group has members; stop its consumers first")
+        }
+        let changes = try await plan()
+        if !isDryRun { try await commit(changes, in: group.summary.id) }
+        var current: [Int32: Int64] = [:]
+        for lag in group.partitions where lag.id.topic == topic.name {
+            current[lag.id.partition] = lag.committedOffset
+        }
+        let rows = changes.map { change in
+            JSONValue.object([
+                "partition": .integer(change.partition),
+                "current_offset": .offset(current[change.partition]),
+                "new_offset": .offset(change.offset), "lag": .integer(change.end &- change.offset),
+            ])
+        }
+        return .object(["dry_run": .bool(isDryRun), "partitions": .array(rows)])
+    }
+
+    private func plan() async throws(ConsoleError) -> [Change] {
+        let starts = await client.offsets(at: -2, of: partitions, in: topic)
+        let ends = await client.offsets(at: -1, of: partitions, in: topic)
+        let found =
+            target == .time ? await client.offsets(at: value, of: partitions, in: topic) : [:]
+        var changes: [Change] = []
+        for index in partitions {
+            do throws(ConsoleError) {
+                let (start, end) = (try starts[index]?.get() ?? 0, try ends[index]?.get() ?? 0)
+                let atTime = try found[index]?.get() ?? -1
+                let wanted =
+                    switch target {
+                    case .start: start
+                    case .end: end
+                    case .offset: value
+                    case .time: atTime < 0 ? end : atTime
+                    }
+                changes.append(
+                    Change(partition: index, offset: min(max(wanted, start), end), end: end)
+                )
+            } catch {
+                throw ConsoleError(
+                    error.status,
+                    "nothing was reset: partition \(index): \(error.message)"
+                )
+            }
+        }
+        return changes
+    }
+
+    private func commit(_ changes: [Change], in group: String) async throws(ConsoleError) {
+        var entry = OffsetCommitRequest.OffsetCommitRequestTopic()
+        entry.name = topic.name
+        entry.partitions = changes.map { change in
+            var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
+            (partition.partitionIndex, partition.committedOffset) = (
+                change.partition, change.offset
+            )
+            return partition
+        }
+        var request = OffsetCommitRequest()
+        (request.groupId, request.topics) = (group, [entry])
+        let node = try GroupPages(client: client).coordinator(of: group)
+        do throws(ConsoleError) {
+            let response = try await client.send(request, version: 9, to: node)
+            for partition in response.topics.flatMap(\.partitions) {
+                try ConsoleError.check(partition.errorCode)
+            }
+        } catch  where error.status >= 500 {
+            audit(changes, in: group, "failed, and may have taken effect: ")
+            throw ConsoleError(error.status, "the reset may have taken effect: \(error.message)")
+        }
+        audit(changes, in: group, "")
+    }
+
+    /// A client's commits are too many to audit; an operator's reset is not.
+    private func audit(_ changes: [Change], in group: String, _ prefix: String) {
+        let offsets = changes.prefix(32).map { "\($0.partition)=\($0.offset)" }
+        client.broker.audit.changed(
+            client.caller.identity,
+            request: "POST /api/v1/group/reset",
+            resource: "group:\(group)",
+            detail: "\(prefix)\(changes.count) partitions of \(topic.name) to \(target): "
+                + offsets.joined(separator: " ")
+        )
+    }
+}

@@ -1,0 +1,200 @@
+import Authentication
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// Collects the matching records of fetched batches, and says where the next scan goes on.
+///
+/// It decompresses, so it runs on a worker.
+struct RecordScan: Sendable {
+    static let maxRecords = 100_000
+    /// Uncompressed.
+    static let maxScannedBytes = 32 << 20
+    static let maxResponseBytes = 4 << 20
+    static let maxHeaders = 32
+    static let maxHeaderBytes = 16 << 10
+
+    struct Match: Sendable {
+        let offset: Int64
+        let timestamp: Int64
+        let json: JSONValue
+        let byteCount: Int
+    }
+
+    struct Partition: Sendable {
+        let index: Int32
+        /// The next offset to look at.
+        var position: Int64
+        /// `nil` once the partition cannot be read.
+        var end: Int64?
+        fileprivate var matches: [Match] = []
+
+        init(_ index: Int32, from position: Int64, to end: Int64?) {
+            (self.index, self.position, self.end) = (index, position, end)
+        }
+    }
+
+    private let filter: TextFilter
+    private let limit: Int
+    private let maxBytes: Int
+    private var scannedBytes = 0
+    private(set) var scanned = 0
+    var partitions: [Partition] = []
+    var problems: [(partition: Int32, message: String)] = []
+
+    init(filter: String, limit: Int, maxBytes: Int) {
+        self.filter = TextFilter(filter)
+        (self.limit, self.maxBytes) = (limit, maxBytes)
+    }
+
+    private var isExhausted: Bool {
+        scanned >= Self.maxRecords || scannedBytes >= Self.maxScannedBytes
+    }
+
+    private func wantsMore(_ partition: Partition) -> Bool {
+        !isExhausted && partition.position < partition.end ?? 0 && partition.matches.count < limit
+    }
+
+    var unfinished: [Partition] { partitions.filter(wantsMore) }
+
+    /// Goes through a fetch's response for the partition at `place`.
+    mutating func take(_ data: FetchResponse.PartitionData, at place: Int, decoder: RecordDecoder) {
+        var rest = data.records?.joined() ?? ByteSlice()
+        var aborted = (data.abortedTransactions ?? []).sorted { $0.firstOffset > $1.firstOffset }
+        var abortedProducers: Set<Int64> = []
+        while wantsMore(partitions[place]), let batch = try? RecordBatch.framed(rest) {
+            rest = rest.dropFirst(batch.bytes.count)
+            while let next = aborted.last, next.firstOffset <= batch.lastOffset.rawValue {
+                abortedProducers.insert(aborted.removeLast().producerId)
+            }
+            if batch.isControl {
+                if TransactionMarker(batch)?.outcome == .abort {
+                    abortedProducers.remove(batch.producerID)
+                }
+            } else if !batch.isTransactional || !abortedProducers.contains(batch.producerID) {
+                do {
+                    guard try walk(batch, at: place, decoder) else { return }
+                } catch {
+                    let message =
+                        "the batch at offset \(batch.baseOffset.rawValue) is skipped: \(error)"
+                    if problems.count < 100 { problems.append((partitions[place].index, message)) }
+                    scannedBytes += Self.maxScannedBytes / 8
+                }
+            }
+            partitions[place].position = max(partitions[place].position, batch.nextOffset.rawValue)
+        }
+    }
+
+    /// False if a limit was reached within the batch.
+    private mutating func walk(
+        _ batch: RecordBatch,
+        at place: Int,
+        _ decoder: RecordDecoder
+    ) throws -> Bool {
+        let bytes = try decoder.recordBytes(of: batch)
+        // Counted afterwards, so that a batch beyond the limit still gives its records.
+        defer { scannedBytes += bytes.count }
+        var kept = 0
+        return try bytes.withUnsafeBytes { raw in
+            var walker = RecordWalker(raw)
+            var headers: [(key: Range<Int>, value: Range<Int>?)] = []
+            for _ in 0..<max(0, batch.recordCount) {
+                headers.removeAll(keepingCapacity: true)
+                var (headerCount, isMatch) = (0, filter.isEmpty)
+                let entry = try walker.next { key, value in
+                    headerCount += 1
+                    if headers.count < Self.maxHeaders { headers.append((key, value)) }
+                    isMatch =
+                        isMatch || filter.occurs(in: raw, key) || filter.occurs(in: raw, value)
+                }
+                let offset = batch.offset(of: entry).rawValue
+                guard offset >= partitions[place].position else { continue }
+                guard wantsMore(partitions[place]), kept < Self.maxResponseBytes else {
+                    return false
+                }
+                scanned += 1
+                partitions[place].position = offset &+ 1
+                guard
+                    isMatch || filter.occurs(in: raw, entry.key)
+                        || filter.occurs(in: raw, entry.value)
+                else { continue }
+                var size = 0
+                func part(_ range: Range<Int>?, limit: Int) -> JSONValue {
+                    size += min(range?.count ?? 0, limit)
+                    return range.map { Self.json(of: bytes[$0], limit: limit) } ?? .null
+                }
+                let (time, headerLimit) = (
+                    batch.timestamp(of: entry), min(maxBytes, Self.maxHeaderBytes)
+                )
+                let shown = headers.map {
+                    JSONValue.object([
+                        "key": part($0.key, limit: headerLimit),
+                        "value": part($0.value, limit: headerLimit),
+                    ])
+                }
+                let json = JSONValue.object([
+                    "partition": .integer(partitions[place].index), "offset": .offset(offset),
+                    // The range of JavaScript's Date.
+                    "timestamp_ms": .optional(
+                        (0...8_640_000_000_000_000).contains(time) ? time : nil
+                    ),
+                    "key": part(entry.key, limit: maxBytes),
+                    "value": part(entry.value, limit: maxBytes),
+                    "headers": .array(shown), "header_count": .integer(headerCount),
+                ])
+                // A small record takes far more memory as JSON than in its batch.
+                scannedBytes += 1_024 * (1 + shown.count)
+                kept += size
+                partitions[place].matches.append(
+                    Match(offset: offset, timestamp: time, json: json, byteCount: size)
+                )
+            }
+            return true
+        }
+    }
+
+    /// Text is valid UTF-8 without NUL; a cut never leaves a part of a character.
+    static func json(of bytes: ByteSlice, limit: Int) -> JSONValue {
+        var end = min(bytes.count, limit)
+        while end < bytes.count, end > max(0, limit - 3), bytes[end] & 0xc0 == 0x80 { end -= 1 }
+        let start = bytes.prefix(end).array
+        let text = start.contains(0) ? nil : String(validating: start, as: UTF8.self)
+        let data = text ?? String(decoding: Base64.encode(bytes.prefix(limit).array), as: UTF8.self)
+        return .object([
+            "encoding": .string(text == nil ? "base64" : "utf8"), "data": .string(data),
+            "size": .integer(bytes.count), "truncated": .bool(bytes.count > limit),
+        ])
+    }
+
+    /// The earliest matches that fit a response; the positions go back to those that do not.
+    mutating func finish() -> [JSONValue] {
+        var left = partitions.map { $0.matches[...] }
+        var (records, bytes) = ([JSONValue](), 0)
+        while records.count < limit, bytes < Self.maxResponseBytes {
+            let heads = left.indices.lazy.compactMap { [left] place in
+                left[place].first.map { (place, $0) }
+            }
+            guard let (place, match) = heads.min(by: { $0.1.timestamp < $1.1.timestamp }) else {
+                break
+            }
+            left[place].removeFirst()
+            records.append(match.json)
+            bytes += match.byteCount
+        }
+        for (place, rest) in left.enumerated() {
+            if let first = rest.first { partitions[place].position = first.offset }
+        }
+        return records
+    }
+
+    /// Shares `count` offsets evenly among partitions of these sizes; what one lacks, the others get.
+    static func shares(of count: Int64, among sizes: [Int64]) -> [Int64] {
+        var (shares, left) = (sizes.map { _ in Int64(0) }, count)
+        for (done, place) in sizes.indices.sorted(by: { sizes[$0] < sizes[$1] }).enumerated() {
+            shares[place] = max(0, min(sizes[place], left / Int64(sizes.count - done)))
+            left -= shares[place]
+        }
+        return shares
+    }
+}

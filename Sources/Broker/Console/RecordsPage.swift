@@ -1,0 +1,204 @@
+import Admin
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+
+/// Reads a topic's records for the console, with the caller's ListOffsets and Fetch requests.
+///
+/// A cursor lists the next offset of each partition, as in `0:17,1:4`.
+struct RecordsPage {
+    private enum Start: String, CaseIterable { case newest, start, end, offset, time }
+    private enum Isolation: String, CaseIterable {
+        case committed = "read_committed"
+        case uncommitted = "read_uncommitted"
+    }
+
+    static let maxPartitions = 500
+    private static let timeout = Int64.seconds(2)
+    private static let fetchBytes = 4 << 20
+    /// How far back `newest` begins with a filter.
+    private static let filteredOffsets: Int64 = 10_000
+
+    private let client: ConsoleClient
+    private let topic: MetadataImage.Topic
+    private let partitions: [Int32]
+    private let start: Start
+    private var offsets: [Int32: Int64] = [:]
+    private var time: Int64 = 0
+    private let newestCount: Int64
+    private let isReadCommitted: Bool
+    private let emptyScan: RecordScan
+
+    init(_ parameters: ConsoleParameters, client: ConsoleClient) throws(ConsoleError) {
+        try client.requireDataAccess()
+        let topic = try client.topic(parameters.text("topic"), for: .read, .fetch)
+        (self.client, self.topic) = (client, topic)
+        let filter = try parameters.text("filter", default: "", maxBytes: 256)
+        let limit = try parameters.integer("limit", in: 1...500, default: 50)
+        let maxBytes = try parameters.integer("max_bytes", in: 1...1 << 20, default: 4_096)
+        emptyScan = RecordScan(filter: filter, limit: limit, maxBytes: maxBytes)
+        newestCount = filter.isEmpty ? Int64(limit) : Self.filteredOffsets
+        isReadCommitted =
+            try parameters.choice("isolation", default: Isolation.committed) == .committed
+        if parameters.has("cursor") {
+            offsets = try Self.offsets(inCursor: parameters.text("cursor"))
+            (start, partitions) = (.offset, offsets.keys.sorted())
+        } else {
+            start = try parameters.choice("from", default: .newest)
+            partitions =
+                parameters.has("partition")
+                ? [Int32(try parameters.integer("partition", in: 0...Int(Int32.max)))]
+                : topic.partitions.map(\.index)
+            if start == .time { time = Int64(try parameters.integer("time_ms")) }
+            if start == .offset {
+                let offset = Int64(try parameters.integer("offset"))
+                for index in partitions { offsets[index] = offset }
+            }
+        }
+        if let unknown = partitions.first(where: { topic.partitions[checked: $0] == nil }) {
+            throw ConsoleError(404, "there is no partition \(topic.name)-\(unknown)")
+        }
+        guard partitions.count <= Self.maxPartitions else {
+            throw ConsoleError(
+                400,
+                "at most \(Self.maxPartitions) partitions are read at once; name a partition"
+            )
+        }
+    }
+
+    private static func offsets(inCursor cursor: String) throws(ConsoleError) -> [Int32: Int64] {
+        var offsets: [Int32: Int64] = [:]
+        for entry in cursor.split(separator: ",", omittingEmptySubsequences: false) {
+            let parts = entry.split(separator: ":")
+            guard parts.count == 2, let index = Int32(parts[0]), let offset = Int64(parts[1]),
+                offset >= -1
+            else {
+                throw ConsoleError(400, "cursor is not valid; expected that of the last response")
+            }
+            offsets[index] = offset
+        }
+        return offsets
+    }
+
+    func read() async throws(ConsoleError) -> JSONValue {
+        let clock = client.broker.clock
+        var scan = try await begin()
+        let deadline = clock.monotonicNanoseconds + Self.timeout
+        while !scan.unfinished.isEmpty, clock.monotonicNanoseconds < deadline {
+            let fetched = await fetch(scan.unfinished)
+            scan = await client.worker.run { [scan] in Self.advance(scan, with: fetched) }
+        }
+        return await client.worker.run { [scan] in
+            var scan = scan
+            let records = scan.finish()
+            let cursor = scan.partitions.sorted { $0.index < $1.index }.map {
+                "\($0.index):\($0.position)"
+            }
+            let problems = scan.problems.map {
+                JSONValue.object([
+                    "partition": .integer($0.partition), "message": .string($0.message),
+                ])
+            }
+            return .object([
+                "records": .array(records), "cursor": .string(cursor.joined(separator: ",")),
+                "at_end": .bool(scan.partitions.allSatisfy { $0.position >= $0.end ?? -1 }),
+                "scanned": .integer(scan.scanned), "problems": .array(problems),
+            ])
+        }
+    }
+
+    /// Finds each partition's range.
+    ///
+    /// One that cannot be read stays in the cursor; at -1, the end, if
+    /// its position is not known.
+    private func begin() async throws(ConsoleError) -> RecordScan {
+        let times = [-2, -1] + (start == .time ? [time] : [])
+        let lookups = await client.concurrently(times) {
+            await client.offsets(
+                at: $0,
+                of: partitions,
+                in: topic,
+                isReadCommitted: isReadCommitted
+            )
+        }
+        var scan = emptyScan
+        var sizes: [Int64] = []
+        for index in partitions {
+            do throws(ConsoleError) {
+                var found: [Int64] = []
+                for lookup in lookups { found.append(try lookup.result.get()[index]?.get() ?? 0) }
+                let (first, end) = (found[0], found[1])
+                let wanted =
+                    start == .start ? first : start == .time ? found[2] : offsets[index] ?? -1
+                if start == .offset, (0..<first).contains(wanted) {
+                    scan.problems.append((index, "the records before offset \(first) are deleted"))
+                }
+                scan.partitions.append(
+                    .init(index, from: wanted < 0 ? end : max(wanted, first), to: end)
+                )
+                sizes.append(end &- first)
+            } catch {
+                if error.status == 403 { throw error }
+                scan.problems.append((index, error.message))
+                scan.partitions.append(
+                    .init(index, from: offsets[index] ?? (start == .start ? 0 : -1), to: nil)
+                )
+                sizes.append(0)
+            }
+        }
+        if start == .newest {
+            for (place, share) in RecordScan.shares(of: newestCount, among: sizes).enumerated() {
+                scan.partitions[place].position -= share
+            }
+        }
+        // A scan that ends at a limit must not always leave out the same partitions.
+        let turn = Int(client.broker.clock.wallMilliseconds.magnitude % UInt64(max(1, sizes.count)))
+        scan.partitions = Array(scan.partitions[turn...] + scan.partitions[..<turn])
+        return scan
+    }
+
+    private typealias Fetched = [Int32: Result<FetchResponse.PartitionData, ConsoleError>]
+
+    private func fetch(_ wanted: [RecordScan.Partition]) async -> Fetched {
+        let positions = Dictionary(wanted.map { ($0.index, $0.position) }) { first, _ in first }
+        let share = min(max(Self.fetchBytes / wanted.count, 64 << 10), 1 << 20)
+        return await client.askLeaders(of: wanted.map(\.index), in: topic) { leader, indexes in
+            var asked = FetchRequest.FetchTopic()
+            asked.topic = topic.name
+            asked.partitions = indexes.map { index in
+                var partition = FetchRequest.FetchPartition()
+                (partition.partition, partition.fetchOffset) = (index, positions[index] ?? 0)
+                partition.partitionMaxBytes = Int32(share)
+                return partition
+            }
+            var request = FetchRequest()
+            (request.topics, request.isolationLevel) = ([asked], isReadCommitted ? 1 : 0)
+            // The records exist, so it waits only for memory or the object store.
+            (request.minBytes, request.maxWaitMs, request.maxBytes) = (
+                1, 500, Int32(Self.fetchBytes)
+            )
+            let response = try await client.send(request, version: 12, to: leader)
+            try ConsoleError.check(response.errorCode)
+            return response.responses.flatMap(\.partitions).map {
+                ($0.partitionIndex, $0.errorCode, $0)
+            }
+        }
+    }
+
+    private static func advance(_ earlier: RecordScan, with fetched: Fetched) -> RecordScan {
+        var scan = earlier
+        let decoder = RecordDecoder()
+        for (place, partition) in earlier.partitions.enumerated() {
+            switch fetched[partition.index] {
+            case .success(let data): scan.take(data, at: place, decoder: decoder)
+            case .failure(let error):
+                scan.problems.append((partition.index, error.message))
+                scan.partitions[place].end = nil
+            case nil: break
+            }
+        }
+        return scan
+    }
+}

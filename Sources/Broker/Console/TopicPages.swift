@@ -1,0 +1,242 @@
+import Admin
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+
+/// The console's list of topics, one topic's details, and the tiered topics.
+struct TopicPages {
+    private enum Sort: String, CaseIterable { case name, partitions, size, records, rate, lag }
+
+    let client: ConsoleClient
+    let rates: TopicRates
+
+    private func visibleTopics(matching page: ConsolePage) async -> [MetadataImage.Topic] {
+        await client.worker.run { [client] in
+            let access = client.access(.metadata)
+            return client.image.sortedTopics.filter {
+                page.matches($0.name) && access.isVisible($0.name)
+            }
+        }
+    }
+
+    private func figures(ofTopic name: String? = nil) async -> TopicFigures {
+        let admin = client.broker.admin
+        async let groups = GroupPages(client: client).lags(inTopic: name).groups
+        let window = await rates.window(admin.statistics, on: admin.shards[0].loop)
+        let (view, readings, lags) = (await admin.view(), await admin.readings(), await groups)
+        return await client.worker.run { [broker = client.broker] in
+            TopicFigures(
+                broker: broker,
+                view: view,
+                readings: readings,
+                window: window,
+                groups: lags
+            )
+        }
+    }
+
+    func list(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
+        let page = try ConsolePage(parameters)
+        let sort: Sort = try parameters.choice("sort", default: .name)
+        let listsInternal = try parameters.flag("internal", default: false)
+        let (topics, figures) = (await visibleTopics(matching: page), await figures())
+        return await client.worker.run { [client] in
+            let rows = topics.filter { listsInternal || !$0.isInternal }.map(figures.row)
+            let selected =
+                switch sort {
+                case .name: page.select(rows, sortedBy: \.topic.name)
+                case .partitions: page.select(rows, sortedBy: \.topic.partitions.count)
+                case .size: page.select(rows, sortedBy: \.bytes)
+                case .records: page.select(rows, sortedBy: \.records)
+                case .rate: page.select(rows, sortedBy: \.rates.bytesIn)
+                case .lag: page.select(rows) { $0.groups.first?.lag ?? -1 }
+                }
+            return .object([
+                "total": .integer(rows.count),
+                "topics": .array(selected.map { figures.json(of: $0, maxGroups: 5) }),
+                "missing_nodes": .integers(client.missingNodes),
+            ])
+        }
+    }
+
+    func details(of name: String) async throws(ConsoleError) -> JSONValue {
+        let topic = try client.topic(name, for: .describe, .metadata)
+        let (configuration, figures) = (
+            try await configuration(of: name), await figures(ofTopic: name)
+        )
+        let mayRead = client.mayTouchData && client.access(.fetch).allows(.read, on: .topic(name))
+        return await client.worker.run { [client] in
+            let partitions = figures.statuses(of: topic).map { status in
+                let id = TopicPartition(topic: name, partition: status.partition)
+                let leader = figures.window.now.partitions[id]?.leader
+                return JSONValue.object([
+                    "partition": .integer(status.partition), "leader": .optional(status.leader),
+                    "replicas": .integers(status.replicas),
+                    "in_sync_replicas": .integers(status.inSyncReplicas),
+                    "start_offset": .offset(leader?.startOffset),
+                    "end_offset": .offset(leader?.endOffset),
+                    "size_bytes": .optional(leader?.localBytes),
+                ])
+            }
+            return .object([
+                "topic": figures.json(of: figures.row(of: topic), maxGroups: 100),
+                "partitions": .array(partitions), "configuration": configuration,
+                "may_read": .bool(mayRead), "missing_nodes": .integers(client.missingNodes),
+            ])
+        }
+    }
+
+    private func configuration(of topic: String) async throws(ConsoleError) -> JSONValue {
+        guard client.maySendRequests,
+            client.access(.describeConfigs).allows(.describeConfigs, on: .topic(topic))
+        else { return .null }
+        var resource = DescribeConfigsRequest.DescribeConfigsResource()
+        (resource.resourceType, resource.resourceName) = (ResourceType.topic.rawValue, topic)
+        resource.configurationKeys = nil
+        var request = DescribeConfigsRequest()
+        request.resources = [resource]
+        let results = try await client.send(request, version: 4).results
+        for result in results { try ConsoleError.check(result.errorCode, result.errorMessage) }
+        let entries = results.flatMap(\.configs).sorted { $0.name < $1.name }.map { entry in
+            let source =
+                switch ConfigurationSource(rawValue: entry.configSource) {
+                case .topic: "topic"
+                case .dynamicDefaultBroker: "cluster"
+                case .dynamicBroker, .staticBroker: "node"
+                default: "default"
+                }
+            return JSONValue.object([
+                "name": .wire(entry.name), "value": .wire(entry.value), "source": .string(source),
+            ])
+        }
+        return .array(entries)
+    }
+
+    func tiering(_ page: ConsolePage) async throws(ConsoleError) -> JSONValue {
+        try client.require(.describe, on: .cluster, for: .describeCluster)
+        let all = await visibleTopics(matching: page)
+        let topics = await client.worker.run { [broker = client.broker, image = client.image] in
+            all.filter { broker.configuration(of: $0, in: image).tiering.mode == .uploading }
+        }
+        let selected = page.select(topics, sortedBy: \.name)
+        let found = await client.broker.admin.statistics.partitions(of: selected.map(\.name))
+        return await client.worker.run { [client] in
+            let rows = selected.map { topic in
+                let leaders = topic.partitionIDs.compactMap { found[$0]?.leader }
+                return JSONValue.object([
+                    "name": .string(topic.name), "partitions": .integer(topic.partitions.count),
+                    "local_bytes": .integer(leaders.reduce(0) { $0 &+ $1.localBytes }),
+                    "remote_bytes": .integer(leaders.reduce(0) { $0 &+ $1.remoteBytes }),
+                    "pending_bytes": .integer(leaders.reduce(0) { $0 &+ $1.pendingBytes }),
+                ])
+            }
+            return .object([
+                "enabled": .bool(client.broker.admin.recoveryPointService != nil),
+                "total": .integer(topics.count), "topics": .array(rows),
+                "missing_nodes": .integers(client.missingNodes),
+            ])
+        }
+    }
+}
+
+/// What is known of all topics at one moment.
+private struct TopicFigures: Sendable {
+    typealias Reader = (id: String, lag: Int64?)
+
+    struct Row {
+        let topic: MetadataImage.Topic
+        let bytes: Int64
+        let records: Int64
+        let rates: TopicRates.Rates
+        /// Furthest behind first.
+        let groups: [Reader]
+    }
+
+    let window: TopicRates.Window
+    private let broker: BrokerServices
+    private let view: ClusterView
+    private let readings: [PartitionReadings]
+    private var readers: [String: [Reader]] = [:]
+
+    init(
+        broker: BrokerServices,
+        view: ClusterView,
+        readings: [PartitionReadings],
+        window: TopicRates.Window,
+        groups: [GroupLag]
+    ) {
+        (self.broker, self.view, self.readings, self.window) = (broker, view, readings, window)
+        for group in groups {
+            for (topic, partitions) in Dictionary(grouping: group.partitions, by: \.id.topic) {
+                readers[topic, default: []].append((group.summary.id, partitions.totalRecords))
+            }
+        }
+    }
+
+    func row(of topic: MetadataImage.Topic) -> Row {
+        let ids = topic.partitionIDs
+        let leaders = ids.compactMap { window.now.partitions[$0]?.leader }
+        return Row(
+            topic: topic,
+            bytes: leaders.reduce(0) { $0 &+ $1.localBytes },
+            records: leaders.reduce(0) { $0 &+ $1.endOffset &- $1.startOffset },
+            rates: window.rates(of: ids),
+            groups: (readers[topic.name] ?? []).sorted { ($0.lag ?? -1) > ($1.lag ?? -1) }
+        )
+    }
+
+    func statuses(of topic: MetadataImage.Topic) -> [PartitionStatus] {
+        zip(topic.partitionIDs, topic.partitions).compactMap { id, partition in
+            view.status(
+                of: id,
+                readings[Placement.loop(of: partition.groupID, of: readings.count)][id]
+            )
+        }
+    }
+
+    func json(of row: Row, maxGroups: Int) -> JSONValue {
+        let statuses = statuses(of: row.topic)
+        let configuration = broker.configuration(of: row.topic, in: view.image)
+        let groups = row.groups.prefix(maxGroups).map {
+            JSONValue.object(["group": .wire($0.id), "lag": .optional($0.lag)])
+        }
+        return .object([
+            "name": .string(row.topic.name), "internal": .bool(row.topic.isInternal),
+            "compacted": .bool(configuration.compaction != nil),
+            "tiered": .bool(configuration.tiering.mode == .uploading),
+            "partitions": .integer(row.topic.partitions.count),
+            "replication_factor": .integer(statuses.first?.replicas.count ?? 0),
+            "leaderless": .integer(statuses.count { !view.canServe($0) }),
+            "under_replicated": .integer(statuses.count { !view.missingReplicas($0).isEmpty }),
+            "size_bytes": .integer(row.bytes), "records": .integer(row.records),
+            "bytes_in_per_second": .rounded(row.rates.bytesIn),
+            "bytes_out_per_second": .rounded(row.rates.bytesOut),
+            "records_in_per_second": .rounded(row.rates.recordsIn),
+            "lag": .optional(row.groups.first?.lag), "group_count": .integer(row.groups.count),
+            "groups": .array(groups),
+        ])
+    }
+}
+
+extension MetadataImage.Topic {
+    fileprivate var partitionIDs: [TopicPartition] {
+        partitions.map { TopicPartition(topic: name, partition: $0.index) }
+    }
+}
+
+extension BrokerServices {
+    fileprivate func configuration(
+        of topic: MetadataImage.Topic,
+        in image: MetadataImage
+    ) -> EffectiveTopicConfiguration {
+        ConfigurationLookup(
+            topic: topic.configs,
+            on: nodeID,
+            in: image,
+            staticBroker: settings.brokerConfigs
+        ).effective
+    }
+}

@@ -1,0 +1,318 @@
+"""The console's API on three nodes: its document, what it shows, and whom it shows it."""
+
+import base64
+import contextlib
+import os
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import (
+    AclBinding,
+    AdminClient,
+    NewTopic,
+    ScramCredentialInfo,
+    ScramMechanism,
+    UserScramCredentialDeletion,
+    UserScramCredentialUpsertion,
+)
+
+from cluster import SECONDS, Cluster, eventually
+from console_api import DOCUMENT, OPERATIONS, Caller
+from ports import free_address
+
+GROUP = "shop/../<b>é"
+EPOCH = 1_700_000_000_000
+SHA_256 = ScramMechanism.SCRAM_SHA_256
+
+
+def wait(results):
+    for result in results.values():
+        result.result(SECONDS)
+
+
+class Shop(Cluster):
+    """Anonymous Kafka clients are super users, but another listener demands a login."""
+
+    def __init__(self, directory, transport):
+        for name in ["raft.secret", "store.key"]:
+            (directory / name).write_text(os.urandom(32).hex())
+        (directory / "admin.user").write_text("admin:admin-password\n")
+        (directory / "bucket").mkdir()
+        settings = [
+            "authorization.enable=true", "super.users=User:ANONYMOUS",
+            f"bootstrap.user.file={directory}/admin.user",
+            f"raft.secret.file={directory}/raft.secret",
+            f"object.store.url=file://{directory}/bucket",
+            f"object.store.encryption.key.file={directory}/store.key",
+            "object.store.upload.interval.ms=200",
+            "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
+        ]
+        super().__init__(directory, transport=transport,
+                         options=[part for one in settings for part in ("--set", one)])
+        self.kafka = {"bootstrap.servers": self.bootstrap}
+        for node in self.nodes:
+            node.address = f"PLAINTEXT://{node.address},SASL_PLAINTEXT://{free_address()}"
+
+    def fill(self):
+        """30 records in each partition of shop.orders, of which GROUP has read 10."""
+        self.admin = AdminClient(self.kafka)
+        self.set_password("clerk", "clerk-password")
+        wait(self.admin.create_acls([
+            AclBinding(kind, name, pattern, "User:clerk", "*", operation, "ALLOW")
+            for kind, name, pattern, operation in [
+                ("TOPIC", "shop.", "PREFIXED", "READ"), ("TOPIC", "prices", "LITERAL", "DESCRIBE"),
+                ("GROUP", "shop", "PREFIXED", "READ"), ("GROUP", "audit", "LITERAL", "DESCRIBE")]]))
+        wait(self.admin.create_topics([
+            NewTopic("shop.orders", 3, replica_assignment=[[1], [2], [3]]),
+            NewTopic("prices", 1, 3, config={"remote.storage.enable": "true"}),
+            NewTopic("secrets", 1, 3)]))
+        producer = Producer(self.kafka | {"compression.type": "zstd", "acks": "all"})
+        for n in range(90):
+            producer.produce("shop.orders", f"Order {n}", str(n), n % 3, timestamp=EPOCH + n,
+                             headers={"till": f"till-{n % 30}."})
+        producer.produce("prices", b"1")
+        producer.produce("secrets", b"2")
+        assert producer.flush(SECONDS) == 0
+        for group in [GROUP, "audit", "hidden"]:
+            self.commit(group)
+        self.transactional = Producer(self.kafka | {"transactional.id": "till"})
+        self.transactional.init_transactions(SECONDS)
+        for node in self.nodes:
+            eventually(lambda node=node: [g["lag"] for g in Caller(node.admin_address).get(
+                "groups")["groups"]] == [61] * 3, f"{node} has the groups")
+
+    def commit(self, group):
+        offsets = [TopicPartition("shop.orders", n, 10) for n in range(3)]
+        with contextlib.closing(Consumer(self.kafka | {"group.id": group})) as consumer:
+            consumer.commit(offsets=[*offsets, TopicPartition("secrets", 0, 0)], asynchronous=False)
+
+    def committed(self, group):
+        with contextlib.closing(Consumer(self.kafka | {"group.id": group})) as consumer:
+            asked = [TopicPartition("shop.orders", n) for n in range(3)]
+            return [found.offset for found in consumer.committed(asked, SECONDS)]
+
+    def set_password(self, user, password):
+        wait(self.admin.alter_user_scram_credentials([UserScramCredentialUpsertion(
+            user, ScramCredentialInfo(SHA_256, 4_096), password.encode(), os.urandom(16))]))
+
+    def caller(self, user, node=1):
+        return Caller(self.node(node).admin_address).log_in(user=user, password=f"{user}-password")
+
+
+@contextlib.contextmanager
+def running(directory, transport):
+    cluster = Shop(directory, transport)
+    try:
+        cluster.start().fill()
+        yield cluster
+    finally:
+        cluster.admin = cluster.transactional = None
+        is_clean = cluster.close()
+    assert is_clean and not cluster.crashes()
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory):
+    with running(tmp_path_factory.mktemp("shop"), "framed") as cluster:
+        yield cluster
+
+
+def keys(page):
+    return [int(record["key"]["data"]) for record in page["records"]]
+
+
+def test_the_document_describes_the_server(tmp_path):
+    with running(tmp_path, "grpc") as shop:
+        caller = shop.caller("admin")
+        assert caller.request("GET", "/console/openapi.json") == (200, DOCUMENT)
+        for method, path in sorted(OPERATIONS):
+            if "{" not in path and "/group" not in path and "/session" not in path:
+                assert caller.request(method, path)[0] == 200, path
+        assert len(caller.get("recovery-points")["recovery_points"]) >= 1
+        assert caller.get("groups")["total"] == 3
+        assert caller.get("group", id=GROUP)["group"]["lag"] == 61
+        assert caller.get("topics/prices")["topic"]["tiered"]
+        assert keys(caller.get("topics/shop.orders/records", limit=6)) == list(range(84, 90))
+        assert caller.reset(group=GROUP, topic="shop.orders", to="end")[0] == 200
+        eventually(lambda: caller.request(
+            "POST", "/admin/cluster/transfer-leader/secrets/0/1")[0] == 200, "a transfer")
+        for path in ["drain-node/2", "undrain-node/2"]:
+            assert caller.request("POST", f"/admin/cluster/{path}")[0] == 200
+
+        shop.node(3).kill()
+        eventually(lambda: caller.get("topics")["missing_nodes"] == [3], "node 3 is missed")
+        page = caller.get("topics/shop.orders/records", **{"from": "start", "limit": 500})
+        assert keys(page) == [n for n in range(90) if n % 3 != 2]
+        assert [problem["partition"] for problem in page["problems"]] == [2]
+        assert page["cursor"] == "0:30,1:30,2:0"
+        assert caller.get("nodes")["nodes"][2]["status"] is None
+        assert not caller.get("overview")["health"]["healthy"]
+        assert caller.reset(group=GROUP, topic="shop.orders", to="start")[0] == 503
+        eventually(lambda: caller.request("POST", "/admin/cluster/replace-node/3")[0] in (200, 409),
+                   "a metadata leader")
+        assert caller.request("POST", "/admin/cluster/remove-node/9")[0] == 404
+        assert caller.get("session")["caller"]["principal"] == "User:admin"
+        assert caller.request("DELETE", "/api/v1/session")[0] == 200
+        assert set(caller.called) == OPERATIONS
+
+        # The response to an unknown path lists the server's own tables of routes.
+        served = {"/", "/console/{file}"}
+        for unknown in ["/nothing-like-any-route", "/api/nothing"]:
+            served |= set(caller.request("GET", unknown)[1]["error"].split(" of ")[1].split(", "))
+        assert served == set(DOCUMENT["paths"])
+
+
+@pytest.mark.parametrize("node", [1, 2, 3])
+def test_every_node_shows_the_whole_cluster(shop, node):
+    caller = shop.caller("admin", node)
+    details = caller.get("topics/shop.orders")
+    assert [(p["leader"], p["end_offset"]) for p in details["partitions"]] == [
+        (1, "30"), (2, "30"), (3, "30")]
+    assert details["topic"]["size_bytes"] == sum(p["size_bytes"] for p in details["partitions"]) > 0
+    assert {"group": GROUP, "lag": 60} in details["topic"]["groups"]
+    assert {"name": "remote.storage.enable", "value": "true", "source": "topic"} in caller.get(
+        "topics/prices")["configuration"]
+    listed = caller.get("topics", search="ORDERS", sort="size", order="desc")
+    assert [(t["name"], t["records"]) for t in listed["topics"]] == [("shop.orders", 90)]
+    assert [t["name"] for t in caller.get("topics", skip=1, limit=1)["topics"]] == ["secrets"]
+    assert [(o["topic"], o["lag"]) for o in caller.get("group", id=GROUP)["offsets"]] == [
+        ("secrets", 1)] + [("shop.orders", 20)] * 3
+    assert all(n["status"]["disk_free_bytes"] > 0 for n in caller.get("nodes")["nodes"])
+    assert [t["id"] for t in caller.get("transactions")["transactions"]] == ["till"]
+    assert {"admin", "clerk"} <= {user["name"] for user in caller.get("users")["users"]}
+    assert [(a["operation"], a["resource_name"]) for a in caller.get(
+        "acls", search="prices")["acls"]] == [("describe", "prices")]
+    tiered, = eventually(lambda: [t for t in caller.get("tiering")["topics"] if t["remote_bytes"]],
+                         "an upload")
+    assert (tiered["name"], tiered["pending_bytes"]) == ("prices", 0)
+
+
+def test_records_are_found_by_offset_time_and_text(shop):
+    caller, path = shop.caller("clerk"), "topics/shop.orders/records"
+    page, found = caller.get(path, limit=7, **{"from": "start"}), []
+    while not page["at_end"]:
+        found += keys(page)
+        page = caller.get(path, limit=7, cursor=page["cursor"])
+    assert found + keys(page) == list(range(90))
+    assert keys(caller.get(path, limit=3, time_ms=EPOCH + 40, **{"from": "time"})) == [40, 41, 42]
+    assert keys(caller.get(path, partition=2, offset=28, **{"from": "offset"})) == [86, 89]
+    assert keys(caller.get(path, filter="oRDER 8")) == [8, *range(80, 90)]
+    assert keys(caller.get(path, filter="till-7.")) == [7, 37, 67]
+    page = caller.get(path, filter="absent")
+    assert (page["records"], page["scanned"], page["at_end"]) == ([], 90, True)
+
+
+def test_a_tail_shows_new_committed_records_and_marks_their_bytes(shop):
+    wait(shop.admin.create_topics([NewTopic("shop.tail", 1, replica_assignment=[[2]])]))
+    caller, path = shop.caller("admin"), "topics/shop.tail/records"
+    eventually(lambda: caller.status(path) == 200 and not caller.get(path)["problems"], "a leader")
+    cursor = caller.get(path, **{"from": "end"})["cursor"]
+    caller.get("topics")
+    producer = shop.transactional
+    for values, end in [([b"aborted"], producer.abort_transaction),
+                        ([b"\xff\x00", "aé€".encode(), None], producer.commit_transaction)]:
+        producer.begin_transaction()
+        for value in values:
+            producer.produce("shop.tail", value)
+        assert producer.flush(SECONDS) == 0
+        assert caller.get(path, cursor=cursor)["records"] == []
+        assert caller.get("transactions")["transactions"][0]["state"] == "Ongoing"
+        end(SECONDS)
+    records = eventually(lambda: caller.get(path, cursor=cursor, max_bytes=5)["records"], "records")
+    assert [record["value"] for record in records] == [
+        {"encoding": "base64", "data": base64.b64encode(b"\xff\x00").decode(), "size": 2,
+         "truncated": False},
+        {"encoding": "utf8", "data": "aé", "size": 6, "truncated": True}, None]
+    assert len(caller.get(path, cursor=cursor, isolation="read_uncommitted")["records"]) == 4
+    assert caller.get("topics/shop.tail")["topic"]["records_in_per_second"] > 0
+    history = eventually(lambda: [sample for sample in caller.get("overview")["history"]
+                                  if sample["records_in_per_second"]], "a sample")
+    assert any(0 < (s["produce_p50_ms"] or 0) <= s["produce_p99_ms"] for s in history)
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_offsets_are_reset_only_in_a_group_without_members(shop, protocol):
+    group = f"shop-{protocol}"
+    shop.commit(group)
+    caller, where = shop.caller("clerk"), {"group": group, "topic": "shop.orders"}
+    settings = {"group.id": group, "group.protocol": protocol, "client.id": "<i>",
+                "enable.auto.commit": False}
+    with contextlib.closing(Consumer(shop.kafka | settings)) as consumer:
+        consumer.subscribe(["shop.orders"])
+        eventually(lambda: consumer.poll(0.1), "a record")
+        member, = caller.get("group", id=group)["members"]
+        assert member["client_id"] == "<i>"
+        assert member["assignment"] == [{"topic": "shop.orders", "partitions": [0, 1, 2]}]
+        assert caller.reset(**where, to="start")[0] == 409
+    eventually(lambda: not caller.get("group", id=group)["members"], "the member has left")
+    _, plan = caller.reset(**where, to="offset", offset="999", partitions=[1], dry_run=True)
+    assert plan["partitions"] == [
+        {"partition": 1, "current_offset": "10", "new_offset": "30", "lag": 0}]
+    assert shop.committed(group) == [10, 10, 10]
+    # Two of the nodes are not the coordinator.
+    for node, target, offsets in [(1, {"to": "end"}, [30] * 3), (2, {"to": "start"}, [0] * 3),
+                                  (3, {"to": "time", "time_ms": EPOCH + 88}, [30, 29, 29])]:
+        assert shop.caller("clerk", node).reset(**where, **target)[0] == 200
+        assert shop.committed(group) == offsets
+    eventually(lambda: f'principal=User:clerk host=127.0.0.1 listener=admin request="POST /api/v1/'
+               f'group/reset" resource=group:{group}' in shop.node(3).log(), "the audit line")
+
+
+def test_a_user_gets_what_the_acls_allow(shop):
+    clerk = shop.caller("clerk")
+    assert clerk.get("session")["caller"]["may"] == {
+        "describe_cluster": False, "read_records": True, "reset_offsets": True,
+        "describe_transactions": False, "describe_security": False}
+    for path in ["overview", "nodes", "tiering", "recovery-points", "users", "acls",
+                 "topics/secrets", "topics/absent", "topics/secrets/records",
+                 "topics/prices/records", "topics/__consumer_offsets/records"]:
+        assert clerk.status(path) == 403, path
+    assert clerk.status("group", id="hidden") == clerk.status("group", id="absent") == 403
+    assert clerk.get("transactions")["total"] == 0
+    topics = {t["name"] for t in clerk.get("topics", internal="true")["topics"]}
+    assert topics - {"shop.tail"} == {"prices", "shop.orders"}
+    details = clerk.get("topics/shop.orders")
+    assert details["configuration"] is None and details["may_read"]
+    assert not clerk.get("topics/prices")["may_read"]
+    groups = {g["id"]: g for g in clerk.get("groups")["groups"]}
+    assert "hidden" not in {*groups, *(g["group"] for g in details["topic"]["groups"])}
+    assert (groups["audit"]["topics"], groups["audit"]["lag"]) == (["shop.orders"], 60)
+    assert "secrets" not in str(clerk.get("group", id=GROUP))
+    for group, topic in [("audit", "shop.orders"), (GROUP, "prices"), (GROUP, "secrets")]:
+        for dry_run in [True, False]:
+            assert clerk.reset(group=group, topic=topic, to="end", dry_run=dry_run)[0] == 403
+    assert shop.committed("audit") == [10, 10, 10]
+    eventually(lambda: "request=fetch operation=read resource=topic:secrets" in shop.node(1).log(),
+               "the audit line")
+
+
+def test_anonymous_callers_touch_no_data_once_a_listener_demands_a_login(shop):
+    anonymous = Caller(shop.node(1).admin_address)
+    assert anonymous.get("topics/secrets")["topic"]["records"] == 1
+    assert anonymous.status("topics/secrets/records") == 403
+    assert anonymous.reset(group=GROUP, topic="shop.orders", to="end")[0] == 403
+
+
+def test_a_session_needs_both_secrets_and_ends_with_its_password(shop):
+    def kind(caller, **headers):
+        return caller.get("session", headers=headers)["caller"]["kind"]
+
+    def log_in(password):
+        caller, body = Caller(shop.node(1).admin_address), {"user": "temp", "password": password}
+        eventually(lambda: caller.request("POST", "/api/v1/session", body)[0] == 200, "the user")
+        return caller.log_in(**body)
+
+    shop.set_password("temp", "first")
+    first, second = log_in("first"), log_in("first")
+    assert first.request("POST", "/api/v1/session", {"user": "temp", "password": "no"})[0] == 401
+    assert kind(first) == "user"
+    # A server on another port of the host is sent the cookie.
+    assert kind(first, **{"X-Chronik-Console": "1"}) == kind(first, Cookie=None) == "anonymous"
+    assert kind(first, Cookie=second.headers["Cookie"]) == "anonymous"
+    first.request("DELETE", "/api/v1/session")
+    assert (kind(first), kind(second)) == ("anonymous", "user")
+    shop.set_password("temp", "second")
+    third = log_in("second")
+    assert (kind(second), kind(third)) == ("anonymous", "user")
+    wait(shop.admin.alter_user_scram_credentials([UserScramCredentialDeletion("temp", SHA_256)]))
+    eventually(lambda: kind(third) == "anonymous", "the session has ended")
