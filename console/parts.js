@@ -136,12 +136,15 @@ export function show(resource, view) {
     const { state } = resource;
     if (state.is === "loading") return loading();
     if (state.is === "failed") return failed(state.failure, () => resource.reload());
-    const missing = /** @type {{missing_nodes?: number[]}} */ (state.data).missing_nodes || [];
+    const { missing_nodes: missing = [], complete } =
+        /** @type {{missing_nodes?: number[], complete?: boolean}} */ (state.data);
     return [
         state.is === "stale"
             && notice("bad", `These figures are out of date. ${state.failure.message}`),
         missing.length > 0 && notice("warning", `No response from node ${missing.join(", ")}. `
             + "What it leads or coordinates is left out of these figures."),
+        missing.length === 0 && complete === false
+            && notice("warning", "Some coordinators are not ready. Their groups are left out."),
         view(state.data),
     ];
 }

@@ -38,7 +38,7 @@ const totals = (group) => tiles([
     ["Lag", format.count(group.lag), "records"],
     ["Behind", format.seconds(group.lag_seconds)],
     ["Members", format.count(group.members), `${group.type} protocol`],
-    ["Coordinator", `Node ${group.coordinator}`],
+    ["Coordinator", group.coordinator < 0 ? "None" : `Node ${group.coordinator}`],
 ]);
 
 /** @param {Api.GroupDetails} details @param {Listing} listing */

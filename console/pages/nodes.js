@@ -41,6 +41,7 @@ function nodeCard({ member, status, ...node }) {
     ];
     return h("section.card", { key: member.id },
         h("h2", {}, `Node ${member.id}`, state(member),
+            member.draining && badge("Draining", "warning"),
             node.metadata_leader
                 ? badge("Metadata leader", "info") : member.voter && badge("Voter")),
         h("dl.facts", {}, facts.map(([label, fact]) => [h("dt", {}, label), h("dd", {}, fact)])));
