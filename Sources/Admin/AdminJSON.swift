@@ -6,6 +6,7 @@ extension ClusterMembers {
         .object([
             "cluster_id": .string(clusterID), "node_id": .integer(nodeID),
             "metadata_leader": .optional(metadataLeader),
+            "feature_level": .integer(featureLevel),
             "members": .array(members.map(\.json)),
         ])
     }
@@ -18,6 +19,8 @@ extension ClusterMembers.Member {
             "raft_address": .optional(raftAddress), "rack": .optional(rack),
             "registered": .bool(isRegistered), "fenced": .bool(isFenced),
             "stopping": .bool(isStopping), "voter": .bool(isVoter), "alive": .bool(isAlive),
+            "draining": .bool(isDraining), "version": .optional(version),
+            "max_feature_level": .optional(maxFeatureLevel),
             "listeners": .array(
                 listeners.map {
                     .object([

@@ -10,6 +10,7 @@ import Synchronization
 /// | `/metrics`, `/admin/cluster/members`, `…/partitions`, `…/health` | GET | Describe |
 /// | `/admin/cluster/transfer-leader/{topic}/{partition}/{to_node}` | POST | Alter |
 /// | `/admin/cluster/replace-node/{node}`, `…/remove-node/{node}` | POST | Alter |
+/// | `/admin/cluster/drain-node/{node}`, `…/undrain-node/{node}` | POST | Alter |
 /// | `/admin/cluster/recovery-points` | GET | Describe |
 /// | `/admin/cluster/recovery-point` | POST | Alter |
 package final class AdminRoutes: Sendable {
@@ -19,13 +20,14 @@ package final class AdminRoutes: Sendable {
         case transfer(String, Int32, Int32)
         case replace(Int32)
         case remove(Int32)
+        case drain(Int32, Bool)
 
         /// The operation on the cluster that a caller must be allowed; `nil` for a probe.
         var needs: AclOperation? {
             switch self {
             case .live, .ready: nil
             case .metrics, .members, .partitions, .health, .recoveryPoints: .describe
-            case .transfer, .replace, .remove, .takeRecoveryPoint: .alter
+            case .transfer, .replace, .remove, .drain, .takeRecoveryPoint: .alter
             }
         }
 
@@ -42,7 +44,7 @@ package final class AdminRoutes: Sendable {
         var resource: String {
             switch self {
             case .transfer(let topic, _, _): "topic:\(topic)"
-            case .replace(let node), .remove(let node): "node:\(node)"
+            case .replace(let node), .remove(let node), .drain(let node, _): "node:\(node)"
             default: "cluster:\(ResourceType.clusterName)"
             }
         }
@@ -65,6 +67,8 @@ package final class AdminRoutes: Sendable {
     private static let ofNode: [(prefix: String, route: @Sendable (Int32) -> Route)] = [
         ("/admin/cluster/replace-node/", { .replace($0) }),
         ("/admin/cluster/remove-node/", { .remove($0) }),
+        ("/admin/cluster/drain-node/", { .drain($0, true) }),
+        ("/admin/cluster/undrain-node/", { .drain($0, false) }),
     ]
 
     private static let notServing = AdminResponse.error(503, "the node is starting or stopping")
@@ -278,6 +282,11 @@ package final class AdminRoutes: Sendable {
             .asking {
                 let outcome = await node.replaceNode(id)
                 return audited(outcome.response(of: id, "may_be_replaced"))
+            }
+        case .drain(let id, let isDraining):
+            .asking {
+                let outcome = await node.setDraining(isDraining, of: id)
+                return audited(outcome.response(of: id, isDraining ? "draining" : "active"))
             }
         case .remove(let id):
             .asking {

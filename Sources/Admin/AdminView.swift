@@ -27,7 +27,9 @@ package protocol AdminView: Sendable {
     ) async -> LeadershipTransfer
     /// Gives up the data directory of a node that is down, so that another may take its place.
     func replaceNode(_ id: Int32) async -> NodeFarewell
-    /// Takes a node that is down and has no replicas out of the cluster, for good.
+    /// A draining node gets no new replica, and hands its leaderships over.
+    func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell
+    /// Takes a node without replicas out of the cluster, for good; it must be down or draining.
     func removeNode(_ id: Int32) async -> NodeFarewell
     /// Returns once a recovery point that began after this call is in the object store.
     func takeRecoveryPoint() async -> RecoveryPointOutcome
@@ -80,6 +82,11 @@ package struct ClusterMembers: Sendable, Equatable {
         package var isVoter: Bool
         /// The node that answers hears it.
         package var isAlive: Bool
+        package var isDraining: Bool
+        /// Its release; unknown of a node that is down or runs 0.1.0.
+        package var version: String?
+        /// The highest feature level that it has registered with.
+        package var maxFeatureLevel: Int16?
 
         package init(
             id: Int32,
@@ -91,7 +98,10 @@ package struct ClusterMembers: Sendable, Equatable {
             isFenced: Bool = false,
             isStopping: Bool = false,
             isVoter: Bool = true,
-            isAlive: Bool
+            isAlive: Bool,
+            isDraining: Bool = false,
+            version: String? = nil,
+            maxFeatureLevel: Int16? = nil
         ) {
             self.id = id
             self.kafkaAddress = kafkaAddress
@@ -103,6 +113,9 @@ package struct ClusterMembers: Sendable, Equatable {
             self.isStopping = isStopping
             self.isVoter = isVoter
             self.isAlive = isAlive
+            self.isDraining = isDraining
+            self.version = version
+            self.maxFeatureLevel = maxFeatureLevel
         }
     }
 
@@ -111,10 +124,19 @@ package struct ClusterMembers: Sendable, Equatable {
     package var nodeID: Int32
     /// The leader of the metadata, while there is one.
     package var metadataLeader: Int32?
+    /// The finalized one.
+    package var featureLevel: Int16
     /// By id.
     package var members: [Member]
 
-    package init(clusterID: String, nodeID: Int32, metadataLeader: Int32?, members: [Member]) {
+    package init(
+        clusterID: String,
+        nodeID: Int32,
+        metadataLeader: Int32?,
+        featureLevel: Int16 = 1,
+        members: [Member]
+    ) {
+        self.featureLevel = featureLevel
         self.clusterID = clusterID
         self.nodeID = nodeID
         self.metadataLeader = metadataLeader

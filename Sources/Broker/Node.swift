@@ -21,6 +21,8 @@ package final class Node: Sendable {
         /// The other nodes; `nil` for a node that is its whole cluster.
         package var cluster: ClusterSettings?
         package var objectStorage: ObjectStorageSettings?
+        /// The program's release.
+        package var version = "unreleased"
         package var bootstrapUser: BootstrapUser?
         /// Needed by listeners that offer OAUTHBEARER.
         package var tokenValidator: (any TokenValidator)?
@@ -94,6 +96,15 @@ package final class Node: Sendable {
         _ settings: Settings,
         on platform: any HostPlatform
     ) async throws -> Node {
+        var settings = settings
+        if let cluster = settings.cluster, !cluster.seeds.isEmpty {
+            settings = try await ClusterJoin(
+                settings: settings,
+                cluster: cluster,
+                platform: platform
+            )
+            .resolve()
+        }
         let boot = try NodeBoot(settings, platform)
         return try await boot.start { listeners, parts in
             Node(

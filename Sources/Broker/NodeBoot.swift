@@ -54,6 +54,13 @@ struct NodeBoot {
             clusterID: settings.cluster?.clusterID,
             files: platform.files
         ) { KafkaUUID(from: &generator) }
+        let members =
+            settings.cluster?.knownMembers
+            ?? ClusterDescription.read(in: settings.broker.dataDirectory, platform.files)?.list
+            ?? MemberList()
+        if members.hasRemoved(directory.directoryID) {
+            throw NodeProblem.removed(settings.broker.nodeID)
+        }
         let supported = settings.broker.maxFeatureLevel
         try directory.checkFeatureLevel(supported)
         incarnation = NodeIncarnation.number(
@@ -90,6 +97,7 @@ struct NodeBoot {
                 cluster,
                 nodeID: settings.broker.nodeID,
                 directoryID: directory.directoryID,
+                members: members,
                 incarnation: incarnation,
                 platform: platform,
                 metrics: metrics
@@ -291,6 +299,7 @@ struct NodeBoot {
         let admin = NodeAdmin(
             nodeID: settings.broker.nodeID,
             clusterID: directory.clusterID,
+            version: settings.version,
             shards: shards,
             published: published,
             metadata: metadata,
@@ -399,7 +408,8 @@ struct NodeBoot {
     ) async throws {
         let loop = platform.loops[0]
         let nodeID = settings.broker.nodeID
-        let voters = settings.cluster?.nodes.map(\.id) ?? [nodeID]
+        // A node that joins learns the voters from their leader.
+        let voters = settings.cluster.map { $0.seeds.isEmpty ? $0.nodes.map(\.id) : [] } ?? [nodeID]
         try await link?.open(shards: shards, metadata: metadata)
         let remembered = try await follower.takeMetadata(voters: voters)
         if link == nil, remembered?.hasOtherVoters(than: environment.replicaID) == true {
@@ -422,12 +432,14 @@ struct NodeBoot {
         // What a joiner is told first happened long ago.
         var mayBeOld = remembered != nil
         if case .joiner = beginning { mayBeOld = true }
-        let image = await metadata.onChange { [link] delta in
+        let image = await metadata.onChange { [link, published] delta in
+            link?.learnMembers(from: published.current)
             Task.immediate(executorPreference: loop) {
                 await follower.enqueue(delta)
                 await link?.changed(delta)
             }
         }
+        link?.learnMembers(from: image)
         await follower.startAll(in: image, mayBeOld: mayBeOld)
         // Leaders fill the log from now on, however long registering takes. But a damaged file is all
         // that tells of what groups may have lost which the metadata does not name yet.

@@ -9,12 +9,22 @@ package enum NodeProblem: Error, CustomStringConvertible {
     case logGone(String)
     case logGoneOf(Int32, String)
     case belongsToCluster(String)
+    case removed(Int32)
+    case idTaken(Int32, at: String)
+    case joinRefused(by: String, String)
     case featureLevel(finalized: FeatureLevel, node: Int32, supports: FeatureLevel)
 
     package var description: String {
         switch self {
         case .notRegistered(let id, let problem):
             "node \(id) was not taken into the cluster: \(problem.message) (\(problem.code))"
+        case .removed(let id):
+            "node \(id) was removed from the cluster, and its data directory cannot be used again;"
+                + " to add the machine as a new node, start it with an empty one and --join"
+        case .idTaken(let id, let address):
+            "node.id \(id) belongs to the member at \(address); choose another. If that member's disk"
+                + " is lost for good, replace it first: POST /admin/cluster/replace-node/\(id)"
+        case .joinRefused(let member, let reason): "\(member) does not let the node join: \(reason)"
         case .noBootstrapUser(let problem):
             "the user of bootstrap.user.file cannot be created: \(problem.message)"
         case .featureLevel(let finalized, let id, let supported):

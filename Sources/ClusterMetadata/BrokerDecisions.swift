@@ -50,6 +50,12 @@ extension MetadataController {
                     + " \(broker.incarnation): none of the three may be missing"
             )
         }
+        guard !decided.removedNodes.contains(where: { $0.directoryID == broker.directoryID }) else {
+            throw .init(
+                .invalidRegistration,
+                "node \(broker.id) was removed from the cluster; start it with an empty data directory"
+            )
+        }
         try checkFeatureLevel(of: broker)
         if let known = decided.broker(broker.id) {
             // The same registration once more, after its outcome was lost.
@@ -141,7 +147,7 @@ extension MetadataController {
             )
         }
         try decided.checkWithoutReplicas(id)
-        return decide([.removeBroker(id: id, epoch: known.epoch)], ())
+        return decide(decided.removal(of: known), ())
     }
 
     // MARK: Liveness, as the metadata's leader sees it

@@ -18,7 +18,8 @@ extension MetadataImage {
         case .brokerRegistration(let registration, let epoch):
             nextBrokerEpoch = max(nextBrokerEpoch, epoch.addingOne)
             let known = broker(registration.id)?.registration.directoryID
-            put(Broker(registration: registration, epoch: epoch))
+            let status = broker(registration.id)?.status ?? .active
+            put(Broker(registration: registration, epoch: epoch, status: status))
             if let known, known != .zero, known != registration.directoryID {
                 renewReplicas(on: registration.id)
             }
@@ -39,6 +40,12 @@ extension MetadataImage {
             if broker(id) == nil { entityConfigs.removeBroker(id) }
         case .brokerListeners(let given):
             modifyBroker(given.id, given.epoch) { $0.registeredListeners = given.listeners }
+        case .brokerStatus(let id, let status):
+            guard let broker = broker(id) else { return }
+            modifyBroker(id, broker.epoch) { $0.status = status }
+        case .removedNode(let node):
+            nextBrokerEpoch = nextBrokerEpoch.addingOne
+            removedNodes = removedNodes.suffix(RemovedNode.limit - 1) + [node]
         case .brokerSnapshot(let broker): put(broker)
         case .topic, .partition, .partitionState, .topicConfig, .brokerConfig, .removeTopic,
             .producerIDs, .leaderships, .assignment, .counters, .removedTopics, .snapshot,

@@ -35,7 +35,7 @@ extension MetadataController {
             .alterBrokerConfigs, .alterEntityConfigs, .reassign, .security:
             return .init(.requestTimedOut, "the cluster's topics are being restored; try again")
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker, .allocateProducerIDs,
-            .reportLeaderships, .reportMembers, .registerListeners, .bucket:
+            .reportLeaderships, .reportMembers, .registerListeners, .bucket, .setBrokerStatus:
             return nil
         }
     }

@@ -66,6 +66,10 @@ extension MetadataController {
             one { (controller) throws(MetadataProblem) in try controller.register(listeners) }
         case .bucket(let command):
             one { (controller) throws(MetadataProblem) in try controller.handle(command) }
+        case .setBrokerStatus(let id, let status):
+            one { (controller) throws(MetadataProblem) in
+                try controller.setStatus(of: id, to: status)
+            }
         case .security(let change): handle(change, isRetry: command.isRetry)
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships:

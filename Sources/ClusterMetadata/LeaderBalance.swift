@@ -30,12 +30,14 @@ package struct LeaderBalance {
 
     /// `full` are the brokers whose disks have no room: they lead nothing that another can.
     package init(_ image: MetadataImage, full: Set<Int32> = []) {
-        let usable = Set(image.brokers.filter(\.isUsable).map(\.id)).subtracting(full)
+        let usable = Set(image.brokers.filter { $0.isUsable && !$0.isDraining }.map(\.id))
+            .subtracting(full)
         var partitions: [Led] = []
         for topic in image.sortedTopics {
             for partition in topic.partitions {
                 let leader = partition.leadership.leader
                 if leader >= 0 && !Self.isSettled(partition, leader) { isSettled = false }
+                if image.broker(leader)?.isDraining == true { isSettled = false }
                 counts[leader, default: 0] += 1
                 let eligible = partition.replicas.filter {
                     usable.contains($0) && Self.canLead($0, partition)

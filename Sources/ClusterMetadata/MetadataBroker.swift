@@ -54,6 +54,8 @@ extension MetadataImage {
         package internal(set) var isStopping = false
         /// Set when an operator has given its data directory up, until another one registers.
         package internal(set) var mayBeReplaced = false
+        /// Outlasts its registrations.
+        package internal(set) var status = BrokerStatus.active
         var registeredListeners: [BrokerListener]?
 
         package var id: Int32 { registration.id }
@@ -63,6 +65,7 @@ extension MetadataImage {
 
         /// Whether it can be given work.
         package var isUsable: Bool { !isFenced && !isStopping }
+        package var isDraining: Bool { status != .active }
     }
 
     /// How much a broker has to carry.

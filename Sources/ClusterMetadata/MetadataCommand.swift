@@ -23,6 +23,8 @@ package struct MetadataCommand: Sendable, Equatable {
         case stopBroker(id: Int32, epoch: Int64)
         case replaceBroker(id: Int32, directoryID: KafkaUUID)
         case unregisterBroker(id: Int32)
+        /// Needs ``FeatureLevel/level2``.
+        case setBrokerStatus(id: Int32, BrokerStatus)
         case allocateProducerIDs(broker: Int32, epoch: Int64)
         case reportLeaderships(broker: Int32, epoch: Int64, [GroupLeadership])
         case reportMembers([GroupMembersReport])

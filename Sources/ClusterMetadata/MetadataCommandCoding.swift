@@ -29,6 +29,7 @@ extension MetadataCommand {
         case bucket = 15
         case registerListeners = 16
         case security = 17
+        case setBrokerStatus = 18
     }
 
     private var kind: Kind {
@@ -50,6 +51,7 @@ extension MetadataCommand {
         case .bucket: .bucket
         case .registerListeners: .registerListeners
         case .security: .security
+        case .setBrokerStatus: .setBrokerStatus
         }
     }
 
@@ -92,6 +94,9 @@ extension MetadataCommand {
             writer.write(id)
             writer.write(directoryID)
         case .unregisterBroker(let id): writer.write(id)
+        case .setBrokerStatus(let id, let status):
+            writer.write(id)
+            writer.write(status.rawValue)
         case .reportLeaderships(let broker, let epoch, let reports):
             writer.write(broker)
             writer.write(epoch)
@@ -120,6 +125,8 @@ extension MetadataCommand {
             request = try Self.readBroker(kind, &reader)
         case .bucket: request = .bucket(try BucketCommand(from: &reader))
         case .registerListeners: request = .registerListeners(try BrokerListeners(from: &reader))
+        case .setBrokerStatus:
+            request = .setBrokerStatus(id: try reader.read(), try BrokerStatus(from: &reader))
         case .security: request = .security(try SecurityCommand(from: &reader))
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }

@@ -39,6 +39,8 @@ package struct MetadataImage: Sendable {
     private var foldedNames = PersistentMap<String, String>()
     /// Sorted by id.
     package internal(set) var brokers: [Broker] = []
+    /// The oldest first.
+    package internal(set) var removedNodes: [RemovedNode] = []
     package private(set) var loads: [Int32: BrokerLoad] = [:]
     var entityConfigs = EntityConfigs()
     var security = SecurityState()
@@ -46,6 +48,7 @@ package struct MetadataImage: Sendable {
     package private(set) var nextProducerID: Int64 = 0
     /// The lowest group id never used; 0 is the metadata group itself.
     package private(set) var nextGroupID: UInt64 = 1
+    /// Also rises with each removed node, so it orders the cluster's member lists.
     package internal(set) var nextBrokerEpoch: Int64 = 1
     package private(set) var partitionCount = 0
     /// Ids of the topics removed last, so that a request that comes late does not bring one back.
@@ -143,7 +146,7 @@ package struct MetadataImage: Sendable {
         case .removeTopic(let id): removeTopic(id)
         case .producerIDs(let next): nextProducerID = max(nextProducerID, next)
         case .broker, .brokerRegistration, .brokerState, .brokerReplacement, .removeBroker,
-            .brokerListeners, .brokerSnapshot:
+            .brokerListeners, .brokerStatus, .removedNode, .brokerSnapshot:
             replayBroker(record)
         case .leaderships(let reports): for report in reports { replay(report) }
         case .assignment(let groupID, let assignment):

@@ -34,6 +34,10 @@ package enum MetadataRecord: Equatable, Sendable {
     case removeBroker(id: Int32, epoch: Int64)
     /// Needs ``FeatureLevel/level2``.
     case brokerListeners(BrokerListeners)
+    /// Needs ``FeatureLevel/level2``.
+    case brokerStatus(id: Int32, BrokerStatus)
+    /// Needs ``FeatureLevel/level2``.
+    case removedNode(RemovedNode)
     case leaderships([GroupLeadership])
     case assignment(groupID: UInt64, ReplicaAssignment)
     /// Precedes every record of that level, so a node that cannot read them stops here.

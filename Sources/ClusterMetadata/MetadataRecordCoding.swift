@@ -27,6 +27,8 @@ extension MetadataRecord {
         case restore = 22
         case brokerListeners = 23
         case security = 24
+        case brokerStatus = 25
+        case removedNode = 26
     }
 
     private var tag: Tag {
@@ -55,6 +57,8 @@ extension MetadataRecord {
         case .restore: .restore
         case .brokerListeners: .brokerListeners
         case .security: .security
+        case .brokerStatus: .brokerStatus
+        case .removedNode: .removedNode
         }
     }
 
@@ -106,6 +110,10 @@ extension MetadataRecord {
         case .restore(let restore): restore.write(to: &writer)
         case .brokerListeners(let listeners): listeners.write(to: &writer)
         case .security(let record): record.write(to: &writer)
+        case .brokerStatus(let id, let status):
+            writer.write(id)
+            writer.write(status.rawValue)
+        case .removedNode(let node): node.write(to: &writer)
         case .snapshot(let piece):
             writer.write(UInt32(piece.count))
             writer.write(piece)
@@ -166,6 +174,9 @@ extension MetadataRecord {
         case .restore: self = .restore(try ClusterRestore(from: &reader))
         case .brokerListeners: self = .brokerListeners(try BrokerListeners(from: &reader))
         case .security: self = .security(try SecurityRecord(from: &reader))
+        case .brokerStatus:
+            self = .brokerStatus(id: try reader.read(), try BrokerStatus(from: &reader))
+        case .removedNode: self = .removedNode(try RemovedNode(from: &reader))
         case .entityConfig:
             self = .entityConfig(
                 try reader.readConfigEntity(),

@@ -136,6 +136,8 @@ package struct MetadataSnapshotWriter: Sendable {
             records = configs.defaultRecords { earlyKeys.contains($0) }
             records.append(.featureLevel(image.featureLevel))
         }
+        // Before the counters, for each raises one.
+        records += image.removedNodes.map { .removedNode($0) }
         records.append(
             .counters(
                 nextGroupID: image.nextGroupID,
@@ -145,6 +147,7 @@ package struct MetadataSnapshotWriter: Sendable {
         )
         records += image.brokers.map { .brokerSnapshot($0) }
         for broker in image.brokers {
+            if broker.isDraining { records.append(.brokerStatus(id: broker.id, broker.status)) }
             guard let listeners = broker.registeredListeners else { continue }
             records.append(.brokerListeners(.init(id: broker.id, epoch: broker.epoch, listeners)))
         }

@@ -29,6 +29,7 @@ extension MetadataController {
         let new: ReplicaAssignment
         if let target {
             try checkReplicas(target)
+            try checkNotDraining(target.filter { !old.replicas.contains($0) })
             new = old.retargeted(target)
         } else {
             guard old.isReassigning else {

@@ -33,7 +33,7 @@ package struct ReplicaPlacement {
     ) throws(MetadataProblem) {
         self.seed = seed
         self.replicationFactor = replicationFactor
-        candidates = image.brokers.map { broker in
+        candidates = image.brokers.filter { !$0.isDraining }.map { broker in
             Candidate(
                 id: broker.id,
                 rack: broker.rack,
@@ -41,7 +41,7 @@ package struct ReplicaPlacement {
                 load: image.loads[broker.id] ?? .init()
             )
         }
-        if candidates.isEmpty {
+        if image.brokers.isEmpty {
             candidates = [Candidate(id: nodeID, rack: nil, isUsable: true, load: .init())]
         }
         guard replicationFactor >= 1, replicationFactor <= candidates.count else {
@@ -49,6 +49,7 @@ package struct ReplicaPlacement {
                 .invalidReplicationFactor,
                 "replication factor \(replicationFactor), but"
                     + " \(candidates.count == 1 ? "there is one broker" : "there are \(candidates.count) brokers")"
+                    + (image.brokers.contains(where: \.isDraining) ? " not draining" : "")
             )
         }
         // A group begins with a majority, or it begins not at all; those away come when they can.

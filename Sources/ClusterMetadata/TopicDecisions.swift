@@ -222,6 +222,7 @@ extension MetadataController {
     /// Checks the replicas named for a new partition, of a topic whose partitions have `count`.
     private func checkFounders(_ replicas: [Int32], count: Int) throws(MetadataProblem) {
         try checkReplicas(replicas)
+        try checkNotDraining(replicas)
         guard replicas.count == count else {
             throw .init(
                 .invalidReplicaAssignment,

@@ -124,7 +124,10 @@ struct ConfigurationLayers {
     }
 
     /// Whether anything says that this node is one of several.
-    var namesNodes: Bool { configuration.cluster.peers != nil || !nodes.entries.isEmpty }
+    var namesNodes: Bool {
+        configuration.cluster.peers != nil || configuration.cluster.seeds != nil
+            || !nodes.entries.isEmpty
+    }
 
     /// A server of its own takes nothing that only a cluster would honour.
     mutating func refuseClusterSettings() {

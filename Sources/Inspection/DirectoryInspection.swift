@@ -254,7 +254,8 @@ package final class DirectoryInspection {
         let unexplained = "not a file of the node"
         let own = [
             DirectoryLayout.propertiesName, DirectoryLayout.lockName, DirectoryLayout.restoreName,
-            DirectoryLayout.repairJournalName, DirectoryLayout.scrubProgressName, "wal", "topics",
+            DirectoryLayout.repairJournalName, DirectoryLayout.scrubProgressName,
+            ClusterDescription.fileName, "wal", "topics",
         ]
         for name in try names(in: path) where !own.contains(name) {
             all.append(Finding(.note, "\(path)/\(name)", unexplained))

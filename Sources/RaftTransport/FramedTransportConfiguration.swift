@@ -1,5 +1,6 @@
 package import Platform
 package import Raft
+package import RaftRuntime
 
 /// Who the node is and what its transport may use.
 package struct FramedTransportConfiguration: Sendable {
@@ -28,6 +29,8 @@ package struct FramedTransportConfiguration: Sendable {
     package var stage: (any StreamStage)?
     /// What peers prove in the handshake, behind the stage if there is one.
     package var secret: (any PeerSecret)?
+    /// Answers a ``MemberCall``; without one, such calls are refused.
+    package var members: (any MemberService)?
 
     package init(identity: NodeIdentity, listenAddress: SocketAddress) {
         self.identity = identity

@@ -10,7 +10,7 @@ internal import Synchronization
 /// name (DNS or IP) in it is the host at which that node is configured to be reached: a dialed node
 /// by the address dialed, a calling one by the node that its hello names. Nodes that share a host
 /// share an identity.
-package final class NodeTLS: StreamStage {
+package final class NodeTLS: HostCheckingStage {
     private let store: CredentialStore
     private let hosts: Mutex<[ReplicaID: String]>
 
@@ -28,7 +28,7 @@ package final class NodeTLS: StreamStage {
     }
 
     /// Replaces the hosts at which the nodes are reached.
-    func setHosts(_ hosts: [ReplicaID: String]) { self.hosts.withLock { $0 = hosts } }
+    package func setHosts(_ hosts: [ReplicaID: String]) { self.hosts.withLock { $0 = hosts } }
 
     /// Until when this node's certificate is valid, in seconds since 1970; reads the files here and
     /// now.
@@ -43,6 +43,31 @@ package final class NodeTLS: StreamStage {
             throw error
         }
         return secured
+    }
+
+    package func dialed(_ socket: Socket, toHost host: String) async throws -> Socket {
+        let secured = try await secure(socket, .client)
+        guard isOf(secured, host: host) else {
+            let presented = secured.certificate?.hosts ?? []
+            secured.close()
+            throw TLSError.wrongName(node: "at \(host)", expected: host, presented: presented)
+        }
+        return secured
+    }
+
+    package func isOf(_ socket: Socket, host: String) -> Bool {
+        (socket as? TLSSocket)?.certificate?.isOf(host) ?? false
+    }
+
+    /// Whether the certificate, PEM and already verified, names the host.
+    package static func isOf(certificate pem: ByteSlice?, host: String) -> Bool {
+        pem.flatMap { Certificate(pem: $0) }?.isOf(host) ?? false
+    }
+
+    /// Whether the certificate, PEM and already verified, is that of some node.
+    package func isOfNode(certificate pem: ByteSlice?) -> Bool {
+        guard let certificate = pem.flatMap({ Certificate(pem: $0) }) else { return false }
+        return hosts.withLock { $0 }.values.contains { certificate.isOf($0) }
     }
 
     package func accepted(_ socket: Socket) async throws -> Socket {

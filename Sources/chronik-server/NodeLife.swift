@@ -7,7 +7,7 @@ import Platform
 import Security
 
 /// The life of the process's node: started once, stopped once, on the first event loop.
-actor NodeLife: LoopActor {
+actor NodeLife: LoopActor, MembershipObserver {
     nonisolated let loop: EventLoop
 
     private static let log = Logger("server")
@@ -33,6 +33,22 @@ actor NodeLife: LoopActor {
 
     nonisolated func end() { Task(executorPreference: loop) { await self.stop() } }
 
+    nonisolated func nodeWasRemoved() {
+        Task(executorPreference: loop) { await self.stopAsRemoved() }
+    }
+
+    /// A node that has served ends with 0, so that a service manager does not start it again.
+    private func stopAsRemoved() async {
+        guard node != nil else {
+            Self.log.error(
+                "the broker cannot start: \(NodeProblem.removed(settings.broker.nodeID))"
+            )
+            end(1)
+        }
+        Self.log.info("the node was removed from the cluster; its data directory can be deleted")
+        await stop()
+    }
+
     private func start(
         _ openDoor: @Sendable () async throws(ConfigurationError) -> AdminDoor?
     ) async {
@@ -45,6 +61,8 @@ actor NodeLife: LoopActor {
             end(ConfigurationError.exitCode)
         }
         do {
+            var settings = settings
+            settings.cluster?.observer = self
             let node = try await Node.start(settings, on: platform)
             self.node = node
             ProcessMetrics.register(in: node.metrics, version: ChronikServer.version)

@@ -21,7 +21,9 @@ struct NodeSecurity {
             }
         )
         let own = configuration.raftAdvertisedAddress.host
-        let peers = configuration.peers.map(\.raftAddress.host)
+        let peers =
+            configuration.peers.map(\.raftAddress.host)
+            + (configuration.server.cluster.seeds ?? []).map(\.host)
         if peers.isEmpty {
             check = .withoutPeers
         } else if configuration.server.origins["advertised.raft.addr"] != nil {

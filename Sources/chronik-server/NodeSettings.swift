@@ -23,6 +23,7 @@ enum NodeSettings {
             wal: wal,
             groups: groups(configuration)
         )
+        settings.version = ChronikServer.version
         settings.transactions = transactions(configuration)
         return settings
     }
@@ -40,7 +41,16 @@ enum NodeSettings {
             defaultReplicationFactor: Int16(configuration.defaultReplicationFactor),
             raft: raft(configuration)
         )
-        settings.broker.brokerConfigs["min.insync.replicas"] = "\(configuration.minInSyncReplicas)"
+        let origins = configuration.server.origins
+        let seeds = configuration.server.cluster.seeds ?? []
+        settings.cluster?.seeds = seeds
+        settings.cluster?.expectedID = origins["cluster.name"] == nil ? nil : configuration.name
+        settings.cluster?.inheritsReplicationFactor = origins["default.replication.factor"] == nil
+        // The default follows the replication factor, which a node that joins has yet to learn.
+        if seeds.isEmpty || origins["min.insync.replicas"] != nil {
+            settings.broker.brokerConfigs["min.insync.replicas"] =
+                "\(configuration.minInSyncReplicas)"
+        }
         settings.broker.reported = ReportedSettings.make(
             configuration.server,
             scopes: [.server, .cluster]
@@ -52,6 +62,13 @@ enum NodeSettings {
         let isRequired = configuration.server.cluster.secret.isRequired
         let secret = secrets.isEmpty ? nil : SharedSecret(secrets, isRequired: isRequired)
         let isFramed = configuration.transport == .framed
+        settings.cluster?.admitsByCertificate =
+            configuration.tls == nil || !configuration.server.authenticationIsOn
+            || secret?.isRequired == true
+        settings.cluster?.dialer =
+            isFramed
+            ? FramedMemberDialer(secret: secret)
+            : GRPCMemberDialer(configuration.tls.map(CredentialFiles.init), secret: secret)
         settings.cluster?.makeWire = { wire in
             let security = CallSecurity(
                 cluster: wire.clusterID,
@@ -78,11 +95,10 @@ enum NodeSettings {
             "Until when this node's certificate is valid, in seconds since 1970.",
             kind: .gauge
         ) { Double(tls.validUntil) }
-        let nodes = configuration.nodes.map { ReplicaID(node: Int32($0.id)) }
         return .init(
             files: files,
             tls: tls,
-            onlyOf: configuration.server.authenticationIsOn ? nodes : nil
+            isForNodesOnly: configuration.server.authenticationIsOn
         )
     }
 

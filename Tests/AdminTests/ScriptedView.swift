@@ -107,6 +107,10 @@ final class ScriptedView: AdminView, Sendable {
         id == 3 ? .done : id == 1 ? .refused(reason: "node 1 is alive") : .unknownNode
     }
 
+    func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell {
+        await replaceNode(id)
+    }
+
     func removeNode(_ id: Int32) async -> NodeFarewell { await replaceNode(id) }
 
     func transferLeadership(

@@ -30,14 +30,17 @@ package final class NodeAdmin: AdminView {
     let statistics: ClusterStatistics
     let topicsAndGroups: TopicAndGroupMetrics
     private let clusterID: String
+    private let version: String
     private let wal: GroupCommitWAL
     private let isStopping = Atomic(false)
     let lags = Mutex<[TopicPartition: ReplicationLag]>([:])
+    private let releases = PeerReleases()
     let samples = ClusterSamples()
 
     init(
         nodeID: Int32,
         clusterID: String,
+        version: String,
         shards: [PartitionShard],
         published: PublishedImage,
         metadata: MetadataService,
@@ -53,6 +56,7 @@ package final class NodeAdmin: AdminView {
     ) {
         self.nodeID = nodeID
         self.clusterID = clusterID
+        self.version = version
         self.shards = shards
         self.published = published
         self.metadata = metadata
@@ -88,7 +92,7 @@ package final class NodeAdmin: AdminView {
 
     /// All nodes by id: those that are configured and those that registered.
     var nodeIDs: [Int32] {
-        let configured = link?.settings.nodes.map(\.id) ?? [nodeID]
+        let configured = link?.nodeIDs ?? [nodeID]
         return Set(configured).union(published.current.brokers.map(\.id)).sorted()
     }
 
@@ -109,7 +113,7 @@ package final class NodeAdmin: AdminView {
             image: image,
             up: Set(nodeIDs.filter { hears($0) && image.broker($0)?.isFenced != true }),
             metadataLeader: leader,
-            configured: link?.settings.nodes.map(\.id)
+            configured: link?.nodeIDs
         )
     }
 
@@ -139,6 +143,7 @@ package final class NodeAdmin: AdminView {
     }
 
     package func members() async -> ClusterMembers {
+        let releases = await releases.all(heard: link?.heard ?? [:], link)
         let isReady = await readiness() == .ready
         let image = published.current
         let group = await metadata.view().group.map { GroupMembers($0.membership) }
@@ -148,6 +153,7 @@ package final class NodeAdmin: AdminView {
             clusterID: clusterID,
             nodeID: nodeID,
             metadataLeader: await metadataLeader(),
+            featureLevel: image.featureLevel.rawValue,
             members: nodeIDs.map { id in
                 let broker = image.broker(id)
                 return ClusterMembers.Member(
@@ -166,7 +172,10 @@ package final class NodeAdmin: AdminView {
                     isFenced: broker?.isFenced ?? false,
                     isStopping: broker?.isStopping ?? false,
                     isVoter: voters.contains(id),
-                    isAlive: link == nil ? isReady : hears(id)
+                    isAlive: link == nil ? isReady : hears(id),
+                    isDraining: broker?.isDraining ?? false,
+                    version: id == nodeID ? version : releases[id],
+                    maxFeatureLevel: broker?.registration.supportedLevel.rawValue
                 )
             }
         )
@@ -312,6 +321,7 @@ package final class NodeAdmin: AdminView {
             var status = await status()
             if payload == ReplicaReport.request { status.replicas = await replicaReport() }
             return status.encoded()
+        case .release: return ByteSlice(version)
         case .transferLeadership:
             guard let asked = try? TransferRequest(decoding: payload) else { return nil }
             return await transferHere(asked.id, to: asked.node).encoded()

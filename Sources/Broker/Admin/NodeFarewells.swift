@@ -26,6 +26,11 @@ extension NodeAdmin {
         } catch {
             return .refused(reason: error.message)
         }
+        if let known = image.broker(id),
+            known.status == .leaving || (known.isDraining && !known.isFenced)
+        {
+            return await removeDrained(id)
+        }
         let given = await replaceNode(id)
         guard given == .done else { return given }
         let deadline = clock.monotonicNanoseconds + Self.patience
@@ -36,6 +41,31 @@ extension NodeAdmin {
             await shards[0].loop.sleep(nanoseconds: Self.pause)
         }
         return await order(.unregisterBroker(id: id))
+    }
+
+    package func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell {
+        guard image.broker(id) != nil else { return .unknownNode }
+        do {
+            // A leader of an earlier release could not read the command.
+            try image.checkCanDrain()
+        } catch {
+            return .refused(reason: error.message)
+        }
+        return await order(.setBrokerStatus(id: id, isDraining ? .draining : .active))
+    }
+
+    /// The metadata leader completes the removal, whether or not anybody waits for it.
+    private func removeDrained(_ id: Int32) async -> NodeFarewell {
+        guard id != nodeID else {
+            return .refused(reason: "node \(id) cannot remove itself; ask another node")
+        }
+        let begun = await order(.setBrokerStatus(id: id, .leaving))
+        guard begun == .done else { return image.broker(id) == nil ? .done : begun }
+        await published.wait(on: shards[0].loop, nanoseconds: Self.patience) {
+            $0.broker(id) == nil
+        }
+        return image.broker(id) == nil
+            ? .done : .unavailable(reason: "node \(id) is being removed; ask again")
     }
 
     /// Whether it votes on the metadata, or is to, as far as this node has its log.

@@ -11,7 +11,10 @@ import Synchronization
 final class ClusterLink: NodeCalls {
     let settings: ClusterSettings
     private let incarnation: UInt64
+    let peers: ClusterPeers
+    private let identity: WireSettings
     private let wire: any ClusterWire
+    private let discovery = Mutex<MemberDiscovery?>(nil)
     private let calls: PeerCalls
     private let nodeID: Int32
     private let directoryID: KafkaUUID
@@ -31,6 +34,7 @@ final class ClusterLink: NodeCalls {
         _ settings: ClusterSettings,
         nodeID: Int32,
         directoryID: KafkaUUID,
+        members: MemberList,
         incarnation: UInt64,
         platform: any HostPlatform,
         metrics: MetricsRegistry
@@ -41,18 +45,24 @@ final class ClusterLink: NodeCalls {
         loops = platform.loops
         loop = platform.loops[0]
         self.incarnation = incarnation
-        wire = settings.makeWire(
-            WireSettings(
-                clusterID: settings.clusterID,
-                node: ReplicaID(node: nodeID),
-                incarnation: incarnation,
-                directory: "\(directoryID)",
-                listen: settings.raftListen,
-                stage: settings.stage,
-                platform: platform,
-                metrics: metrics
-            )
+        let own = MemberList.Member(
+            id: nodeID,
+            raft: settings.raftAdvertised,
+            directoryID: directoryID
         )
+        peers = ClusterPeers(PeerTable(own: own, settings, list: members), clock: platform.clock)
+        identity = WireSettings(
+            clusterID: settings.clusterID,
+            node: ReplicaID(node: nodeID),
+            incarnation: incarnation,
+            directory: "\(directoryID)",
+            listen: settings.raftListen,
+            stage: settings.stage,
+            members: peers,
+            platform: platform,
+            metrics: metrics
+        )
+        wire = settings.makeWire(identity)
         calls = PeerCalls(
             transport: wire.transport,
             loop: platform.loops[0],
@@ -65,7 +75,13 @@ final class ClusterLink: NodeCalls {
 
     var advertised: SocketAddress { settings.raftAdvertised }
 
-    private var others: [ClusterSettings.Node] { settings.nodes.filter { $0.id != nodeID } }
+    /// The cluster's nodes, this one among them.
+    var nodeIDs: [Int32] { peers.table.nodeIDs }
+
+    /// Takes up the members that the metadata names.
+    func learnMembers(from image: MetadataImage) {
+        peers.update { $0.merge(MemberList(image), isOwnMetadata: true) }
+    }
 
     /// Listens for the other nodes and begins to exchange beats with them; on the first loop.
     func open(shards: [PartitionShard], metadata: MetadataService) async throws {
@@ -78,12 +94,21 @@ final class ClusterLink: NodeCalls {
             placement: { Placement.loop(of: $0, of: count) }
         )
         self.dispatcher.withLock { $0 = dispatcher }
-        wire.setPeers(
-            Dictionary(
-                uniqueKeysWithValues: others.map { (ReplicaID(node: $0.id), $0.raft) }
+        let discovery = MemberDiscovery(
+            peers,
+            settings,
+            identity,
+            .init(
+                wire: wire,
+                dispatcher: dispatcher,
+                calls: self,
+                metadata: metadata,
+                shard: shards[0]
             )
         )
-        let node = ClusterNode(settings, shards: shards, metadata: metadata)
+        self.discovery.withLock { $0 = discovery }
+        wire.setPeers(peers.table.replicaAddresses)
+        let node = ClusterNode(settings, peers: peers, shards: shards, metadata: metadata)
         let wire = wire
         let started: Result<Void, any Error> = await withUnsafeContinuation { done in
             loop.execute {
@@ -94,7 +119,7 @@ final class ClusterLink: NodeCalls {
         calls.serve { [weak self, weak dispatcher] peer, call in
             guard let operation = NodeOperation(rawValue: call.operation) else { return nil }
             switch operation {
-            case .nodeStatus, .transferLeadership, .cutStep, .recoveryPoint, .statistics:
+            case .nodeStatus, .release, .transferLeadership, .cutStep, .recoveryPoint, .statistics:
                 let admin = self?.admin.withLock { $0 }
                 return await admin?.serve(operation, call.wholePayload)
             case .consoleRequest, .nodeActivity:
@@ -121,8 +146,7 @@ final class ClusterLink: NodeCalls {
                 )
             }
         }
-        await metadata.connect(self, others: others.map(\.id))
-        dispatcher.follow(others.map { ReplicaID(node: $0.id) })
+        await discovery.start()
     }
 
     /// How a node without a log of the metadata begins: its voice must not count twice, so it never
@@ -135,12 +159,16 @@ final class ClusterLink: NodeCalls {
     func introduce() async throws(NodeProblem) -> (beginning: PartitionBeginning, votedUpTo: Term) {
         let founder = PartitionBeginning.founder(voters: settings.nodes.map(\.id))
         let majority = settings.nodes.count / 2 + 1
-        var missing = others.count - majority + 2
-        var unheard = others.map(\.id)
+        let founders = settings.nodes.map(\.id).filter { $0 != nodeID }
+        var missing = founders.count - majority + 2
+        var unheard = founders
+        // Only a configured node can tell that the cluster is new, and only to another such.
+        var mayFound: Bool { settings.seeds.isEmpty && (missing <= 0 || unheard.isEmpty) }
         var rounds = 0
         var votedUpTo = Term.zero
-        while missing > 0 && !unheard.isEmpty {
-            for id in unheard {
+        while !mayFound {
+            let others = nodeIDs.filter { $0 != nodeID && !founders.contains($0) }
+            for id in unheard + others.filter(hears) {
                 guard let known = await introduction(by: id) else { continue }
                 if let end = known.end {
                     // With its own directory it ended right after it had registered: it has promised
@@ -152,13 +180,19 @@ final class ClusterLink: NodeCalls {
                     let epoch = Int32(truncatingIfNeeded: known.term.rawValue)
                     return (.joiner(after: epoch, index: end.rawValue), .zero)
                 }
+                guard unheard.contains(id) else { continue }
                 votedUpTo = max(votedUpTo, known.term)
                 unheard.removeAll { $0 == id }
                 missing -= 1
             }
-            guard missing > 0 && !unheard.isEmpty else { break }
+            guard !mayFound else { break }
             rounds += 1
-            if rounds % 50 == 5 {
+            if !settings.seeds.isEmpty, rounds == 50 {
+                let text =
+                    "the node waits for the metadata leader; a majority of the members must be up"
+                    + " and reach it at \(settings.raftAdvertised) (advertised.raft.addr)"
+                log.warning(text)
+            } else if settings.seeds.isEmpty, rounds % 50 == 5 {
                 log.warning(
                     "a node that is new waits for others to form the cluster; if all are up, restart them",
                     ["waiting-for": unheard.map(String.init).joined(separator: ",")]
@@ -278,11 +312,9 @@ final class ClusterLink: NodeCalls {
     private func learnDirectories() {
         guard let image = published.withLock({ $0 })?.current else { return }
         var directories: [ReplicaID: String] = [:]
-        for node in others {
-            guard let broker = image.broker(node.id), !broker.mayBeReplaced,
-                broker.registration.directoryID != .zero
-            else { continue }
-            directories[ReplicaID(node: node.id)] = "\(broker.registration.directoryID)"
+        for broker in image.brokers where broker.id != nodeID && !broker.mayBeReplaced {
+            guard broker.registration.directoryID != .zero else { continue }
+            directories[ReplicaID(node: broker.id)] = "\(broker.registration.directoryID)"
         }
         wire.setDirectories(directories)
     }
@@ -294,10 +326,14 @@ final class ClusterLink: NodeCalls {
     }
 
     /// A planned stop begins: others are to lead what this node leads.
-    func leave() async { await duties.withLock { $0 }?.leave() }
+    func leave() async {
+        guard !peers.table.list.hasRemoved(directoryID) else { return }
+        await duties.withLock { $0 }?.leave()
+    }
 
     /// Says no more to the other nodes.
     func close() async {
+        await discovery.withLock { $0.take() }?.stop()
         calls.stop()
         admin.withLock { $0 = nil }
         produces.withLock { $0 = nil }

@@ -7,19 +7,28 @@ package import RaftRuntime
 /// The node to those who call it on its Raft port: what they may ask it, and have it write.
 package final class ClusterNode: Sendable {
     package let clusterID: String
-    /// The cluster's nodes, this one among them.
-    package let members: Set<ReplicaID>
+    private let peers: ClusterPeers
     /// The replicas of each loop.
     package let managers: [RaftReplicaManager]
     private let shards: [PartitionShard]
     private let metadata: MetadataService
 
-    init(_ settings: ClusterSettings, shards: [PartitionShard], metadata: MetadataService) {
+    init(
+        _ settings: ClusterSettings,
+        peers: ClusterPeers,
+        shards: [PartitionShard],
+        metadata: MetadataService
+    ) {
         clusterID = settings.clusterID
-        members = Set(settings.nodes.map { ReplicaID(node: $0.id) })
+        self.peers = peers
         self.shards = shards
         self.metadata = metadata
         managers = shards.map(\.manager)
+    }
+
+    /// The nodes that may call this one as such.
+    package var members: Set<ReplicaID> {
+        Set(peers.table.addresses.keys.map(ReplicaID.init(node:)))
     }
 
     /// The topic and partition whose log is the metadata.

@@ -17,8 +17,20 @@ package struct ClusterSettings: Sendable {
 
     /// The same on every node, and of no other cluster.
     package var clusterID: String
-    /// All nodes, this one among them.
+    /// The configured nodes, this one among them.
     package var nodes: [Node]
+    /// Members to join by; a node that has any never founds a cluster, and learns `clusterID`.
+    package var seeds: [SocketAddress] = []
+    /// The only cluster that such a node may join; `nil` for whichever the seeds are of.
+    package var expectedID: String?
+    /// Whether such a node takes `defaultReplicationFactor` from the cluster.
+    package var inheritsReplicationFactor = true
+    /// What such a node has learned before its start.
+    var knownMembers: MemberList?
+    /// False if clients may have certificates of the nodes' authority, and no secret keeps them out.
+    package var admitsByCertificate = true
+    package var dialer: any MemberDialer = FramedMemberDialer()
+    package var observer: (any MembershipObserver)?
     package var raftListen: SocketAddress
     package var raftAdvertised: SocketAddress
     package var rack: String?
@@ -49,4 +61,10 @@ package struct ClusterSettings: Sendable {
         self.defaultReplicationFactor = defaultReplicationFactor
         self.raft = raft
     }
+}
+
+/// Whoever runs a node; called on the first event loop.
+package protocol MembershipObserver: Sendable {
+    /// The node has no part in the cluster any more, and is to be stopped.
+    func nodeWasRemoved()
 }

@@ -37,8 +37,55 @@ package struct WireSettings: Sendable {
     package let listen: SocketAddress
     /// What the nodes speak through; `nil` in the clear.
     package let stage: (any StreamStage)?
+    package let members: (any MemberService)?
     package let platform: any HostPlatform
     package let metrics: MetricsRegistry
+}
+
+/// Sends a member request to whichever node listens at an address; on the first loop.
+package protocol MemberDialer: Sendable {
+    func send(
+        _ request: ByteSlice,
+        to address: SocketAddress,
+        as caller: WireSettings
+    ) async throws -> ByteSlice
+}
+
+package struct FramedMemberDialer: MemberDialer {
+    private let secret: (any PeerSecret)?
+
+    package init(secret: (any PeerSecret)? = nil) { self.secret = secret }
+
+    package func send(
+        _ request: ByteSlice,
+        to address: SocketAddress,
+        as caller: WireSettings
+    ) async throws -> ByteSlice {
+        let configuration = FramedTransportConfiguration(caller, secret: secret)
+        return try await MemberCall.send(
+            request,
+            to: address,
+            configuration,
+            on: caller.platform.loops[0]
+        )
+    }
+}
+
+extension FramedTransportConfiguration {
+    fileprivate init(_ settings: WireSettings, secret: (any PeerSecret)?) {
+        self.init(
+            identity: NodeIdentity(
+                cluster: settings.clusterID,
+                node: settings.node,
+                incarnation: settings.incarnation,
+                directory: settings.directory
+            ),
+            listenAddress: settings.listen
+        )
+        stage = settings.stage
+        members = settings.members
+        self.secret = secret
+    }
 }
 
 /// Frames, and nothing else unless somebody takes connections that speak HTTP/2.
@@ -52,17 +99,7 @@ package final class FramedWire: ClusterWire {
     ///   - secret: What peers prove in the handshake.
     package init(_ settings: WireSettings, keepAlive: Int64? = nil, secret: (any PeerSecret)? = nil)
     {
-        var configuration = FramedTransportConfiguration(
-            identity: NodeIdentity(
-                cluster: settings.clusterID,
-                node: settings.node,
-                incarnation: settings.incarnation,
-                directory: settings.directory
-            ),
-            listenAddress: settings.listen
-        )
-        configuration.stage = settings.stage
-        configuration.secret = secret
+        var configuration = FramedTransportConfiguration(settings, secret: secret)
         if let keepAlive {
             configuration.keepAliveNanoseconds = keepAlive
             configuration.stallNanoseconds = 5 * keepAlive

@@ -87,6 +87,7 @@ struct ElectLeadersHandler: RequestHandler {
             if leader != nil && leader == preferred { return .answer(Outcome(.electionNotNeeded)) }
             guard leader != nil else { return .answer(Self.unavailable(Self.noLeader)) }
             guard let preferred, image.broker(preferred)?.isUsable == true,
+                image.broker(preferred)?.isDraining == false,
                 LeaderBalance.canLead(preferred, partition)
             else { return .answer(Self.unavailable("the preferred replica is not in sync")) }
             return .transfer(to: preferred)

@@ -101,6 +101,7 @@ actor BrokerWatch: LoopActor {
             }
         }
         await metadata.keepVoters(nodes)
+        await metadata.finishRemovals()
         await metadata.finalizeFeatureLevel()
         if planned == reign { schedule() }
     }

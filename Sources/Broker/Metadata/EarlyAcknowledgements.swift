@@ -79,7 +79,7 @@ extension MetadataCommand {
             true
         case .deleteTopics, .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships, .reportMembers, .reassign, .bucket, .security,
-            .registerListeners:
+            .registerListeners, .setBrokerStatus:
             false
         }
     }

@@ -42,7 +42,8 @@ extension MetadataService {
                 return MetadataAttempt.notLeading(error).encoded()
             }
         case .describeQuorum: return await describeLedQuorum()?.encoded() ?? ByteSlice()
-        case .nodeStatus, .transferLeadership, .forwardProduce, .cleanedOffsets, .replicaDamage,
+        case .nodeStatus, .release, .transferLeadership, .forwardProduce, .cleanedOffsets,
+            .replicaDamage,
             .readRange, .remoteLog, .verifyTransaction, .writeMarkers, .cutStep, .recoveryPoint,
             .repack:
             return nil

@@ -215,7 +215,9 @@ actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
         published.publish(pipeline.committed)
         guard let follow else { return }
         let delta = MetadataDelta(from: before, to: pipeline.committed)
-        if !delta.isEmpty { follow(delta) }
+        if !delta.isEmpty || before.featureLevel != pipeline.committed.featureLevel {
+            follow(delta)
+        }
         keepRegistered(delta)
         listenerRegistration?.onLoop { $0.imageChanged() }
     }

@@ -9,8 +9,8 @@ import RaftRuntime
 ///
 /// | a node | |
 /// |---|---|
-/// | whose data directory an operator gave up | is taken out |
-/// | that is configured and registered, and no member | learns, and votes once it has caught up |
+/// | whose data directory an operator gave up, or that is leaving | is taken out |
+/// | that is registered, and no member | learns, and votes once it has caught up |
 ///
 /// A configuration that lacks a node takes nobody's vote: it may be an old one.
 extension MetadataService {
@@ -24,6 +24,28 @@ extension MetadataService {
         body(GroupMembers(partition.replica.info.membership).voters)
     }
 
+    /// Unregisters the nodes that are leaving, once their votes are gone for good.
+    func finishRemovals() async {
+        guard pipeline.isLeading, let replica = partition?.replica, replica.isReadyLeader,
+            pipeline.decided.brokers.contains(where: { $0.status == .leaving }),
+            replica.settleMembership()
+        else { return }
+        let members = GroupMembers(replica.info.membership)
+        await liveness { $0.finishRemovals(members: members).records }
+    }
+
+    /// A leader does not vote itself out.
+    private func handOverLeadership(_ replica: PartitionReplica, _ image: MetadataImage) {
+        let status = replica.status
+        let successor = status.peers.filter { peer in
+            status.membership.isVoter(peer.id) && peer.id != status.id
+                && image.broker(peer.id.node).map { $0.isUsable && $0.mayVote } == true
+        }.max { $0.match < $1.match }
+        guard let successor, status.transferee == nil else { return }
+        // What is in the way now will not be at a later look.
+        try? replica.transferLeadership(to: successor.id)
+    }
+
     /// Takes the next step towards these nodes, if this one leads the metadata.
     func keepVoters(_ configured: [Int32]) {
         guard pipeline.isLeading, let replica = partition?.replica, replica.isReadyLeader else {
@@ -31,10 +53,10 @@ extension MetadataService {
         }
         let members = GroupMembers(replica.info.membership)
         let image = pipeline.committed
-        let lost = image.brokers.filter { $0.mayBeReplaced && members.contains($0.id) }.map(\.id)
-        let missing = configured.filter { id in
-            !members.contains(id) && image.broker(id)?.mayBeReplaced == false
-        }
+        let lost = image.brokers.filter { !$0.mayVote && members.contains($0.id) }.map(\.id)
+        if lost.contains(nodeID) { return handOverLeadership(replica, image) }
+        let wanted = image.featureLevel >= .level2 ? image.brokers.map(\.id) : configured
+        let missing = wanted.filter { !members.contains($0) && image.broker($0)?.mayVote == true }
         guard !lost.isEmpty || !missing.isEmpty || !members.learners.isEmpty else { return }
         let status = replica.status
         let step = MembershipStep.next(
@@ -70,4 +92,8 @@ extension MetadataService {
             // What is in the way now, such as a change under way, will not be at a later look.
         }
     }
+}
+
+extension MetadataImage.Broker {
+    fileprivate var mayVote: Bool { !mayBeReplaced && status != .leaving }
 }

@@ -14,6 +14,8 @@ enum NodeOperation: UInt8, Sendable {
     /// The state of the metadata's group: nothing, answered by a ``QuorumDescription``, or by
     /// nothing if the node does not lead. Release 0.1.0 refuses it.
     case describeQuorum = 4
+    /// The node's release: nothing, answered by its text. Release 0.1.0 refuses it.
+    case release = 5
     /// How the node is; nothing, answered by a ``NodeStatus``.
     case nodeStatus = 8
     /// Hand a leadership over: a ``TransferRequest``, answered by what became of it.

@@ -39,7 +39,19 @@ struct ClusterResolution {
 
     // MARK: Nodes
 
+    private var isJoining: Bool { configuration.cluster.seeds != nil }
+
     private mutating func gatherNodes() {
+        if isJoining {
+            guard configuration.cluster.peers != nil || !entries.entries.isEmpty else {
+                return gather([])
+            }
+            problems.append(
+                "join (\(origin("join"))) and a list of nodes are both given; a new cluster needs the "
+                    + "list, and a node that joins a running one only join"
+            )
+            return
+        }
         switch (configuration.cluster.peers, entries.entries.isEmpty) {
         case (.some, false):
             problems.append(
@@ -157,7 +169,8 @@ struct ClusterResolution {
     /// The machine's own name, when a node listens on all interfaces and nothing else was said.
     private func reachable(_ bound: SocketAddress) -> SocketAddress {
         guard ServerConfiguration.isWildcard(bound.host) else { return bound }
-        if nodes.allSatisfy({ AdminAddress.at($0.raftAddress).isLoopback }) {
+        let others = nodes.map(\.raftAddress) + (configuration.cluster.seeds ?? [])
+        if others.allSatisfy({ AdminAddress.at($0).isLoopback }) {
             return SocketAddress(host: "127.0.0.1", port: bound.port)
         }
         return SocketAddress(host: ServerConfiguration.machineName(), port: bound.port)
@@ -227,6 +240,13 @@ struct ClusterResolution {
                     + "to, and not all nodes are on this machine"
             )
         }
+        if let local = near.first,
+            let far = configuration.cluster.seeds?.first(where: { !AdminAddress.at($0).isLoopback })
+        {
+            problems.append(
+                "this node is at \(local.raftAddress), which \(far) cannot connect to; set raft.addr"
+            )
+        }
         let advertised = listeners.addresses.map {
             listeners.givenAdvertised(for: $0.effectiveName) ?? $0.address
         }
@@ -242,15 +262,17 @@ struct ClusterResolution {
 
     private mutating func checkReplication() {
         let wanted = configuration.cluster.defaultReplicationFactor
-        if let wanted, wanted > nodes.count {
+        if let wanted, wanted > nodes.count, !isJoining {
             problems.append(
                 "default.replication.factor is \(wanted) (\(origin("default.replication.factor"))); "
                     + "expected at most \(nodes.count), which is how many nodes there are"
             )
         }
-        let factor = wanted ?? min(3, nodes.count)
+        let factor = wanted ?? (isJoining ? 3 : min(3, nodes.count))
         configuration.cluster.defaultReplicationFactor = factor
-        if let least = configuration.cluster.minInSyncReplicas, least > factor {
+        if let least = configuration.cluster.minInSyncReplicas, least > factor,
+            wanted != nil || !isJoining
+        {
             problems.append(
                 "min.insync.replicas is \(least) (\(origin("min.insync.replicas"))); expected at "
                     + "most default.replication.factor, which is \(factor)"
@@ -291,7 +313,7 @@ struct ClusterResolution {
 
     private mutating func warn() {
         let count = nodes.count
-        if count == 1 {
+        if count == 1, !isJoining {
             warnings.append("a cluster of one node survives the loss of none")
         } else if count % 2 == 0 {
             warnings.append(

@@ -37,6 +37,12 @@ extension ServerSettings {
                 "The other nodes, by id and the address nodes connect to; in the file [[nodes]] says the same."
             ),
             Setting(
+                "join",
+                optional: \.cluster.seeds,
+                .seeds,
+                "Raft addresses of members of a running cluster, which this node joins; instead of peers or [[nodes]]."
+            ),
+            Setting(
                 "broker.rack",
                 optional: \.cluster.rack,
                 .identifier,

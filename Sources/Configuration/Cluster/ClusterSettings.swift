@@ -7,6 +7,7 @@ package struct ClusterSettings: Sendable {
     package var raftAddress: SocketAddress?
     package var advertisedRaftAddress: SocketAddress?
     package var peers: [ClusterPeer]?
+    package var seeds: [SocketAddress]?
     package var rack: String?
 
     package var transport = RaftTransportKind.framed
@@ -71,6 +72,23 @@ extension ValueType<[ClusterPeer]> {
             let parts = text.listItems
             let peers = parts.compactMap { ClusterPeer($0) }
             return !peers.isEmpty && peers.count == parts.count ? peers : nil
+        },
+        text: { $0.map(\.description).joined(separator: ",") },
+        plain: { $0.map(\.description).joined(separator: ",") },
+        form: .list
+    )
+}
+
+extension ValueType<[SocketAddress]> {
+    package static let seeds = Self(
+        placeholder: "HOST:PORT,…",
+        allowed:
+            "HOST:PORT of one or more members' Raft ports with commas between, such as node1:5001",
+        parse: { text in
+            let parts = text.listItems
+            let seeds = parts.compactMap { ValueType<SocketAddress>.address.parse(String($0)) }
+                .filter { $0.port != 0 && !ServerConfiguration.isWildcard($0.host) }
+            return !seeds.isEmpty && seeds.count == parts.count ? seeds : nil
         },
         text: { $0.map(\.description).joined(separator: ",") },
         plain: { $0.map(\.description).joined(separator: ",") },

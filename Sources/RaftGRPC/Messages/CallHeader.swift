@@ -7,6 +7,8 @@ package struct CallHeader: ProtobufMessage, Equatable, Sendable {
     package var to: UInt64 = 0
     /// When the caller's process started; 0 if it does not say.
     package var incarnation: UInt64 = 0
+    /// The id of the caller's data directory; empty if it does not say.
+    package var directory = ""
 
     package init(clusterID: String, from: UInt64, to: UInt64 = 0, incarnation: UInt64 = 0) {
         self.clusterID = clusterID
@@ -22,6 +24,7 @@ package struct CallHeader: ProtobufMessage, Equatable, Sendable {
         sink.field(2, from)
         sink.field(3, to)
         sink.field(4, incarnation)
+        sink.field(5, directory)
     }
 
     mutating func decode(
@@ -33,6 +36,7 @@ package struct CallHeader: ProtobufMessage, Equatable, Sendable {
         case 2: field.read(&from)
         case 3: field.read(&to)
         case 4: field.read(&incarnation)
+        case 5: try field.read(&directory)
         default: break
         }
     }

@@ -17,6 +17,7 @@ package enum MessageCatalog {
         "ForwardWriteRequest": ForwardWriteRequest.self,
         "ForwardWriteResponse": ForwardWriteResponse.self,
         "StreamRequest": StreamRequest.self,
+        "MemberExchange": MemberExchange.self,
         "ErrorDetail": ErrorDetail.self,
     ]
 

@@ -10,6 +10,8 @@ package struct ServiceIdentity: Sendable, Equatable {
     package let node: ReplicaID
     /// When this process started, in nanoseconds of the wall clock; 0 if it does not say.
     package let incarnation: UInt64
+    /// The id of its data directory; empty if it does not say.
+    package var directory = ""
 
     package init(cluster: String, node: ReplicaID, incarnation: UInt64 = 0) {
         self.cluster = cluster
@@ -19,12 +21,14 @@ package struct ServiceIdentity: Sendable, Equatable {
 
     /// What calls of a node start with.
     package func header(to peer: ReplicaID) -> CallHeader {
-        CallHeader(
+        var header = CallHeader(
             clusterID: cluster,
             from: node.rawValue,
             to: peer.rawValue,
             incarnation: incarnation
         )
+        header.directory = directory
+        return header
     }
 }
 
@@ -40,6 +44,7 @@ package final class RaftService: Sendable {
         case queryMetadata = "/chronik.raft.RaftService/QueryMetadata"
         case forwardWrite = "/chronik.raft.RaftService/ForwardWrite"
         case stream = "/chronik.raft.RaftService/Stream"
+        case exchangeMembers = "/chronik.raft.RaftService/ExchangeMembers"
     }
 
     /// Throws unless a node's certificate, PEM, is what was shown.
@@ -51,6 +56,7 @@ package final class RaftService: Sendable {
     let delegate: any RaftTransportDelegate
     private let authenticator: (any CallAuthenticator)?
     private let vouch: Vouch?
+    private let members: (any MemberService)?
     /// Told of a node that has opened a stream.
     let onArrival: @Sendable (ReplicaID) -> Void
     let lives = NodeLives()
@@ -71,6 +77,7 @@ package final class RaftService: Sendable {
     ///   - delegate: Whom the transport would tell what arrived.
     ///   - authenticator: Asked about every call before any of its messages is read.
     ///   - vouch: Asked whether a caller may call itself the node that it does.
+    ///   - members: Answers `ExchangeMembers`, and knows the removed nodes.
     ///   - onArrival: Told of a node that has opened a stream.
     ///   - metrics: Where refused calls are counted.
     ///   - loops: Where calls are worked on.
@@ -84,6 +91,7 @@ package final class RaftService: Sendable {
         delegate: any RaftTransportDelegate,
         authenticator: (any CallAuthenticator)? = nil,
         vouch: Vouch? = nil,
+        members: (any MemberService)? = nil,
         onArrival: @escaping @Sendable (ReplicaID) -> Void = { _ in },
         metrics: MetricsRegistry = MetricsRegistry(),
         loops: [EventLoop],
@@ -97,6 +105,7 @@ package final class RaftService: Sendable {
         self.delegate = delegate
         self.authenticator = authenticator
         self.vouch = vouch
+        self.members = members
         self.onArrival = onArrival
         malformed = metrics.counter(
             "raft_calls_malformed_total",
@@ -122,7 +131,11 @@ package final class RaftService: Sendable {
 
     func serve(_ call: ServerCall) {
         do {
-            try authenticator?.check(token: call.token, certificate: call.certificate)
+            if call.path == Method.exchangeMembers.rawValue {
+                try authenticator?.checkMemberCall(token: call.token)
+            } else {
+                try authenticator?.check(token: call.token, certificate: call.certificate)
+            }
         } catch {
             refused.increment()
             let code = StatusCode.unauthenticated.rawValue
@@ -137,8 +150,21 @@ package final class RaftService: Sendable {
         case .queryMetadata: answer(call, queryMetadata)
         case .forwardWrite: answer(call, forwardWrite)
         case .stream: FrameStream(call, self).receive()
+        case .exchangeMembers: answer(call, exchangeMembers)
         case nil: call.finish(.failure(.notSupported("no method \(call.path)")))
         }
+    }
+
+    private func exchangeMembers(
+        _ request: MemberExchange,
+        _ work: Work
+    ) async throws(RaftCallError) -> MemberExchange {
+        guard let members else { throw .notSupported("this node has no member list") }
+        let response = members.exchange(request.payload) {
+            authenticator?.isOf(certificate: work.call.certificate, host: $0) ?? true
+        }
+        guard let response else { throw .malformed("not a request for the member list") }
+        return MemberExchange(response)
     }
 
     /// How long an answer may take.
@@ -261,6 +287,9 @@ package final class RaftService: Sendable {
             return
         }
         guard header.from != identity.node.rawValue else { throw .duplicateNode(header.from) }
+        if members?.isRemoved(directory: header.directory) == true {
+            throw .unknownNode(header.from)
+        }
         try await handler.admit(ReplicaID(header.from))
         do {
             try vouch?(call.certificate, ReplicaID(header.from))

@@ -86,10 +86,17 @@ actor IncomingConnection: LoopActor {
             let hello = try Hello.read(
                 try await reader.greeting(Envelope.hello, from: socket)
             )
-            try context.configuration.stage?.check(socket, isOf: hello.caller.node)
+            let members = hello.stream == MemberCall.stream ? context.configuration.members : nil
+            if members == nil {
+                try context.configuration.stage?.check(socket, isOf: hello.caller.node)
+            }
             let secret = context.configuration.secret
             try await SecretExchange(secret: secret, hello: hello, socket: socket, reader: reader)
                 .runAsCalled()
+            if let members {
+                try await MemberCall.serve(members, context.configuration, socket, reader)
+                return nil
+            }
             let (refusal, rival) = await admit(hello)
             guard !isEnding else { return nil }
             let answer = HelloAnswer(
@@ -150,6 +157,9 @@ actor IncomingConnection: LoopActor {
     }
 
     private func admit(_ hello: Hello) async -> (HandshakeRefusal.Reason?, rival: NodeLife?) {
+        if context.configuration.members?.isRemoved(directory: hello.caller.directory) == true {
+            return (.unknownPeer, nil)
+        }
         let now = loop.clock.monotonicNanoseconds
         lastHeard.store(now, ordering: .relaxed)
         switch door.admit(self, hello, now: now) {

@@ -44,6 +44,7 @@ final class CallDoor: Sendable {
             delegate: delegate,
             authenticator: security,
             vouch: security?.vouch,
+            members: settings.members,
             onArrival: onArrival,
             metrics: settings.metrics,
             loops: settings.platform.loops
@@ -145,5 +146,6 @@ extension ServiceIdentity {
             node: settings.node,
             incarnation: settings.incarnation
         )
+        directory = settings.directory
     }
 }

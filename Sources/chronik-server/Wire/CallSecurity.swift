@@ -20,8 +20,8 @@ struct CallSecurity: CallAuthenticator {
     struct Certificates {
         let files: CredentialFiles
         let tls: NodeTLS
-        /// The nodes, if a certificate of the authority is not enough by itself.
-        let onlyOf: [ReplicaID]?
+        /// Whether a certificate of the authority is not enough by itself.
+        let isForNodesOnly: Bool
     }
 
     private enum Refusal: String, Error, CustomStringConvertible {
@@ -34,6 +34,8 @@ struct CallSecurity: CallAuthenticator {
     }
 
     private static let log = Logger("raft-calls")
+
+    static var memberTokenMessage: ByteSlice { ByteSlice("grpc-members") }
 
     let secret: SharedSecret?
     private let certificates: Certificates?
@@ -68,13 +70,28 @@ struct CallSecurity: CallAuthenticator {
         throw refusal
     }
 
+    /// The member list decides by itself whose certificate counts.
+    func checkMemberCall(token: ByteSlice?) throws {
+        guard let secret else { return }
+        if let token {
+            guard secret.accepts(token, of: Self.memberTokenMessage) else {
+                throw Refusal.wrongToken
+            }
+        } else if secret.isRequired {
+            throw Refusal.noToken
+        }
+    }
+
+    func isOf(certificate: ByteSlice?, host: String) -> Bool {
+        certificates == nil || NodeTLS.isOf(certificate: certificate, host: host)
+    }
+
     private func refusal(_ token: ByteSlice?, _ certificate: ByteSlice?) -> Refusal? {
         if let secret {
             if let token { return secret.accepts(token, of: tokenMessage) ? nil : .wrongToken }
             if secret.isRequired { return .noToken }
         }
-        guard let tls = certificates?.tls, let nodes = certificates?.onlyOf else { return nil }
-        let isNode = nodes.contains { (try? tls.check(certificate: certificate, isOf: $0)) != nil }
-        return isNode ? nil : .notANode
+        guard let certificates, certificates.isForNodesOnly else { return nil }
+        return certificates.tls.isOfNode(certificate: certificate) ? nil : .notANode
     }
 }

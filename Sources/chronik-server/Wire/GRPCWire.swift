@@ -1,9 +1,11 @@
 import Broker
+import Bytes
 import Platform
 import Raft
 import RaftGRPC
 import RaftRuntime
 import Synchronization
+import TLS
 
 /// gRPC for everything, between the nodes as well.
 ///
@@ -54,7 +56,7 @@ final class GRPCWire: ClusterWire {
 
     func setPeers(_ addresses: [ReplicaID: SocketAddress]) { streams.setPeers(addresses) }
 
-    // Its calls do not name a directory; see `NodeLives`.
+    // Of two processes under one id the later counts; see `NodeLives`.
     func setDirectories(_ directories: [ReplicaID: String]) {}
 
     func start(_ node: ClusterNode, delegate: any RaftTransportDelegate) throws {
@@ -91,5 +93,38 @@ final class GRPCWire: ClusterWire {
         let worker = settings.platform.makeWorker(name: "grpc-streams")
         await worker.run { streams.stop() }
         worker.stop()
+    }
+}
+
+struct GRPCMemberDialer: MemberDialer {
+    private struct Failure: Error, CustomStringConvertible {
+        let cause: RaftCallError
+
+        var description: String {
+            "\(cause); name the Raft port of a running member, and use the members' raft.transport,"
+                + " secret and TLS settings"
+        }
+    }
+
+    private let client: MemberClient
+
+    init(_ files: CredentialFiles?, secret: SharedSecret?) {
+        client = MemberClient(
+            credentials: files,
+            token: secret?.proof(of: CallSecurity.memberTokenMessage)
+        )
+    }
+
+    func send(
+        _ request: ByteSlice,
+        to address: SocketAddress,
+        as caller: WireSettings
+    ) async throws -> ByteSlice {
+        try GRPCLibrary.load()
+        do {
+            return try await client.send(request, to: address)
+        } catch {
+            throw Failure(cause: error)
+        }
     }
 }

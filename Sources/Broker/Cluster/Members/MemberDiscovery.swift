@@ -1,0 +1,151 @@
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import Platform
+import Raft
+import RaftRuntime
+import RaftTransport
+
+/// Keeps the transport on the peers of the ``PeerTable``, and the table current.
+///
+/// The table follows the metadata. Besides, the node exchanges member lists with each peer that it
+/// is not linked with. That lets a new node in, brings new members to a node whose metadata is old,
+/// and tells a node that it was removed.
+actor MemberDiscovery: LoopActor {
+    struct Parts {
+        let wire: any ClusterWire
+        let dispatcher: RaftDispatcher
+        let calls: any NodeCalls
+        let metadata: MetadataService
+        let shard: PartitionShard
+    }
+
+    private static let interval = Int64.seconds(1)
+
+    nonisolated let loop: EventLoop
+
+    private let peers: ClusterPeers
+    private let settings: ClusterSettings
+    private let identity: WireSettings
+    private let parts: Parts
+    private let log = Logger("cluster")
+    private var addresses: [Int32: SocketAddress]?
+    private var asking: [SocketAddress] = []
+    private var stored: MemberList
+    private var isStoring = false
+    private var isStopped = false
+
+    init(
+        _ peers: ClusterPeers,
+        _ settings: ClusterSettings,
+        _ identity: WireSettings,
+        _ parts: Parts
+    ) {
+        loop = parts.shard.loop
+        self.peers = peers
+        self.settings = settings
+        self.identity = identity
+        self.parts = parts
+        stored = peers.table.list
+    }
+
+    func start() {
+        peers.attach(self)
+        tableChanged()
+        if settings.seeds.isEmpty { scheduleRound() } else { runRound() }
+    }
+
+    func stop() { isStopped = true }
+
+    func tableChanged() {
+        guard !isStopped else { return }
+        let table = peers.table
+        if table.addresses != addresses { connect(table) }
+        guard !isStoring else { return }
+        isStoring = true
+        Task.immediate(executorPreference: loop) { await self.store() }
+    }
+
+    private func connect(_ table: PeerTable) {
+        let current = table.addresses
+        addresses = current
+        let byReplica = table.replicaAddresses
+        var hosts = byReplica.mapValues(\.host)
+        hosts[identity.node] =
+            settings.nodes.first { $0.id == table.own.id }?.raft.host ?? table.own.raft.host
+        (settings.stage as? any HostCheckingStage)?.setHosts(hosts)
+        parts.wire.setPeers(byReplica)
+        parts.dispatcher.follow(Array(byReplica.keys))
+        let (calls, others) = (parts.calls, current.keys.sorted())
+        parts.metadata.onLoop { $0.connect(calls, others: others) }
+    }
+
+    /// Writes the file until it is current; only then may a removed node end.
+    private func store() async {
+        defer { isStoring = false }
+        while true {
+            let table = peers.table
+            if table.exceedsConfiguration, table.list != stored {
+                stored = table.list
+                await write(table.description)
+                continue
+            }
+            if table.list.hasRemoved(table.own.directoryID), !isStopped {
+                isStopped = true
+                settings.observer?.nodeWasRemoved()
+            }
+            return
+        }
+    }
+
+    private func write(_ description: ClusterDescription) async {
+        let environment = parts.shard.environment
+        let (directory, files) = (environment.dataDirectory, environment.files)
+        let result = await environment.coldReader.run {
+            Result { try description.write(in: directory, files) }
+        }
+        guard case .failure(let error) = result else { return }
+        log.warning(
+            "the member list cannot be stored; the next start learns it from the other nodes",
+            ["error": "\(error)"]
+        )
+    }
+
+    // MARK: Exchanging lists
+
+    private func scheduleRound() {
+        _ = loop.schedule(after: Self.interval) { [weak self] in self?.onLoop { $0.runRound() } }
+    }
+
+    private func runRound() {
+        guard !isStopped else { return }
+        scheduleRound()
+        let now = loop.clock.monotonicNanoseconds
+        peers.update { $0.expireCandidates(now: now) }
+        let table = peers.table
+        // Below feature level 2 the peers may be of a release that does not know the call.
+        guard table.list.version > 0 || parts.metadata.image.brokers.isEmpty else { return }
+        let links = parts.shard.manager.peers
+        let all = table.addresses.sorted { $0.key < $1.key }
+        var targets = all.filter { !links.isLinked(ReplicaID(node: $0.key)) }.map(\.value)
+        if targets.count == all.count { targets += settings.seeds }
+        for address in targets where !asking.contains(address) {
+            asking.append(address)
+            Task.immediate(executorPreference: loop) { await self.exchange(with: address) }
+        }
+    }
+
+    /// The transport logs why a peer cannot be reached or refuses this node.
+    private func exchange(with address: SocketAddress) async {
+        defer { asking.removeAll { $0 == address } }
+        let request = peers.table.request.encoded()
+        guard let bytes = try? await settings.dialer.send(request, to: address, as: identity),
+            let response = try? MemberResponse(decoding: bytes)
+        else { return }
+        switch response {
+        case .cluster(let cluster): peers.update { $0.merge(cluster.list) }
+        case .removed: peers.update { $0.markRemoved() }
+        case .refused, .unavailable: break
+        }
+    }
+}

@@ -1,0 +1,63 @@
+package import Bytes
+package import Platform
+import Synchronization
+
+/// The request and the response of `ExchangeMembers`; the bytes are the node's own format.
+struct MemberExchange: ProtobufMessage, Sendable {
+    var payload = ByteSlice()
+
+    init() {}
+
+    init(_ payload: ByteSlice) { self.payload = payload }
+
+    func encode<Sink: ProtobufSink & ~Copyable>(to sink: inout Sink) { sink.field(1, payload) }
+
+    mutating func decode(
+        _ field: ProtobufField,
+        _ budget: inout ProtobufBudget
+    ) throws(ProtobufError) {
+        if field.number == 1 { field.read(&payload) }
+    }
+}
+
+/// Calls `ExchangeMembers` at any address, each time on a new connection.
+package final class MemberClient: Sendable {
+    private let files: CredentialFiles?
+    private let token: ByteSlice?
+    /// Made with the first call, and kept for the life of the process.
+    private let shared = Mutex<(CompletionThread, ChannelCredentials)?>(nil)
+
+    package init(credentials: CredentialFiles?, token: ByteSlice?) {
+        files = credentials
+        self.token = token
+    }
+
+    package func send(
+        _ request: ByteSlice,
+        to address: SocketAddress
+    ) async throws(RaftCallError) -> ByteSlice {
+        let (completions, credentials) = shared.withLock { shared in
+            let made = shared ?? (CompletionThread(name: "grpc-members"), ChannelCredentials(files))
+            shared = made
+            return made
+        }
+        let channel = GRPCChannel(
+            to: address,
+            maxMessageBytes: 1 << 20,
+            token: token,
+            credentials,
+            completions
+        )
+        defer { withExtendedLifetime(channel) {} }
+        let answer = Promise<ByteSlice>()
+        channel.call(.exchangeMembers, MemberExchange(request).encoded(), within: .seconds(5)) {
+            answer.keep($0)
+        }
+        let bytes = try await answer.value()
+        do throws(ProtobufError) {
+            return try MemberExchange(protobuf: bytes).payload
+        } catch {
+            throw .malformed("the answer of the node called: \(error)")
+        }
+    }
+}
