@@ -1,0 +1,47 @@
+import Authentication
+import Platform
+import Security
+import Testing
+
+@testable import Admin
+
+struct ConsoleSessionsTests {
+    private let sessions = ConsoleSessions(random: SecureRandom(key: [1]))
+
+    private func begin(_ user: String, at now: Int64) -> ConsoleSessions.Secrets {
+        sessions.begin(.init(.user, Principal(user: user), fingerprint: [7], now: now))
+    }
+
+    private func isValid(_ secrets: ConsoleSessions.Secrets, at now: Int64) -> Bool {
+        sessions.use(secrets, now: now) { _ in [7] } != nil
+    }
+
+    @Test func `a session ends when it is idle, and at its lifetime however busy`() {
+        let (idle, busy) = (begin("a", at: 0), begin("a", at: 0))
+        let step = ConsoleSessions.idleTimeout - 1
+        for now in stride(from: step, to: ConsoleSessions.lifetime, by: Int(step)) {
+            #expect(isValid(busy, at: now))
+        }
+        #expect(!isValid(idle, at: ConsoleSessions.idleTimeout))
+        #expect(!isValid(busy, at: ConsoleSessions.lifetime))
+    }
+
+    @Test func `a changed password ends a session for good`() {
+        let secrets = begin("a", at: 0)
+        #expect(sessions.use(secrets, now: 1) { _ in [8] } == nil)
+        #expect(!isValid(secrets, at: 2))
+    }
+
+    @Test func `one user's logins displace only that user's sessions`() {
+        let other = begin("other", at: 0)
+        let own = (1...ConsoleSessions.limitPerPrincipal + 1).map { begin("a", at: Int64($0)) }
+        #expect(isValid(other, at: 100))
+        #expect(own.indices.filter { !isValid(own[$0], at: 100) } == [0])
+    }
+
+    @Test func `at the limit the session that was used longest ago ends`() {
+        let all = (0...ConsoleSessions.limit).map { begin("user\($0)", at: Int64($0)) }
+        #expect(all.indices.filter { !isValid(all[$0], at: 2_000) } == [0])
+        #expect(Set(all.flatMap { [$0.cookie, $0.key] }).count == 2 * all.count)
+    }
+}

@@ -1,0 +1,38 @@
+import Bytes
+import FuzzDriver
+import Platform
+import Security
+
+@testable import Broker
+
+/// The console's node calls, and the JSON of its requests: what is accepted survives a round trip.
+enum ConsoleCalls {
+    /// The first byte of an input for this target.
+    static let kind: UInt8 = 4
+
+    static func check(_ payload: ByteSlice) {
+        // Text that is not UTF-8 grows when it is repaired, and may then be cut.
+        guard payload.count < 20_000 else { return }
+        if let request = try? ForwardedRequest(decoding: payload) {
+            require((try? ForwardedRequest(decoding: request.encoded())) == request, "\(request)")
+        }
+        if let activity = try? NodeActivity(decoding: payload) {
+            require((try? NodeActivity(decoding: activity.encoded())) == activity, "\(activity)")
+        }
+        if let value = try? JSONReader.parse(String(decoding: payload.array, as: UTF8.self)[...]) {
+            require((try? JSONReader.parse(value.text[...])) != nil, "\(value.text) is not JSON")
+        }
+    }
+
+    static var seeds: [FuzzProgram.Seed] {
+        let client = ClientIdentity(principal: Principal(user: "u"), host: "::1", listener: "admin")
+        let request = ForwardedRequest(from: client, frame: ByteSlice([0, 1, 0, 12]))
+        var activity = NodeActivity()
+        activity.samples = [.init(time: 5_000, bytesIn: 1, bytesOut: 2, recordsIn: 3, median: 4, p99: 5)]
+        return [
+            ("console-request", [kind] + request.encoded().array),
+            ("console-activity", [kind] + activity.encoded().array),
+            ("console-body", [kind] + #"{"user":"\ud83d\ude00","partitions":[1,2e0],"dry_run":true}"#.utf8),
+        ]
+    }
+}
