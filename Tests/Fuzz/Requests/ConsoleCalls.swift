@@ -28,11 +28,16 @@ enum ConsoleCalls {
         let client = ClientIdentity(principal: Principal(user: "u"), host: "::1", listener: "admin")
         let request = ForwardedRequest(from: client, frame: ByteSlice([0, 1, 0, 12]))
         var activity = NodeActivity()
-        activity.samples = [.init(time: 5_000, bytesIn: 1, bytesOut: 2, recordsIn: 3, median: 4, p99: 5)]
+        activity.samples = [
+            .init(time: 5_000, bytesIn: 1, bytesOut: 2, recordsIn: 3, median: 4, p99: 5)
+        ]
         return [
             ("console-request", [kind] + request.encoded().array),
             ("console-activity", [kind] + activity.encoded().array),
-            ("console-body", [kind] + #"{"user":"\ud83d\ude00","partitions":[1,2e0],"dry_run":true}"#.utf8),
+            (
+                "console-body",
+                [kind] + #"{"user":"\ud83d\ude00","partitions":[1,2e0],"dry_run":true}"#.utf8
+            ),
         ]
     }
 }
