@@ -42,11 +42,7 @@ extension MetadataService {
                 return MetadataAttempt.notLeading(error).encoded()
             }
         case .describeQuorum: return await describeLedQuorum()?.encoded() ?? ByteSlice()
-        case .nodeStatus, .release, .transferLeadership, .forwardProduce, .cleanedOffsets,
-            .replicaDamage,
-            .readRange, .remoteLog, .verifyTransaction, .writeMarkers, .cutStep, .recoveryPoint,
-            .repack:
-            return nil
+        default: return nil
         }
     }
 
