@@ -17,7 +17,7 @@ package enum NodeProblem: Error, CustomStringConvertible {
     package var description: String {
         switch self {
         case .notRegistered(let id, let problem):
-            "node \(id) was not taken into the cluster: \(problem.message) (\(problem.code))"
+            "node \(id) could not register in the cluster: \(problem.message) (\(problem.code))"
         case .removed(let id):
             "node \(id) was removed from the cluster, and its data directory cannot be used again;"
                 + " to add the machine as a new node, start it with an empty one and --join"
@@ -32,20 +32,20 @@ package enum NodeProblem: Error, CustomStringConvertible {
         case .logLost(let id, let directory):
             """
             node \(id) has no log of the metadata, but the cluster knows it with the data directory \
-            \(directory): what it promised there is gone. Start it with that directory; if that is \
+            \(directory): its votes and acknowledgements are gone. Start it with that directory; if that is \
             lost for good, have another node replace it, and start this one again: \
             POST /admin/cluster/replace-node/\(id)
             """
         case .belongsToCluster(let path):
             """
-            \(path) belongs to a node of a cluster, which the others have to let in: start it with \
+            \(path) belongs to a node of a cluster, where it has to register: start it with \
             `chronik-server cluster` and its nodes
             """
         case .logGoneOf(let id, let path):
             """
             \(path) belongs to node \(id), which has served already, but its write-ahead log has nothing \
-            of the metadata: the log is gone, and with it what the node promised. An older copy would \
-            know less than it promised. Have another node give the directory up, then start this one \
+            of the metadata: the log is gone, with the node's votes and acknowledgements. An older copy \
+            would lack some. Have another node give the directory up, then start this one \
             with an empty one: POST /admin/cluster/replace-node/\(id)
             """
         case .logGone(let path):

@@ -44,15 +44,15 @@ struct TransportMetrics: Sendable {
             registry.counter("raft_transport_\(name)_total", help)
         }
         connectFailures = counter("connect_failures", "Peers that could not be connected to.")
-        stalls = counter("stalls", "Connections closed because nothing moved on them.")
-        malformed = counter("malformed_frames", "Frames and greetings that made no sense.")
+        stalls = counter("stalls", "Connections closed because they stalled.")
+        malformed = counter("malformed_frames", "Malformed frames and handshakes.")
         oversizedReceived = counter("oversized_frames_received", "Frames refused for their length.")
         oversizedSent = counter("oversized_frames_sent", "Frames too long to be sent.")
-        unknownProtocol = counter("unknown_protocol", "Connections that speak something else.")
+        unknownProtocol = counter("unknown_protocol", "Connections that use an unknown protocol.")
         timedOutHandshakes = counter("handshake_timeouts", "Handshakes that were not finished.")
         refusedHandshakes = counter(
             "handshakes_crowded_out",
-            "Connections closed because too many had not said who they are."
+            "Connections evicted because too many handshakes were pending."
         )
         secretFailures = registry.counter(
             "chronik_raft_secret_failures_total",
@@ -91,10 +91,10 @@ struct TransportMetrics: Sendable {
             )
         }
         return Traffic(
-            framesSent: counter("frames_sent", "Frames given to the kernel."),
-            bytesSent: counter("bytes_sent", "Bytes of frames given to the kernel."),
-            framesReceived: counter("frames_received", "Frames handed on."),
-            bytesReceived: counter("bytes_received", "Bytes of frames handed on."),
+            framesSent: counter("frames_sent", "Frames sent."),
+            bytesSent: counter("bytes_sent", "Bytes of frames sent."),
+            framesReceived: counter("frames_received", "Frames received."),
+            bytesReceived: counter("bytes_received", "Bytes of frames received."),
             framesDropped: counter("frames_dropped", "Frames dropped instead of waiting longer.")
         )
     }

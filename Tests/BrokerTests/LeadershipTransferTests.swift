@@ -113,7 +113,7 @@ import Testing
         let heir = try #require(cluster.followers(of: leader).first)
         cluster.wire.isolate(heir.replicaID, from: cluster.ids)
         let (outcome, milliseconds) = try Self.transfer(cluster, from: leader, to: heir)
-        #expect(Self.isRefusal(outcome, with: "is silent"), "\(outcome)")
+        #expect(Self.isRefusal(outcome, with: "is unreachable"), "\(outcome)")
         #expect(milliseconds < 1_000)
         #expect(try leader.produce(.of("it goes on")).error == .none)
     }

@@ -108,7 +108,7 @@ struct LeadershipHandover {
             return "\(node) is too far behind: it is sent a snapshot"
         }
         guard let peer = found, replica.manager.peers.isLinked(target) else {
-            return "\(node) is silent"
+            return "\(node) is unreachable"
         }
         let lacks = peer.match.distance(to: status.lastIndex)
         if lacks > 0 { return "\(node) is too far behind: it lacks \(lacks) entries" }

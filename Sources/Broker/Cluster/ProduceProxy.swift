@@ -113,7 +113,7 @@ actor ProduceProxy: LoopActor {
     private func ask(_ node: Int32, _ entry: Lane.Entry) async -> Outcome {
         guard hears(node) else {
             metrics.failures.increment()
-            return .failed(.notLeaderOrFollower, "node \(node), the leader, is not heard of")
+            return .failed(.notLeaderOrFollower, "node \(node), the leader, is unreachable")
         }
         metrics.requests.increment()
         metrics.bytes.increment(by: entry.payload.count)
@@ -284,15 +284,15 @@ struct ProxyMetrics: Sendable {
     init(in registry: MetricsRegistry) {
         requests = registry.counter(
             "chronik_produce_proxied_requests_total",
-            "Parts of produce requests passed on to the node that leads their partitions."
+            "Parts of produce requests forwarded to the leader."
         )
         bytes = registry.counter(
             "chronik_produce_proxied_bytes_total",
-            "Bytes of produce requests passed on to the node that leads their partitions."
+            "Bytes of produce requests forwarded to the leader."
         )
         failures = registry.counter(
             "chronik_produce_proxied_failures_total",
-            "Parts of produce requests that could not be passed on, or came to no answer."
+            "Parts of produce requests that could not be forwarded or got no response."
         )
     }
 }

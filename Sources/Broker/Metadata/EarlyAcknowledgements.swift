@@ -33,7 +33,7 @@ final class EarlyAcknowledgements: @unchecked Sendable {
         )
         lost = registry.counter(
             "chronik_metadata_lost_acknowledgements_total",
-            "Changes of the metadata acknowledged here that another leader's took the place of."
+            "Changes of the metadata acknowledged here and lost in a leader change."
         )
     }
 

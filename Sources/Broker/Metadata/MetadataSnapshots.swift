@@ -26,7 +26,7 @@ extension MetadataService {
         )
         guard case .answered = attempt, start > 0 else { return nil }
         log.info(
-            "the log begins with a snapshot of what was before",
+            "the metadata log now begins with a snapshot",
             [
                 "offset": "\(start)",
                 "milliseconds": "\((loop.clock.monotonicNanoseconds - began) / 1_000_000)",

@@ -12,16 +12,20 @@ extension MetadataService {
         clusterID: String
     ) async throws(MetadataProblem) {
         let command = MetadataCommand(.registerBroker(registration, clusterID: clusterID))
+        let waiting = LastingCondition(clock: clock)
         while true {
             do throws(MetadataProblem) {
                 let answer = try await write(command)
                 guard case .brokerEpoch(let epoch) = answer else { throw answer.problem }
                 (brokerEpoch, registeredAt) = (epoch, clock.monotonicNanoseconds)
                 self.registration = (registration, clusterID)
-                if !isOutrun(in: pipeline.committed.brokers) { return }
+                guard !isOutrun(in: pipeline.committed.brokers) else { continue }
+                return waiting.ended { log.info("the node is registered", ["seconds": $0]) }
             } catch {
                 if error.rejectsRegistration || partition?.hasFailed == true { throw error }
-                log.warning("the node waits to be taken into the cluster: \(error.message)")
+                waiting.holds(because: error.message) {
+                    log.warning("the node cannot register yet: \(error.message)")
+                }
                 await loop.sleep(nanoseconds: Self.registrationPause)
             }
         }
@@ -47,12 +51,12 @@ extension MetadataService {
 
     func keepRegistered(_ delta: MetadataDelta) {
         guard let (own, clusterID) = registration, isOutrun(in: delta.brokers) else { return }
-        log.warning("an earlier life of this node was registered after it; it registers again")
+        log.warning("an earlier incarnation of this node was registered late; registering again")
         Task.immediate(executorPreference: loop) {
             do throws(MetadataProblem) {
                 try await register(own, clusterID: clusterID)
             } catch {
-                log.error("the node is not taken into the cluster again: \(error.message)")
+                log.error("the node cannot register again: \(error.message)")
             }
         }
     }

@@ -22,6 +22,7 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private let reclaimer: WALReclaimer
     private let log: Logger
     private let limiter: LogLimiter
+    private let unrecordedAbstention: LastingCondition
     private let recovered: RecoveredGroups
     /// What the log has of partitions that could not be started.
     private var waiting: [UInt64: RecoveredGroup] = [:]
@@ -88,6 +89,7 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         self.leaders = leaders
         self.reclaimer = reclaimer
         self.log = log
+        unrecordedAbstention = LastingCondition(clock: loop.clock)
         limiter = LogLimiter(every: .seconds(10), clock: loop.clock)
         self.recovered = recovered
     }
@@ -402,7 +404,23 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         storage.abstain(until: .unreachable, .missingLog)
         reclaimer.pin(groupID, from: storage.oldestFile)
         await reclaimer.rewrite([storage], outOfFilesBelow: .max, on: loop)
-        if storage.isRemembered { waiting[groupID] = storage } else { reclaimer.unpin(groupID) }
+        if storage.isRemembered {
+            waiting[groupID] = storage
+            unrecordedAbstention.ended {
+                log.info(
+                    "the write-ahead log has space for replicas to be refilled",
+                    ["seconds": $0]
+                )
+            }
+        } else {
+            reclaimer.unpin(groupID)
+            unrecordedAbstention.holds {
+                log.warning(
+                    "a damaged replica cannot be refilled until the write-ahead log has free space; retrying",
+                    ["partition": "\(id)"]
+                )
+            }
+        }
         retryStart(id, topicID: topicID, groupID: groupID)
     }
 

@@ -17,7 +17,7 @@ final class DiskMonitor {
 
     private let environment: ShardEnvironment
     private let flusher: SegmentFlusher
-    private let limiter: LogLimiter
+    private let diskFull: LastingCondition
     private var checks = 0
     /// Checks in a row that found the WAL's disk full.
     private var fullChecks = 0
@@ -30,7 +30,7 @@ final class DiskMonitor {
     init(environment: ShardEnvironment, flusher: SegmentFlusher, clock: any Clock) {
         self.environment = environment
         self.flusher = flusher
-        limiter = LogLimiter(every: .seconds(10), clock: clock)
+        diskFull = LastingCondition(clock: clock)
     }
 
     var status: NodeStatus {
@@ -49,11 +49,19 @@ final class DiskMonitor {
 
     private func checkFreeSpace(_ shard: isolated PartitionShard) {
         fullChecks = environment.wal.pressure >= .diskLow ? fullChecks + 1 : 0
+        if fullChecks == 0 {
+            diskFull.ended {
+                environment.log.info(
+                    "the disk has free space for the write-ahead log again",
+                    ["seconds": $0]
+                )
+            }
+        }
         guard fullChecks > Self.checksBeforeRefusing else { return }
-        limiter.limited { suppressed in
+        diskFull.holds {
             environment.log.error(
-                "the disk has no room for the write-ahead log; produces are refused until it has",
-                ["suppressed": "\(suppressed)"]
+                "the disk has no free space for the write-ahead log; produces are refused. "
+                    + "Free some space, delete a topic or shorten its retention"
             )
         }
         for partition in shard.partitionsWithProduces() { partition.refuseProduces() }

@@ -25,6 +25,7 @@ struct PartitionEvents {
 
     func leaderChanged(of partition: Partition, to leader: KnownLeader) {
         leaders.follow(partition.groupID, leader)
+        shard.environment.elections?.leaderChanged(of: partition.groupID, to: leader)
     }
 
     func committed(_ partition: Partition) {
@@ -54,7 +55,9 @@ struct PartitionEvents {
         // The node is stopping, and this came too late to be written.
         if error as? WALError == .closed { return }
         logger.error(
-            "a partition's log cannot be read or written; the partition is offline",
+            "a partition's log cannot be read or written; the partition is offline on this node. "
+                + "Fix the disk and restart the node; if it stays offline, stop the node and run "
+                + "`chronik-server inspect`",
             ["partition": "\(partition.id)", "error": "\(error)"]
         )
     }

@@ -147,7 +147,7 @@ final class PartitionSnapshotSink: SnapshotSink, @unchecked Sendable {
     private func report(_ error: any Error) {
         limiter.limited { suppressed in
             place.log.error(
-                "a snapshot could not take the place of a partition's log",
+                "a snapshot could not replace a partition's log",
                 [
                     "directory": place.directory.path, "error": "\(error)",
                     "suppressed": "\(suppressed)",

@@ -60,6 +60,8 @@ struct ShardEnvironment: Sendable {
     var restorer: PartitionRestorer?
     /// Without them, no leader deletes records of a tiered log.
     var configurations: CurrentConfigurations?
+    /// `nil` on a standalone node.
+    var elections: ElectionLog?
     var directWrites = DirectWriteLimits()
     var directWriteMetrics = DirectWriteMetrics()
     /// Of the whole node, without those of internal topics.

@@ -138,7 +138,7 @@ actor Scrubber: LoopActor {
     private func logFailure(_ error: any Error) {
         limiter.limited { suppressed in
             environment.log.warning(
-                "the scrubber passes over a file that it cannot use now",
+                "the scrubber skips a file that it cannot read now",
                 ["error": "\(error)", "suppressed": "\(suppressed)"]
             )
         }

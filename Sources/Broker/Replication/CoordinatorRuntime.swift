@@ -124,8 +124,8 @@ actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
         let newest = led.lazy.compactMap { $0.ledShard?.newestTimestamp }
         let mayExpire = expiry.mayExpire(by: loop.clock, newest: newest.max()) {
             partitionShard.environment.log.warning(
-                "the clock is far from where it was when a coordinator last wrote: nothing expires"
-                    + " for an hour; see that it is right",
+                "the system clock jumped; the expiry of offsets and transactional ids is paused"
+                    + " for an hour. Check the clock",
                 ["topic": Driver.topic.rawValue]
             )
         }

@@ -63,7 +63,8 @@ struct MetadataRestorer: Sendable {
         let (loop, image) = (metadata.loop, published.current)
         guard file != nil || image.isRestoring else { return }
         if image.isRestoring { CoverageMark.restoreResumed.hit() }
-        let limiter = LogLimiter(every: .seconds(10), clock: loop.clock)
+        let waiting = LastingCondition(clock: loop.clock)
+        defer { waiting.ended { logger.info("the restore no longer waits", ["seconds": $0]) } }
         var damaged = 0
         while let point = try pendingPoint() {
             do throws(Failure) {
@@ -74,7 +75,9 @@ struct MetadataRestorer: Sendable {
                     // The others may have finished, and the point may have expired since.
                     if await metadata.isCurrent(), try pendingPoint() != nil { throw error }
                 case .temporary(let reason):
-                    limiter.limited { _ in logger.warning("the restore waits", ["reason": reason]) }
+                    waiting.holds(because: reason) {
+                        logger.warning("the restore waits", ["reason": reason])
+                    }
                 }
                 await loop.sleep(nanoseconds: Self.retryInterval)
             }

@@ -109,7 +109,7 @@ package final class RaftService: Sendable {
         self.onArrival = onArrival
         malformed = metrics.counter(
             "raft_calls_malformed_total",
-            "Messages of calls on the Raft port that made no sense."
+            "Malformed messages of calls on the Raft port."
         )
         oversized = metrics.counter(
             "raft_calls_oversized_total",

@@ -20,7 +20,10 @@ final class GroupDelegate<Machine: StateMachine>: ReplicaDelegate {
     func releaseWanted(by replica: PartitionReplica) { hosted.compact() }
 
     func replica(_ replica: PartitionReplica, failedWith error: any Error) {
-        Logger("raft").error("a replica ends", ["group": "\(replica.group)", "error": "\(error)"])
+        Logger("raft").error(
+            "a replica has failed and is stopped",
+            ["group": "\(replica.group)", "error": "\(error)"]
+        )
         watch.ended(error as? RaftError ?? .storageFailed)
     }
 }

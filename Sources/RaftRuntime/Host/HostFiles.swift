@@ -132,7 +132,7 @@ final class OpenedLog: @unchecked Sendable {
         let isKnown = try files.belongs(toNode: node, of: cluster)
         if isKnown, !files.hasLog {
             throw .storage(
-                "\(files.directory)/log is gone, and with it what node \(node) has promised: put "
+                "\(files.directory)/log is gone, with the votes and acknowledgements of node \(node): put "
                     + "it back if it was moved (an older copy is not safe), or remove the node's "
                     + "replicas from their groups and start one with an id "
                     + "that was never used on an empty directory; if no host was ever open here, "

@@ -2,7 +2,7 @@ package import Platform
 
 /// What the groups of a node count, readable from any thread.
 package final class RaftRuntimeMetrics: Sendable {
-    /// Messages a replica could make no sense of.
+    /// Messages that a replica rejected as invalid.
     package let refusedMessages: Counter
     /// Messages for groups this node does not have.
     package let strayMessages: Counter

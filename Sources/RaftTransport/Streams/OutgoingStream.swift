@@ -21,7 +21,6 @@ actor OutgoingStream: LoopActor {
     nonisolated let stream: PeerFrame.Stream
     nonisolated private let queue: SendQueue
     nonisolated private let context: TransportContext
-    private let limiter: LogLimiter
     private var address: SocketAddress
     private var generator: SeededGenerator
     private var backoff: Backoff
@@ -56,7 +55,6 @@ actor OutgoingStream: LoopActor {
             maxBytes: configuration.maxQueuedBytes,
             maxFrames: configuration.maxQueuedFrames
         )
-        limiter = LogLimiter(every: .seconds(10), clock: loop.clock)
         backoff = Backoff(
             least: configuration.minBackoffNanoseconds,
             most: configuration.maxBackoffNanoseconds
@@ -135,15 +133,14 @@ actor OutgoingStream: LoopActor {
         if let refusal = error as? HandshakeRefusal {
             context.metrics.refused(refusal.reason, byUs: false)
         }
-        limiter.limited { suppressed in
-            context.log.warning(
-                "a peer cannot be reached",
-                [
-                    "peer": "\(peer)", "address": "\(address)", "stream": "\(stream)",
-                    "error": "\(error)", "suppressed": "\(suppressed)",
-                ]
-            )
-        }
+        guard !isStopped else { return }
+        let cause =
+            switch error {
+            case NetworkError.tooManyDescriptors: "\(error)"
+            case is NetworkError, GreetingError.ended, GreetingError.timedOut: ""
+            default: "\(error)"
+            }
+        context.outages.failed(peer, stream: stream.rawValue, at: address, error, cause: cause)
     }
 
     private func reportUnreachable() {
@@ -251,6 +248,7 @@ actor OutgoingStream: LoopActor {
         }
         let reader = Task.immediate(executorPreference: loop) { await self.readReceipts(link) }
         linkNumber += 1
+        context.outages.connected(peer, stream: stream.rawValue)
         context.log.debug(
             "a peer is connected",
             ["peer": "\(peer)", "address": "\(address)", "stream": "\(stream)"]

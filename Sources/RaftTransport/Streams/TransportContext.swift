@@ -10,6 +10,7 @@ final class TransportContext: Sendable {
     let delegate: any RaftTransportDelegate
     /// Lines that callers cause, known or not.
     let strangers: LogLimiter
+    let outages: PeerOutages
 
     init(
         _ configuration: FramedTransportConfiguration,
@@ -22,6 +23,7 @@ final class TransportContext: Sendable {
         self.metrics = metrics
         self.log = log
         self.delegate = delegate
+        outages = PeerOutages(log: log, clock: clock)
         strangers = LogLimiter(every: .seconds(1), clock: clock)
     }
 
@@ -39,7 +41,7 @@ final class TransportContext: Sendable {
         }
         strangers.limited { suppressed in
             log.warning(
-                "a connection is closed for what was sent on it",
+                "a connection on the Raft port is closed because of invalid input",
                 [
                     "address": address, "peer": peer.map { "\($0)" } ?? "unknown",
                     "error": "\(error)", "suppressed": "\(suppressed)",

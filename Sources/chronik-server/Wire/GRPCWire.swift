@@ -4,6 +4,7 @@ import Platform
 import Raft
 import RaftGRPC
 import RaftRuntime
+import RaftTransport
 import Synchronization
 import TLS
 
@@ -24,12 +25,15 @@ final class GRPCWire: ClusterWire {
     private let streams: GRPCTransport
     private let answers: CallAnswers
     private let running = Mutex<Running?>(nil)
+    private let outages: PeerOutages
 
     init(_ settings: WireSettings, security: CallSecurity? = nil) {
         self.settings = settings
         self.security = security
         let loop = settings.platform.loops[0]
         let failures = LogLimiter(every: .seconds(10), clock: settings.platform.clock)
+        let outages = PeerOutages(log: Self.log, clock: settings.platform.clock)
+        self.outages = outages
         var configuration = GRPCTransport.Configuration()
         configuration.credentials = security?.files
         configuration.token = security?.token
@@ -38,15 +42,12 @@ final class GRPCWire: ClusterWire {
             loop: loop,
             configuration: configuration
         ) { peer, error in
+            guard !error.isUnreachable else { return outages.failed(peer, at: nil, error) }
             failures.limited { suppressed in
-                let facts: KeyValuePairs = [
-                    "peer": "\(peer)", "error": "\(error)", "suppressed": "\(suppressed)",
-                ]
-                if error.isUnreachable {
-                    Self.log.warning("another node cannot be reached", facts)
-                } else {
-                    Self.log.error("another node refuses this one", facts)
-                }
+                Self.log.error(
+                    "another node refuses this one",
+                    ["peer": "\(peer)", "error": "\(error)", "suppressed": "\(suppressed)"]
+                )
             }
         }
         answers = CallAnswers(over: streams)
@@ -68,7 +69,10 @@ final class GRPCWire: ClusterWire {
             node: node,
             delegate: delegate,
             security: security,
-            onArrival: { [streams] in streams.peerIsAlive($0) }
+            onArrival: { [streams, outages] in
+                streams.peerIsAlive($0)
+                outages.connected($0)
+            }
         )
         let listener = security?.files == nil ? try loop.listen(settings.listen) : nil
         if listener == nil { try door.listen(on: settings.listen) }

@@ -1,0 +1,54 @@
+import Platform
+import Synchronization
+
+/// Logs each leader of the metadata, and the elections of partitions in sum.
+final class ElectionLog: Sendable {
+    /// A failure moves many leaderships within this time.
+    private static let period = Int64.seconds(2)
+
+    private let loop: EventLoop
+    private let log = Logger("cluster")
+    private let leaderless: LastingCondition
+    /// Elections since the last line, by winner.
+    private let elected = Mutex<[Int32: Int]>([:])
+
+    init(loop: EventLoop) {
+        self.loop = loop
+        leaderless = LastingCondition(clock: loop.clock)
+    }
+
+    /// A replica of this node has learned who leads; on any loop.
+    func leaderChanged(of groupID: UInt64, to leader: KnownLeader) {
+        guard groupID != MetadataService.groupID else { return metadataLeaderChanged(to: leader) }
+        guard let id = leader.id else { return }
+        let isFirst = elected.withLock { elected in
+            defer { elected[id, default: 0] += 1 }
+            return elected.isEmpty
+        }
+        guard isFirst else { return }
+        loop.execute { [self] in _ = loop.schedule(after: Self.period) { self.summarize() } }
+    }
+
+    private func metadataLeaderChanged(to leader: KnownLeader) {
+        guard let id = leader.id else {
+            return leaderless.holds { log.warning("the metadata has no leader") }
+        }
+        var seconds = "0.0"
+        leaderless.ended { seconds = $0 }
+        log.info(
+            "the metadata has a leader",
+            ["leader": "\(id)", "term": "\(leader.epoch)", "leaderless-seconds": seconds]
+        )
+    }
+
+    private func summarize() {
+        let counts = elected.withLock { exchange(&$0, with: [:]) }.sorted { $0.key < $1.key }
+        log.info(
+            "partitions elected leaders",
+            [
+                "elections": "\(counts.reduce(0) { $0 + $1.value })",
+                "by-leader": counts.map { "\($0.key):\($0.value)" }.joined(separator: ","),
+            ]
+        )
+    }
+}
