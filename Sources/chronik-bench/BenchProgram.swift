@@ -44,7 +44,7 @@ enum BenchProgram {
     ) async -> Never {
         do {
             let figures = try await MachineLimits(settings: settings, platform: platform).measure()
-            print(settings.isJSON ? figures.json.rendered + "\n" : figures.table, terminator: "")
+            print(settings.isJSON ? figures.json.text + "\n" : figures.table, terminator: "")
             exit(0)
         } catch {
             fail(error)
@@ -76,7 +76,7 @@ enum BenchProgram {
         } catch {
             fail(error)
         }
-        print(settings.isJSON ? report.json.rendered + "\n" : report.table, terminator: "")
+        print(settings.isJSON ? report.json.text + "\n" : report.table, terminator: "")
         exit(0)
     }
 
@@ -87,7 +87,7 @@ enum BenchProgram {
         do {
             let figures = try await RaftRecoveryRun(settings: settings, platform: platform)
                 .measure()
-            print(settings.isJSON ? figures.json.rendered + "\n" : figures.table, terminator: "")
+            print(settings.isJSON ? figures.json.text + "\n" : figures.table, terminator: "")
             exit(0)
         } catch {
             fail(error)
@@ -98,7 +98,7 @@ enum BenchProgram {
     {
         do {
             let report = try await LoadRun(settings: settings, platform: platform).run()
-            print(settings.isJSON ? report.json.rendered + "\n" : report.table, terminator: "")
+            print(settings.isJSON ? report.json.text + "\n" : report.table, terminator: "")
             exit(report.isComplete ? 0 : 1)
         } catch {
             fail(error)
@@ -111,7 +111,7 @@ enum BenchProgram {
     ) async -> Never {
         do {
             let report = try await MetadataRun(settings: settings, platform: platform).run()
-            print(settings.isJSON ? report.json.rendered + "\n" : report.table, terminator: "")
+            print(settings.isJSON ? report.json.text + "\n" : report.table, terminator: "")
             exit(report.isComplete ? 0 : 1)
         } catch {
             fail(error)
@@ -121,7 +121,7 @@ enum BenchProgram {
     private static func runRaftWire(_ settings: BenchSettings) async -> Never {
         do {
             let figures = try await RaftWireProbe().measure()
-            print(settings.isJSON ? figures.json.rendered + "\n" : figures.table, terminator: "")
+            print(settings.isJSON ? figures.json.text + "\n" : figures.table, terminator: "")
             exit(0)
         } catch {
             fail(error)

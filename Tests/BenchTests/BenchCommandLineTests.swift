@@ -1,3 +1,4 @@
+import Platform
 import Testing
 
 @testable import chronik_bench
@@ -160,9 +161,9 @@ import Testing
 
     @Test func `an object is JSON`() {
         let value = JSONValue.object([
-            ("a", .text("x\"y")), ("b", .integer(-1)), ("c", .number(.infinity)),
-            ("d", .object([("e", .boolean(true))])),
+            ("a", .string("x\"y")), ("b", .integer(-1)), ("c", .number(.infinity)),
+            ("d", .object([("e", .bool(true))])),
         ])
-        #expect(value.rendered == #"{"a":"x\"y","b":-1,"c":null,"d":{"e":true}}"#)
+        #expect(value.text == #"{"a":"x\"y","b":-1,"c":null,"d":{"e":true}}"#)
     }
 }

@@ -42,7 +42,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         #expect(report.isComplete, "\(report.table)")
         #expect(cluster.storedRecords == 120)
         for reason in ["NOT_ENOUGH_REPLICAS", "NOT_LEADER_OR_FOLLOWER", "CONNECTION_CLOSED"] {
-            #expect(report.json.rendered.contains("\"\(reason)\":"))
+            #expect(report.json.text.contains("\"\(reason)\":"))
         }
     }
 

@@ -51,12 +51,12 @@ import Testing
         figures.loopback.record(20)
         #expect(figures.syncPlusRoundTrip == 120)
         figures.directSync.record(70)
-        #expect(figures.json.rendered.contains(#""sync_plus_round_trip_p50_us":0.090"#))
+        #expect(figures.json.text.contains(#""sync_plus_round_trip_p50_us":0.090"#))
     }
 
     @Test func `what was not measured is not reported`() {
         func has(_ only: MachineLimits.Limit?) -> [Bool] {
-            let json = MachineLimits.Figures(only: only).json.rendered
+            let json = MachineLimits.Figures(only: only).json.text
             return ["sync_4k_direct_p50_us", "sequential_read", "append_once"].map {
                 json.contains($0)
             }

@@ -50,9 +50,9 @@ import Testing
             processorSeconds: 0.6,
             nodes: 3
         )
-        #expect(report.json.rendered.contains("\"core_percent_per_node\":2.000"))
+        #expect(report.json.text.contains("\"core_percent_per_node\":2.000"))
         #expect(report.table.contains("6.00 % of a core, 2.00 % a node"))
-        #expect(!report.json.rendered.contains("active"))
-        #expect(!report.json.rendered.contains("batch_"))
+        #expect(!report.json.text.contains("active"))
+        #expect(!report.json.text.contains("batch_"))
     }
 }

@@ -3,6 +3,8 @@ package enum JSONValue: Sendable {
     case null
     case bool(Bool)
     case integer(Int64)
+    /// Written with three decimals, or as `null` if it is not finite.
+    case number(Double)
     case string(String)
     case array([JSONValue])
     case object([(name: String, value: JSONValue)])
@@ -24,6 +26,21 @@ package enum JSONValue: Sendable {
         text.map(JSONValue.string) ?? .null
     }
 
+    /// The first member of that name, if this is an object.
+    package subscript(name: String) -> JSONValue? { members?.first { $0.name == name }?.value }
+
+    package var members: [(name: String, value: JSONValue)]? {
+        if case .object(let members) = self { members } else { nil }
+    }
+
+    package var arrayValue: [JSONValue]? { if case .array(let values) = self { values } else { nil } }
+
+    package var stringValue: String? { if case .string(let text) = self { text } else { nil } }
+
+    package var integerValue: Int64? { if case .integer(let number) = self { number } else { nil } }
+
+    package var boolValue: Bool? { if case .bool(let flag) = self { flag } else { nil } }
+
     /// On one line, without spaces.
     package var text: String {
         var out = ""
@@ -36,6 +53,7 @@ package enum JSONValue: Sendable {
         case .null: out += "null"
         case .bool(let flag): out += flag ? "true" : "false"
         case .integer(let number): out += "\(number)"
+        case .number(let number): out += number.isFinite ? Decimals.text(number, 3) : "null"
         case .string(let text): out += JSONText.quoted(text)
         case .array(let values):
             out += "["

@@ -11,7 +11,7 @@ struct CreatedTopics: Sendable {
         /// Why a topic that should have been deleted was not.
         var failure: BenchError?
 
-        var json: [(key: String, value: JSONValue)] {
+        var json: [(name: String, value: JSONValue)] {
             [("deleted_topics", .integer(deleted)), ("kept_topics", .integer(kept))]
         }
     }

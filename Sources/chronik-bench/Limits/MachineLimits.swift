@@ -150,13 +150,13 @@ struct MachineLimits: Sendable {
 
 extension MachineLimits.Figures {
     var json: JSONValue {
-        typealias Members = [(key: String, value: JSONValue)]
+        typealias Members = [(name: String, value: JSONValue)]
         let sync: Members = [
             ("sync_4k_buffered_p50_us", .number(Self.micros(bufferedSync.quantile(0.5)))),
             ("sync_4k_buffered_p99_us", .number(Self.micros(bufferedSync.quantile(0.99)))),
             ("sync_4k_direct_p50_us", .number(Self.micros(directSync.quantile(0.5)))),
             ("sync_4k_direct_p99_us", .number(Self.micros(directSync.quantile(0.99)))),
-            ("has_direct", .boolean(directSync.count > 0)),
+            ("has_direct", .bool(directSync.count > 0)),
             ("loopback_round_trip_p50_us", .number(Self.micros(loopback.quantile(0.5)))),
             ("loopback_round_trip_p99_us", .number(Self.micros(loopback.quantile(0.99)))),
             ("sync_plus_round_trip_p50_us", .number(Self.micros(syncPlusRoundTrip))),
@@ -170,9 +170,9 @@ extension MachineLimits.Figures {
             ("append_files", .integer(append.files)),
             ("append_bytes", .integer(append.pieceBytes)),
             ("append_total_bytes", .integer(append.totalBytes)),
-            ("append_direct", .boolean(append.isDirect)),
+            ("append_direct", .bool(append.isDirect)),
         ]
-        return .object([("command", .text("limits"))] + measured(sync, sequential, appending))
+        return .object([("command", .string("limits"))] + measured(sync, sequential, appending))
     }
 
     var table: String {

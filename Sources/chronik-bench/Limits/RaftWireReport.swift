@@ -1,3 +1,5 @@
+import Platform
+
 /// What both transports did, side by side.
 struct RaftWireReport: Sendable {
     var framed: RaftWireProbe.Figures
@@ -5,7 +7,7 @@ struct RaftWireReport: Sendable {
 
     var json: JSONValue {
         .object([
-            ("command", .text("raft-wire")),
+            ("command", .string("raft-wire")),
             ("framed", framed.json),
             ("grpc", grpc.json),
         ])

@@ -1,3 +1,5 @@
+import Platform
+
 /// A line a second on standard error, about what happened since the last one.
 struct ProgressLine {
     private var last = Tally()

@@ -1,3 +1,5 @@
+import Platform
+
 /// What a run found, as a table for people or one JSON object.
 struct RunReport: Sendable {
     private static let quantiles: [(name: String, fraction: Double)] = [
@@ -45,9 +47,9 @@ struct RunReport: Sendable {
     // MARK: For programs
 
     var json: JSONValue {
-        var members: [(key: String, value: JSONValue)] = [
-            ("command", .text(settings.mode.rawValue)),
-            ("topic", .text(settings.topic)),
+        var members: [(name: String, value: JSONValue)] = [
+            ("command", .string(settings.mode.rawValue)),
+            ("topic", .string(settings.topic)),
             ("partitions", .integer(partitions)),
             ("seconds", .number(seconds)),
             ("records", .integer(tally.records)),
@@ -63,9 +65,9 @@ struct RunReport: Sendable {
                 ("in_flight", .integer(settings.inFlight)),
                 ("records_per_request", .integer(settings.effectiveRecordsPerRequest)),
                 ("record_bytes", .integer(settings.recordBytes)),
-                ("acks", .text(settings.acks == -1 ? "all" : "\(settings.acks)")),
-                ("idempotent", .boolean(settings.isIdempotent)),
-                ("compression", .text("\(settings.compression)")),
+                ("acks", .string(settings.acks == -1 ? "all" : "\(settings.acks)")),
+                ("idempotent", .bool(settings.isIdempotent)),
+                ("compression", .string("\(settings.compression)")),
                 ("batch_bytes", .integer(tally.batchBytes)),
             ]
         }
@@ -79,7 +81,7 @@ struct RunReport: Sendable {
         members += [
             ("errors", .object(errors.map { ($0.key, .integer($0.value)) })),
             ("retries", .object(retries.map { ($0.key, .integer($0.value)) })),
-            ("complete", .boolean(isComplete)),
+            ("complete", .bool(isComplete)),
             ("cpu_seconds", .number(processor.total)),
             ("cpu_user_seconds", .number(processor.user)),
             ("cpu_system_seconds", .number(processor.system)),
@@ -90,7 +92,7 @@ struct RunReport: Sendable {
     private static func json(_ histogram: QuantileHistogram) -> JSONValue {
         var members = quantiles.map { quantile in
             (
-                key: quantile.name,
+                name: quantile.name,
                 value: JSONValue.number(micros(histogram.quantile(quantile.fraction)))
             )
         }

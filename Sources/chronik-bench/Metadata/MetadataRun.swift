@@ -162,13 +162,13 @@ struct MetadataReport: Sendable {
     var isComplete: Bool { phases.allSatisfy { $0.tally.errors.isEmpty && $0.tally.writes > 0 } }
 
     var json: JSONValue {
-        var members: [(key: String, value: JSONValue)] = [
-            ("command", .text(settings.mode.rawValue)),
+        var members: [(name: String, value: JSONValue)] = [
+            ("command", .string(settings.mode.rawValue)),
             ("clients", .integer(settings.clients)),
             ("partitions", .integer(Int(settings.partitions))),
         ]
         for phase in phases {
-            var figures: [(key: String, value: JSONValue)] = [
+            var figures: [(name: String, value: JSONValue)] = [
                 ("seconds", .number(phase.seconds)),
                 ("writes", .integer(phase.tally.writes)),
                 ("writes_per_second", .number(phase.perSecond)),

@@ -1,3 +1,5 @@
+import Platform
+
 /// The figures of the Raft library, for programs and for people.
 struct RaftReport {
     var core: [RaftCoreRun.Figures] = []
@@ -5,8 +7,8 @@ struct RaftReport {
     var active: RaftRuntimeRun.Active?
 
     var json: JSONValue {
-        var members: [(key: String, value: JSONValue)] = [
-            ("command", .text("raft")), ("entry_bytes", .integer(RaftCoreRun.entryBytes)),
+        var members: [(name: String, value: JSONValue)] = [
+            ("command", .string("raft")), ("entry_bytes", .integer(RaftCoreRun.entryBytes)),
         ]
         for figures in core {
             members.append(
@@ -128,7 +130,7 @@ extension RaftRuntimeRun.Active {
 extension RaftRecoveryRun.Figures {
     var json: JSONValue {
         .object([
-            ("command", .text("raft-recovery")),
+            ("command", .string("raft-recovery")),
             ("entries", .integer(entries)),
             ("groups", .integer(groups)),
             ("entry_bytes", .integer(RaftRecoveryRun.entryBytes)),

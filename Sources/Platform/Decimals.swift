@@ -1,30 +1,6 @@
-import Platform
-
-/// A JSON value whose members keep their order.
-enum JSONValue: Sendable {
-    case text(String)
-    case integer(Int)
-    case number(Double)
-    case boolean(Bool)
-    case object([(key: String, value: JSONValue)])
-
-    var rendered: String {
-        switch self {
-        case .text(let text): JSONText.quoted(text)
-        case .integer(let value): "\(value)"
-        case .number(let value): value.isFinite ? Decimals.text(value, 3) : "null"
-        case .boolean(let value): "\(value)"
-        case .object(let members):
-            "{"
-                + members.map { JSONText.quoted($0.key) + ":" + $0.value.rendered }
-                .joined(separator: ",") + "}"
-        }
-    }
-}
-
 /// Numbers with a fixed count of decimals.
-enum Decimals {
-    static func text(_ value: Double, _ places: Int) -> String {
+package enum Decimals {
+    package static func text(_ value: Double, _ places: Int) -> String {
         var scale = 1.0
         for _ in 0..<places { scale *= 10 }
         guard abs(value) < 9e15 / scale else { return "\(value)" }
@@ -38,7 +14,7 @@ enum Decimals {
     }
 
     /// With a space between groups of three digits.
-    static func grouped(_ value: Int) -> String {
+    package static func grouped(_ value: Int) -> String {
         var text = ""
         for (index, digit) in String(abs(value)).reversed().enumerated() {
             if index > 0 && index % 3 == 0 { text += " " }
