@@ -50,6 +50,7 @@ let package = Package(
         .library(name: "Raft", targets: ["Raft", "RaftRuntime", "RaftTransport", "Bytes"]),
         .library(name: "RaftTLS", targets: ["TLS"]),
         .library(name: "RaftTesting", targets: ["RaftTesting"]),
+        .executable(name: "chronik", targets: ["chronik"]),
         .executable(name: "chronik-server", targets: ["chronik-server"]),
         .executable(name: "chronik-bench", targets: ["chronik-bench"]),
         .executable(name: "chronik-sim", targets: ["chronik-sim"]),
@@ -76,6 +77,7 @@ let package = Package(
 
         module("Bytes"),
         module("Platform", ["Bytes", "CLibUV", "CISAL", "CLinux"]),
+        module("Arguments", ["Platform"]),
         module("KafkaMessages", ["Bytes"]),
         module("Compression", ["Bytes", "CCodecs"]),
         module("KafkaProtocol", ["Bytes", "Platform", "Compression", "KafkaMessages"]),
@@ -83,6 +85,13 @@ let package = Package(
         module("PrincipalMapping", ["Patterns"]),
         module("Security", ["Bytes", "Platform"]),
         module("Authentication", ["Platform", "KafkaMessages", "Security", "COpenSSL"]),
+        module(
+            "KafkaClient",
+            [
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Security",
+                "Authentication",
+            ]
+        ),
         module("Raft"),
         module("RaftScript", ["Raft"]),
         module("RaftSimulation", ["Raft"]),
@@ -151,9 +160,16 @@ let package = Package(
         ),
         module(
             "Configuration",
-            ["Platform", "HTTP", "S3", "Security", "PrincipalMapping", "CTOML"]
+            ["Platform", "HTTP", "S3", "Security", "PrincipalMapping", "CTOML", "Arguments"]
         ),
 
+        program(
+            "chronik",
+            [
+                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Compression", "TLS",
+                "Security", "Authentication", "HTTP", "Arguments", "KafkaClient", "Configuration",
+            ]
+        ),
         program(
             "chronik-server",
             [
@@ -161,19 +177,23 @@ let package = Package(
                 "Configuration", "Coordinators", "KafkaMessages", "KafkaProtocol", "Raft",
                 "RaftGRPC", "RaftRuntime", "RaftTransport", "TLS", "WriteAheadLog", "Inspection",
                 "ObjectStorage", "Authentication", "HTTP", "OIDC", "S3", "Security",
-                "ConsoleAssets",
+                "ConsoleAssets", "Arguments",
             ]
         ),
         program(
             "chronik-bench",
             [
                 "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Raft", "WriteAheadLog",
-                "RaftGRPC", "RaftRuntime", "RaftTransport", "Compression",
+                "RaftGRPC", "RaftRuntime", "RaftTransport", "Compression", "Arguments",
+                "KafkaClient",
             ]
         ),
         program(
             "chronik-sim",
-            ["RaftScript", "RaftSimulation", "Platform", "KafkaHistory", "ClusterSimulation"]
+            [
+                "RaftScript", "RaftSimulation", "Platform", "KafkaHistory", "ClusterSimulation",
+                "Arguments",
+            ]
         ),
         .executableTarget(name: "kafka-codegen", swiftSettings: strict),
         .executableTarget(
@@ -199,6 +219,14 @@ let package = Package(
 
         tests("BytesTests", ["Bytes"]),
         tests("PlatformTests", ["Bytes", "Platform", "Simulator"]),
+        tests("ArgumentsTests", ["Platform", "Arguments"]),
+        tests(
+            "CommandTests",
+            [
+                "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Arguments", "Simulator",
+                "chronik", "KafkaClient",
+            ]
+        ),
         tests("KafkaMessagesTests", ["Bytes", "KafkaMessages"]),
         tests(
             "KafkaProtocolTests",

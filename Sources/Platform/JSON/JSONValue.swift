@@ -33,7 +33,9 @@ package enum JSONValue: Sendable {
         if case .object(let members) = self { members } else { nil }
     }
 
-    package var arrayValue: [JSONValue]? { if case .array(let values) = self { values } else { nil } }
+    package var arrayValue: [JSONValue]? {
+        if case .array(let values) = self { values } else { nil }
+    }
 
     package var stringValue: String? { if case .string(let text) = self { text } else { nil } }
 

@@ -1,0 +1,151 @@
+/// Reads a command line against a program's declarations, and collects every problem.
+///
+/// Options may stand anywhere, also before the command, so the command is found in a first pass.
+/// A word that begins with `--` is never the value of the option before it; after `--` no word is
+/// an option.
+struct ArgumentParser {
+    private(set) var path: CommandPath
+    private(set) var parsed = ParsedArguments()
+    private(set) var problems: [UsageProblem] = []
+    private let root: CommandPath
+    private let words: [String]
+    /// Where the command's own words are.
+    private var commandIndices: Set<Int> = []
+    /// The first word that should have been a command and is none.
+    private var unknownCommandIndex: Int?
+
+    init(_ program: CommandSpec, _ words: [String]) {
+        root = CommandPath(commands: [program])
+        path = root
+        self.words = words
+        findCommand()
+        parsed.command = path.words
+        readParameters()
+    }
+
+    private static func isOption(_ word: String) -> Bool {
+        word.hasPrefix("-") && word.dropFirst().first.map { !$0.isNumber } ?? false
+    }
+
+    private static func split(_ word: String) -> (name: String, value: String?) {
+        let bytes = word.utf8
+        guard let sign = bytes.firstIndex(of: UInt8(ascii: "=")) else { return (word, nil) }
+        return (
+            String(decoding: bytes[..<sign], as: UTF8.self),
+            String(decoding: bytes[sign...].dropFirst(), as: UTF8.self)
+        )
+    }
+
+    private static func find(_ name: String, in options: [ParameterSpec]) -> ParameterSpec? {
+        options.first { $0.spellings.contains(name) }
+    }
+
+    /// The word after the option at `index`, if it is that option's value.
+    private func value(of option: ParameterSpec, at index: Int) -> String? {
+        guard option.form != .flag, index + 1 < words.count, !commandIndices.contains(index + 1)
+        else { return nil }
+        let next = words[index + 1]
+        let isValue = option.form == .optionalValue ? option.accepts(next) : !next.hasPrefix("--")
+        return isValue ? next : nil
+    }
+
+    private mutating func findCommand() {
+        var index = 0
+        while index < words.count, !path.command.subcommands.isEmpty, words[index] != "--" {
+            if Self.isOption(words[index]) {
+                let (name, attached) = Self.split(words[index])
+                let option = Self.find(name, in: path.tree.flatMap(\.options))
+                if attached == nil, let option, value(of: option, at: index) != nil { index += 1 }
+            } else if let child = path.children.first(where: { $0.command.name == words[index] }) {
+                path = child
+                commandIndices.insert(index)
+            } else {
+                unknownCommandIndex = index
+                return
+            }
+            index += 1
+        }
+    }
+
+    private mutating func readParameters() {
+        // Without a command, any command's option may be meant; the missing command is the problem.
+        let options = path.tree.flatMap(\.options)
+        var positionals = path.command.positionals[...]
+        var takesOptions = true
+        var index = 0
+        while index < words.count {
+            let (word, previous) = (words[index], index > 0 ? words[index - 1] : "")
+            if index == unknownCommandIndex {
+                let names = path.command.subcommands.map(\.name)
+                problems.append(.unknownCommand(word, previous: previous, among: names))
+            } else if takesOptions && word == "--" {
+                takesOptions = false
+            } else if takesOptions && Self.isOption(word) {
+                readOption(at: &index, among: options)
+            } else if !commandIndices.contains(index) {
+                if let positional = positionals.first {
+                    add(positional, spelling: positional.name, word)
+                    if [.one, .optional].contains(positional.count) { positionals.removeFirst() }
+                } else {
+                    problems.append(.unexpectedArgument(word, previous: previous))
+                }
+            }
+            index += 1
+        }
+        for positional in positionals
+        where [.one, .oneOrMore].contains(positional.count) && !parsed.contains(positional) {
+            problems.append(.missingArgument(positional.name))
+        }
+        if !path.command.subcommands.isEmpty && problems.isEmpty {
+            problems.append(.missingCommand(among: path.command.subcommands.map(\.name)))
+        }
+    }
+
+    private mutating func readOption(at index: inout Int, among options: [ParameterSpec]) {
+        let (name, attached) = Self.split(words[index])
+        guard let option = Self.find(name, in: options) else {
+            let owners = root.tree.filter { Self.find(name, in: $0.command.options) != nil }
+            guard let other = Self.find(name, in: owners.flatMap(\.command.options)) else {
+                // Any short option is near any other.
+                let known = options.flatMap(\.spellings).filter { $0.hasPrefix("--") }
+                problems.append(.unknownOption(name, among: known))
+                return
+            }
+            let names = owners.map { $0.words.joined(separator: " ") }.sorted()
+            let command = path.words.joined(separator: " ")
+            problems.append(.misplacedOption(name, owners: names, command: command))
+            if attached == nil && value(of: other, at: index) != nil { index += 1 }
+            return
+        }
+        if option.form == .flag {
+            if attached != nil { problems.append(.unexpectedValue(option: name)) }
+            parsed.entries.append(.init(name: option.name, spelling: name, text: ""))
+        } else if let attached {
+            // The owner of such an option judges its value: `accepts` only finds it.
+            add(option, spelling: name, attached, isChecked: option.form == .option)
+        } else if let next = value(of: option, at: index) {
+            add(option, spelling: name, next)
+            index += 1
+        } else if option.form == .optionalValue {
+            add(option, spelling: name, "true")
+        } else {
+            problems.append(.missingValue(option: name, placeholder: option.placeholder))
+        }
+    }
+
+    private mutating func add(
+        _ parameter: ParameterSpec,
+        spelling: String,
+        _ text: String,
+        isChecked: Bool = true
+    ) {
+        guard !isChecked || parameter.accepts(text) else {
+            let shown = parameter.isSecret ? nil : text
+            problems.append(
+                .invalidValue(name: spelling, value: shown, expected: parameter.expected)
+            )
+            return
+        }
+        parsed.entries.append(.init(name: parameter.name, spelling: spelling, text: text))
+    }
+}

@@ -1,0 +1,51 @@
+import Platform
+
+/// One thing that is wrong with a command line.
+package enum UsageProblem: Sendable, Equatable, CustomStringConvertible {
+    case missingCommand(among: [String])
+    /// `previous` is the word before it: a stray word may be the value of a misspelled option.
+    case unknownCommand(String, previous: String, among: [String])
+    case unexpectedArgument(String, previous: String)
+    case missingArgument(String)
+    case unknownOption(String, among: [String])
+    /// An option that only other commands take.
+    case misplacedOption(String, owners: [String], command: String)
+    case missingValue(option: String, placeholder: String)
+    case unexpectedValue(option: String)
+    /// The value is `nil` if it is a secret.
+    case invalidValue(name: String, value: String?, expected: String)
+
+    package var description: String {
+        switch self {
+        case .missingCommand(let names):
+            "no command given; expected one of \(names.joined(separator: ", "))"
+        case .unknownCommand(let name, _, let names):
+            "unknown command \(name)\(Spelling.suggestion(for: name, among: names))"
+        case .unexpectedArgument(let word, _): "unexpected argument \(word)"
+        case .missingArgument(let name): "\(name) is missing"
+        case .unknownOption(let name, let names):
+            "unknown flag \(name)\(Spelling.suggestion(for: name, among: names))"
+        case .misplacedOption(let name, let owners, let command):
+            owners.count > 5
+                ? "\(name) is for other commands, not for \(command)"
+                : "\(name) is for \(owners.joined(separator: ", ")), not for \(command)"
+        case .missingValue(let name, let placeholder):
+            "\(name) needs a value: \(name) \(placeholder)"
+        case .unexpectedValue(let name): "\(name) takes no value"
+        case .invalidValue(let name, let value, let expected):
+            "\(name) is \(value.map { "'\($0)'" } ?? "not valid"); expected \(expected)"
+        }
+    }
+}
+
+/// The first problem of a command line; later ones often follow from it.
+package struct UsageError: Error, Equatable, CustomStringConvertible {
+    /// `EX_USAGE` of sysexits.h.
+    package static let exitCode: Int32 = 64
+
+    package let problem: UsageProblem
+    /// The command whose help applies, with the program's name.
+    package let command: String
+
+    package var description: String { problem.description }
+}

@@ -1,0 +1,66 @@
+import Arguments
+import Glibc
+import Platform
+
+/// The program from arguments to exit code.
+enum ChronikProgram {
+    static let commands = CommandNode.group(
+        CommandSpec(
+            "chronik",
+            "Operates a Chronik cluster.",
+            details: """
+                Exit codes: 0 done; 1 failed or unhealthy; 64 a wrong command line; 69 no broker \
+                reached; 77 authentication or authorization failed; 130 interrupted.
+                """,
+            sections: [.init("Output options", [Output.formatOption])]
+        ),
+        RecordCommands.all + ResourceCommands.all + ClusterCommands.all + LocalCommands.all
+    )
+
+    static func run(_ words: [String]) -> Never {
+        let terminal = StandardStreams()
+        let arguments: ParsedArguments
+        do {
+            switch try Program(commands.spec).parse(words) {
+            case .run(let parsed): arguments = parsed
+            case .print(let text):
+                terminal.write(Array(text.utf8), to: .output)
+                exit(0)
+            }
+        } catch {
+            fail(error, on: Output(format: .table, terminal: terminal))
+        }
+        guard let command = commands.command(at: arguments.command[...]) else {
+            preconditionFailure("\(arguments.command) was parsed, but is no command")
+        }
+        let platform = RealPlatform(loopCount: 1)
+        let context = CommandContext(
+            arguments: arguments,
+            environment: ProcessEnvironment.variables(),
+            platform: platform,
+            output: Output(format: arguments[Output.formatOption] ?? .table, terminal: terminal),
+            interrupt: Interrupt()
+        )
+        platform.onTermination {
+            if context.interrupt.deliver() { return }
+            fail(CommandError(nil, exitCode: .interrupted), on: context.output)
+        }
+        _ = Task(executorPreference: context.loop) {
+            do {
+                try await command.run(context)
+            } catch {
+                fail(error, on: context.output)
+            }
+            context.output.endProgress()
+            _exit(0)
+        }
+        while true { pause() }
+    }
+
+    /// Nothing is buffered, and other threads may be inside libraries: no exit handler runs.
+    private static func fail(_ error: any Error, on output: Output) -> Never {
+        let error = CommandError(error)
+        output.report(error)
+        _exit(error.exitCode.rawValue)
+    }
+}

@@ -1,0 +1,4 @@
+/// The commands for the cluster as a whole.
+enum ClusterCommands {
+    static let all: [CommandNode] = []
+}

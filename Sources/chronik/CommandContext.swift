@@ -1,0 +1,13 @@
+import Arguments
+import Platform
+
+/// What a command runs with.
+struct CommandContext: Sendable {
+    let arguments: ParsedArguments
+    let environment: [String: String]
+    let platform: any HostPlatform
+    let output: Output
+    let interrupt: Interrupt
+
+    var loop: EventLoop { platform.loops[0] }
+}

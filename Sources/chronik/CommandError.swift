@@ -1,0 +1,55 @@
+import Arguments
+
+/// Why a command failed, and what the operator can do about it.
+struct CommandError: Error, Equatable {
+    enum ExitCode: Int32 {
+        /// The command failed, or found what it looks for to be unhealthy.
+        case failure = 1
+        case usage = 64
+        /// No broker could be reached: `EX_UNAVAILABLE`.
+        case unavailable = 69
+        /// Authentication or authorization failed: `EX_NOPERM`.
+        case denied = 77
+        /// SIGINT or SIGTERM ended it before it was done.
+        case interrupted = 130
+    }
+
+    /// `nil` if the output has said it all.
+    let message: String?
+    let remedy: String?
+    let exitCode: ExitCode
+
+    init(_ message: String?, remedy: String? = nil, exitCode: ExitCode = .failure) {
+        self.message = message
+        self.remedy = remedy
+        self.exitCode = exitCode
+    }
+
+    init(_ error: any Error) {
+        self = (error as? any CommandErrorConvertible)?.commandError ?? Self("\(error)")
+    }
+
+    /// Arguments that parse, but do not fit together.
+    static func usage(_ message: String, remedy: String? = nil) -> Self {
+        Self(message, remedy: remedy, exitCode: .usage)
+    }
+
+    /// For standard error; a broker's words in it cannot control the terminal.
+    var text: String {
+        let lines = [message.map { "chronik: \($0)" }, remedy.map { "remedy: \($0)" }]
+        return lines.compactMap { $0.map { TerminalText.escaped($0) + "\n" } }.joined()
+    }
+}
+
+/// An error of a library that knows its remedy and exit code, so that commands can let it pass.
+protocol CommandErrorConvertible: Error {
+    var commandError: CommandError { get }
+}
+
+extension CommandError: CommandErrorConvertible {
+    var commandError: CommandError { self }
+}
+
+extension UsageError: CommandErrorConvertible {
+    var commandError: CommandError { .usage(description, remedy: "see \(command) --help") }
+}

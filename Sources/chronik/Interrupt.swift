@@ -1,0 +1,51 @@
+import Platform
+import Synchronization
+
+/// SIGINT and SIGTERM, which end the process at once unless the command has asked to handle them.
+///
+/// A second signal always ends it.
+final class Interrupt: Sendable {
+    private enum State {
+        case unhandled
+        case handled([@Sendable () -> Void])
+        case requested
+    }
+
+    private let state = Mutex(State.unhandled)
+
+    /// From now on the first signal sets ``isRequested`` and calls `body` on the loop.
+    func handle(_ body: @escaping @Sendable () -> Void = {}) {
+        let isLate = state.withLock { state in
+            switch state {
+            case .unhandled: state = .handled([body])
+            case .handled(let bodies): state = .handled(bodies + [body])
+            case .requested: return true
+            }
+            return false
+        }
+        if isLate { body() }
+    }
+
+    var isRequested: Bool {
+        state.withLock { if case .requested = $0 { true } else { false } }
+    }
+
+    /// Sleeps, but not long beyond a handled signal.
+    func sleep(nanoseconds: Int64, on loop: EventLoop) async {
+        let end = loop.clock.monotonicNanoseconds + nanoseconds
+        while !isRequested, case let rest = end - loop.clock.monotonicNanoseconds, rest > 0 {
+            await loop.sleep(nanoseconds: min(rest, .milliseconds(50)))
+        }
+    }
+
+    /// Takes a signal; false if the process is to end now.
+    func deliver() -> Bool {
+        let bodies: [@Sendable () -> Void]? = state.withLock { state in
+            guard case .handled(let bodies) = state else { return nil }
+            state = .requested
+            return bodies
+        }
+        for body in bodies ?? [] { body() }
+        return bodies != nil
+    }
+}

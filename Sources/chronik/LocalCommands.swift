@@ -1,0 +1,4 @@
+/// The commands that also concern this machine.
+enum LocalCommands {
+    static let all: [CommandNode] = []
+}

@@ -1,0 +1,53 @@
+import Arguments
+import Platform
+
+/// What a destructive command is about to do.
+struct Plan: Printable {
+    static let yes = Flag("--yes", short: "-y", "Carry out the plan without asking.")
+    static let dryRun = Flag("--dry-run", "Print the plan and change nothing.")
+    /// For the spec of every command that calls ``confirm(_:)``.
+    static let parameters: [any Parameter] = [yes, dryRun]
+
+    /// One sentence that says what will happen.
+    let summary: String
+    let steps: Table
+
+    init(_ summary: String, steps: Table) {
+        self.summary = summary
+        self.steps = steps
+    }
+
+    var text: String {
+        TerminalText.escaped(summary) + "\n" + (steps.rows.isEmpty ? "" : steps.text)
+    }
+
+    var json: JSONValue { .object(["plan": .string(summary), "steps": steps.json]) }
+
+    /// Shows the plan and asks; false after a dry run, and an error unless the answer is yes.
+    ///
+    /// The plan is a dry run's result; otherwise it goes to standard error, with the question.
+    func confirm(_ context: CommandContext) async throws(CommandError) -> Bool {
+        let output = context.output
+        if context.arguments[Self.dryRun] {
+            output.print(self)
+            return false
+        }
+        output.writeError(text)
+        if context.arguments[Self.yes] { return true }
+        guard output.terminal.isInteractive else {
+            throw CommandError(
+                "nothing was changed: there is no terminal to confirm the plan on",
+                remedy: "add --yes to carry it out, or --dry-run to only print it"
+            )
+        }
+        output.writeError("Proceed? [y/N] ")
+        // Off the loop, which must stay free to take Ctrl-C.
+        let worker = context.platform.makeWorker(name: "prompt")
+        let answer = await worker.run { output.terminal.readLine() }
+        worker.stop()
+        guard ["y", "yes"].contains(answer?.trimmed.lowercased()) else {
+            throw CommandError("nothing was changed: the plan was not confirmed")
+        }
+        return true
+    }
+}

@@ -1,0 +1,4 @@
+/// The commands that write and read records.
+enum RecordCommands {
+    static let all: [CommandNode] = []
+}

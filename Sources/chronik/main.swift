@@ -1,0 +1,1 @@
+ChronikProgram.run(Array(CommandLine.arguments.dropFirst()))
