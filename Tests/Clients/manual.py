@@ -86,7 +86,8 @@ def sections(need):
     """The sections whose examples need a broker, a cluster on fixed ports, or the simulator."""
     commands = {}
     for block in BLOCKS:
-        if block.is_run:
+        # Tests/Cluster/guide.py follows the deployment guide.
+        if block.is_run and not block.section.startswith("operations.md#"):
             commands[block.section] = commands.get(block.section, "") + block.text
 
     def need_of(text):

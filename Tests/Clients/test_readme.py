@@ -34,8 +34,8 @@ def test_only_commands_that_start_a_broker_or_this_suite_are_not_run():
 
 def test_each_line_of_a_configuration_file_is_taken(tmp_path):
     examples = [block for block in BLOCKS if block.language == "toml"]
-    # A list of nodes is checked by the command that follows it on its page.
-    examples = [block for block in examples if "[[nodes]]" not in block.text]
+    # A cluster's file is checked by the commands that follow it on its page.
+    examples = [block for block in examples if not re.search(r"\[\[nodes]]|node_id", block.text)]
     assert examples
     for block in examples:
         path = tmp_path / "example.toml"
