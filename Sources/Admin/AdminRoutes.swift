@@ -78,6 +78,7 @@ package final class AdminRoutes: Sendable {
     private let logins = PendingLogins()
     private let console: ConsoleRoutes?
     private let published = Mutex<Published?>(nil)
+    private let startup = Mutex<(any StartupView)?>(nil)
 
     /// `hosts` guard a server that serves requests without credentials; any name reaches another.
     package init(
@@ -106,7 +107,13 @@ package final class AdminRoutes: Sendable {
         published.withLock { $0 = Published(view: node, access: access, console: console) }
     }
 
-    package func withdraw() { published.withLock { $0 = nil } }
+    /// Until the node is published, `/readyz` says what its start waits for.
+    package func follow(_ view: any StartupView) { startup.withLock { $0 = view } }
+
+    package func withdraw() {
+        startup.withLock { $0 = nil }
+        published.withLock { $0 = nil }
+    }
 
     package func answer(_ request: AdminRequest) -> AdminAnswer {
         if let console, ConsoleRoutes.serves(request.path) {
@@ -120,6 +127,11 @@ package final class AdminRoutes: Sendable {
         }
         let node = published.withLock { $0 }
         let route = Self.route(request.path)
+        if node == nil, case .success(.ready) = route, request.method == "GET",
+            let view = startup.withLock({ $0 })
+        {
+            return .now(.error(503, view.waitsFor))
+        }
         let anonymous = request.identity(.anonymous)
         let isProbe = (try? route.get().needs == nil) ?? false
         switch isProbe ? .anonymous : authentication.credentials(in: request.authorization) {

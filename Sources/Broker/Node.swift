@@ -29,6 +29,7 @@ package final class Node: Sendable {
         /// Called before the node proposes a credential, and when it learns of one.
         package var credentialProtection: (any CredentialProtection)?
         package var auditSink: any AuditSink = AuditLogger()
+        package var startup = StartupProgress()
 
         package init(
             broker: BrokerSettings,
@@ -98,6 +99,7 @@ package final class Node: Sendable {
     ) async throws -> Node {
         var settings = settings
         if let cluster = settings.cluster, !cluster.seeds.isEmpty {
+            settings.startup.enter(.joining)
             settings = try await ClusterJoin(
                 settings: settings,
                 cluster: cluster,
@@ -105,7 +107,7 @@ package final class Node: Sendable {
             )
             .resolve()
         }
-        let boot = try NodeBoot(settings, platform)
+        let boot = try await NodeBoot(settings, platform)
         return try await boot.start { listeners, parts in
             Node(
                 listeners: listeners,

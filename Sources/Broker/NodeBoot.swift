@@ -41,7 +41,7 @@ struct NodeBoot {
     private let log = Logger("broker")
 
     /// The part that blocks: takes the directory and reads the log.
-    init(_ settings: Node.Settings, _ platform: any HostPlatform) throws {
+    init(_ settings: Node.Settings, _ platform: any HostPlatform) async throws {
         self.settings = settings
         self.platform = platform
         var generator = platform.makeGenerator()
@@ -68,25 +68,14 @@ struct NodeBoot {
             supports: supported
         )
         let replicaID = ReplicaID(node: settings.broker.nodeID)
-        let groups = RecoveredGroups(
-            replica: replicaID,
-            memoryBytes: settings.broker.recoveryBytes ?? settings.broker.memoryBytes / 2
-        )
-        wal = try GroupCommitWAL.open(
-            settings.wal,
-            files: platform.files,
-            worker: platform.makeWorker(name: "wal-writer"),
-            preparer: platform.makeWorker(name: "wal-preparer"),
-            clock: platform.clock,
+        let opened = try await RecoveredWAL.open(
+            settings,
+            on: platform,
+            isNewDirectory: directory.isNew,
             generator: generator.fork(),
-            metrics: WALMetrics(in: metrics),
-            onDamage: settings.cluster == nil ? nil : { groups.take($0) }
-        ) { record, payload, position in
-            try groups.take(record, payload, at: position)
-        }
-        groups.opened(isNew: wal.isNew && !directory.isNew)
-        recovered = groups
-        Self.report(groups.damage, discarded: wal.discardedFiles, to: log)
+            metrics: metrics
+        )
+        (wal, recovered) = (opened.wal, opened.groups)
         let quarantine = Quarantine(
             dataDirectory: settings.broker.dataDirectory,
             files: platform.files
@@ -166,23 +155,13 @@ struct NodeBoot {
         )
         environment.directWrites = settings.broker.directWrites
         environment.directWriteMetrics = DirectWriteMetrics(in: metrics)
+        environment.elections = link.map { _ in ElectionLog(loop: platform.loops[0]) }
         self.environment = environment
+        settings.startup.watch(link, environment.leaders)
     }
 
     private static func makeColdReaders(on platform: any HostPlatform) -> [Worker] {
         (0..<2).map { _ in platform.makeWorker(name: "cold-reads") }
-    }
-
-    private static func report(_ damage: [WALDamage], discarded: [String], to log: Logger) {
-        for place in damage {
-            log.error(
-                "the write-ahead log is damaged; affected replicas abstain until they are refilled",
-                ["file": place.file, "position": "\(place.offset)"]
-            )
-        }
-        for name in discarded {
-            log.warning("a damaged WAL file that held no record was deleted", ["file": name])
-        }
     }
 
     /// The broker's, with what clients are told of the cluster's.
@@ -310,7 +289,8 @@ struct NodeBoot {
             worker: platform.makeWorker(name: "admin"),
             diskWorker: platform.makeWorker(name: "admin-disk"),
             recoveryPoints: recoveryPoints,
-            metrics: metrics
+            metrics: metrics,
+            maxSeries: settings.broker.maxMetricSeries
         )
         let broker = BrokerServices(
             nodeID: settings.broker.nodeID,
@@ -418,6 +398,7 @@ struct NodeBoot {
         var beginning = PartitionBeginning.founder(voters: voters)
         var votedUpTo = Term.zero
         if remembered == nil {
+            if link != nil { settings.startup.enter(.formingCluster) }
             if let link { (beginning, votedUpTo) = try await link.introduce() }
             guard !directory.properties.isRegistered else {
                 let path = settings.broker.dataDirectory
@@ -432,7 +413,9 @@ struct NodeBoot {
         // What a joiner is told first happened long ago.
         var mayBeOld = remembered != nil
         if case .joiner = beginning { mayBeOld = true }
+        let changes = MetadataChangeLog(clock: platform.clock)
         let image = await metadata.onChange { [link, published] delta in
+            changes.changed(delta)
             link?.learnMembers(from: published.current)
             Task.immediate(executorPreference: loop) {
                 await follower.enqueue(delta)
@@ -440,7 +423,8 @@ struct NodeBoot {
             }
         }
         link?.learnMembers(from: image)
-        await follower.startAll(in: image, mayBeOld: mayBeOld)
+        await follower.startAll(in: image, mayBeOld: mayBeOld, reportingTo: settings.startup)
+        settings.startup.enter(.registering)
         // Leaders fill the log from now on, however long registering takes. But a damaged file is all
         // that tells of what groups may have lost which the metadata does not name yet.
         // A restore fills it too before a standalone node's partitions lead.
@@ -477,6 +461,7 @@ struct NodeBoot {
             throw NodeProblem.notRegistered(nodeID, error)
         }
         if await metadata.waitForFirstRecord() { try await rememberRegistration() }
+        changes.start(at: published.current)
         await ListenerRegistration(advertised, of: registration, in: metadata)
             .start(isAlone: link == nil)
         await link?.follow(
@@ -487,6 +472,7 @@ struct NodeBoot {
         )
         // What is there beside a metadata log that began just now is not for this node to judge.
         if mayBeOld { sweepOnceCurrent(metadata, follower) }
+        settings.startup.enter(.restoring)
         try await MetadataRestorer(
             settings,
             file: restoreFile,
@@ -495,11 +481,14 @@ struct NodeBoot {
             in: environment
         )?.run()
         if let user = settings.bootstrapUser {
+            settings.startup.enter(.creatingBootstrapUser)
             try await BootstrapUserCreation(user: user, metadata: metadata, published: published)
                 .run()
         }
         if settings.broker.isSecured { await waitUntilCurrent(metadata) }
+        settings.startup.enter(.starting)
         if link == nil {
+            settings.startup.enter(.awaitingLeaders)
             await environment.leaders.waitForLeaders(of: published.current.allGroups, in: published)
         }
         if !reclaimsEarly { await follower.startReclaiming() }
@@ -521,10 +510,15 @@ struct NodeBoot {
     /// Registering gives up waiting for its own record, so the node may still have users and ACLs
     /// that were deleted while it was down.
     private func waitUntilCurrent(_ metadata: MetadataService) async {
+        settings.startup.enter(.catchingUp)
+        let waiting = LastingCondition(clock: platform.clock)
         while !(await metadata.isCurrent()) {
-            log.warning("the node serves no clients until it has the current users and ACLs")
+            waiting.holds {
+                log.warning("the node serves no clients until it has the current users and ACLs")
+            }
             await platform.loops[0].sleep(nanoseconds: .milliseconds(500))
         }
+        waiting.ended { log.info("the node has the current users and ACLs", ["seconds": $0]) }
     }
 
     private func sweepOnceCurrent(_ metadata: MetadataService, _ follower: TopologyFollower) {

@@ -60,9 +60,14 @@ actor NodeLife: LoopActor, MembershipObserver {
             ChronikServer.printError(error.message)
             end(ConfigurationError.exitCode)
         }
+        var settings = settings
+        settings.cluster?.observer = self
+        if let admin {
+            let worker = platform.makeWorker(name: "wal-recovery")
+            settings.startup = StartupProgress(recoveryWorker: worker)
+            admin.routes.follow(settings.startup)
+        }
         do {
-            var settings = settings
-            settings.cluster?.observer = self
             let node = try await Node.start(settings, on: platform)
             self.node = node
             ProcessMetrics.register(in: node.metrics, version: ChronikServer.version)

@@ -52,7 +52,7 @@ package final class NodeAdmin: AdminView {
         diskWorker: Worker,
         recoveryPoints: RecoveryPointService?,
         metrics: MetricsRegistry,
-        maxSeries: Int = BrokerSettings().maxMetricSeries
+        maxSeries: Int
     ) {
         self.nodeID = nodeID
         self.clusterID = clusterID
@@ -131,14 +131,20 @@ package final class NodeAdmin: AdminView {
     package func readiness() async -> Readiness {
         if isStopping.load(ordering: .relaxed) { return .notReady(reason: "the node is stopping") }
         if let reasonToRestart { return .notReady(reason: reasonToRestart) }
-        guard link != nil else { return .ready }
+        guard let link else { return .ready }
         guard let known = published.current.broker(nodeID) else {
             return .notReady(reason: "the node is not registered in the cluster")
         }
         if known.isFenced {
-            return .notReady(reason: "the leader of the metadata takes the node for dead")
+            return .notReady(
+                reason: "the node is fenced: the metadata leader gets no heartbeats from it"
+            )
         }
-        guard await metadataLeader() != nil else { return .notReady(reason: Self.noMetadataLeader) }
+        guard await metadataLeader() != nil else {
+            return .notReady(
+                reason: StartupProgress.noMetadataLeader(unreachable: link.unreachableNodes)
+            )
+        }
         return .ready
     }
 
@@ -210,7 +216,7 @@ package final class NodeAdmin: AdminView {
         view.reports = found.compactMapValues(\.replicas)
         view.reports[nodeID] = await replicaReport()
         if view.metadataLeader == nil && link != nil {
-            problems.append(.other(Self.noMetadataLeader))
+            problems.append(.other(StartupProgress.noMetadataLeader(unreachable: [])))
         }
         for id in nodeIDs where id != nodeID && (found[id] == nil || !view.up.contains(id)) {
             problems.append(.nodeDown(id))
@@ -250,7 +256,6 @@ package final class NodeAdmin: AdminView {
         "the write-ahead log could not be written; nothing is acknowledged until a restart"
     private static let fullLog =
         "the write-ahead log is at its limit; produces wait until segments are written"
-    private static let noMetadataLeader = "the metadata has no leader that this node knows of"
 
     // MARK: Asking each other
 

@@ -16,7 +16,7 @@ final class ClusterLink: NodeCalls {
     private let wire: any ClusterWire
     private let discovery = Mutex<MemberDiscovery?>(nil)
     private let calls: PeerCalls
-    private let nodeID: Int32
+    let nodeID: Int32
     private let directoryID: KafkaUUID
     private let loop: EventLoop
     private let loops: [EventLoop]
@@ -176,7 +176,7 @@ final class ClusterLink: NodeCalls {
                     guard known.directory == .zero || known.directory == directoryID else {
                         throw .logLost(nodeID, directory: known.directory)
                     }
-                    log.info("the node joins the cluster", ["told-by": "\(id)"])
+                    log.info("the node joins the cluster", ["via": "\(id)"])
                     let epoch = Int32(truncatingIfNeeded: known.term.rawValue)
                     return (.joiner(after: epoch, index: end.rawValue), .zero)
                 }
@@ -192,9 +192,9 @@ final class ClusterLink: NodeCalls {
                     "the node waits for the metadata leader; a majority of the members must be up"
                     + " and reach it at \(settings.raftAdvertised) (advertised.raft.addr)"
                 log.warning(text)
-            } else if settings.seeds.isEmpty, rounds % 50 == 5 {
+            } else if settings.seeds.isEmpty, rounds == 5 {
                 log.warning(
-                    "a node that is new waits for others to form the cluster; if all are up, restart them",
+                    "a new node waits for others to form the cluster; if all are up, restart them",
                     ["waiting-for": unheard.map(String.init).joined(separator: ",")]
                 )
             }

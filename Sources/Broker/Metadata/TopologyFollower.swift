@@ -48,6 +48,8 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     /// voted in; and those whose directory another topic of the name has, which may be the later one.
     private var mayBeOld = false
     private var postponed: [Step] = []
+    /// While the replicas that were there at the start are started.
+    private var startup: (progress: StartupProgress, started: Int, all: Int)?
 
     private enum Step {
         case start(TopicPartition, topicID: KafkaUUID, groupID: UInt64)
@@ -176,7 +178,12 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     ///   - image: What was committed when the node ended, or more.
     ///   - mayBeOld: Topics may have come and gone that the image still names; where that matters,
     ///     partitions are started by ``sweep()``.
-    func startAll(in image: MetadataImage, mayBeOld: Bool) async {
+    ///   - progress: Counts the replicas that are started.
+    func startAll(
+        in image: MetadataImage,
+        mayBeOld: Bool,
+        reportingTo progress: StartupProgress = StartupProgress()
+    ) async {
         self.mayBeOld = mayBeOld
         var starts: [Step] = []
         for topic in image.sortedTopics {
@@ -192,7 +199,9 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         }
         queue.insert(contentsOf: starts, at: 0)
         await keepTombstones(image)
+        startup = (progress, 0, starts.count)
         await run()
+        startup = nil
     }
 
     /// What replicas that left this node before have promised, they promised for good.
@@ -243,6 +252,10 @@ actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private func carryOut(_ step: Step) async {
         switch step {
         case .start(let id, let topicID, let groupID):
+            if let (progress, started, all) = startup, started < all {
+                progress.enter(.startingReplicas(started: started, of: all))
+                startup?.started += 1
+            }
             await start(id, topicID: topicID, groupID: groupID)
         case .remove(let id, let topicID, let groupID):
             leaving[groupID] = (id, topicID)

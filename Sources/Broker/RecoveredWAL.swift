@@ -1,0 +1,63 @@
+import Platform
+import Raft
+import RaftRuntime
+import WriteAheadLog
+
+/// The write-ahead log as a start has opened it, and what it holds of each Raft group.
+struct RecoveredWAL: Sendable {
+    let wal: GroupCommitWAL
+    let groups: RecoveredGroups
+
+    /// Reads the whole log, on the startup's worker if it has one.
+    static func open(
+        _ settings: Node.Settings,
+        on platform: any HostPlatform,
+        isNewDirectory: Bool,
+        generator: SeededGenerator,
+        metrics: MetricsRegistry
+    ) async throws -> RecoveredWAL {
+        settings.startup.enter(.recoveringWAL)
+        let groups = RecoveredGroups(
+            replica: ReplicaID(node: settings.broker.nodeID),
+            memoryBytes: settings.broker.recoveryBytes ?? settings.broker.memoryBytes / 2
+        )
+        let writer = platform.makeWorker(name: "wal-writer")
+        let preparer = platform.makeWorker(name: "wal-preparer")
+        let read: @Sendable () -> Result<GroupCommitWAL, any Error> = {
+            Result {
+                try GroupCommitWAL.open(
+                    settings.wal,
+                    files: platform.files,
+                    worker: writer,
+                    preparer: preparer,
+                    clock: platform.clock,
+                    generator: generator,
+                    metrics: WALMetrics(in: metrics),
+                    onDamage: settings.cluster == nil ? nil : { groups.take($0) }
+                ) { record, payload, position in
+                    try groups.take(record, payload, at: position)
+                }
+            }
+        }
+        let worker = settings.startup.recoveryWorker
+        defer { worker?.stop() }
+        let wal = try (await worker?.run(read) ?? read()).get()
+        groups.opened(isNew: wal.isNew && !isNewDirectory)
+        report(groups.damage, discarded: wal.discardedFiles)
+        settings.startup.enter(.starting)
+        return RecoveredWAL(wal: wal, groups: groups)
+    }
+
+    private static func report(_ damage: [WALDamage], discarded: [String]) {
+        let log = Logger("broker")
+        for place in damage {
+            log.error(
+                "the write-ahead log is damaged; affected replicas abstain until they are refilled",
+                ["file": place.file, "position": "\(place.offset)"]
+            )
+        }
+        for name in discarded {
+            log.warning("a damaged WAL file that held no record was deleted", ["file": name])
+        }
+    }
+}

@@ -1,0 +1,76 @@
+import Admin
+package import Platform
+import Synchronization
+
+/// What a starting node waits for; the node writes it, and `/readyz` reads it on any thread.
+package final class StartupProgress: StartupView {
+    enum Stage: Sendable {
+        case starting
+        case joining
+        case recoveringWAL
+        case formingCluster
+        case startingReplicas(started: Int, of: Int)
+        case registering
+        case restoring
+        case creatingBootstrapUser
+        case catchingUp
+        case awaitingLeaders
+    }
+
+    /// The node's connections, once it has any.
+    private struct Peers {
+        weak var link: ClusterLink?
+        let leaders: LeaderTable
+    }
+
+    /// Reads the WAL, so that the first loop can respond meanwhile; without one the caller does.
+    let recoveryWorker: Worker?
+    private let stage = Mutex(Stage.starting)
+    private let peers = Mutex<Peers?>(nil)
+
+    package init(recoveryWorker: Worker? = nil) { self.recoveryWorker = recoveryWorker }
+
+    func enter(_ next: Stage) { stage.withLock { $0 = next } }
+
+    func watch(_ link: ClusterLink?, _ leaders: LeaderTable) {
+        peers.withLock { $0 = Peers(link: link, leaders: leaders) }
+    }
+
+    package var waitsFor: String {
+        let (link, leaders) = peers.withLock { ($0?.link, $0?.leaders) }
+        let leader = leaders?.leader(of: MetadataService.groupID)?.id
+        let unreachable = link?.unreachableNodes ?? []
+        let lacksLeader = link != nil && leader.map(unreachable.contains) ?? true
+        func unlessLeaderless(_ text: String) -> String {
+            lacksLeader ? "\(text): \(Self.noMetadataLeader(unreachable: unreachable))" : text
+        }
+        return switch stage.withLock({ $0 }) {
+        case .starting: "the node is starting"
+        case .joining: "the node waits for a member of the cluster to let it join"
+        case .recoveringWAL: "the node is recovering its write-ahead log"
+        case .formingCluster:
+            "the node waits for a majority of the cluster's nodes" + Self.naming(unreachable)
+        case .startingReplicas(let started, let all):
+            "the node has started \(started) of \(all) replicas"
+        case .registering: unlessLeaderless("the node is not registered in the cluster")
+        case .restoring: unlessLeaderless("the node is restoring a recovery point")
+        case .creatingBootstrapUser: unlessLeaderless("the node waits for the bootstrap user")
+        case .catchingUp: unlessLeaderless("the node waits for the current users and ACLs")
+        case .awaitingLeaders: "the node waits for its partitions to replay their logs and lead"
+        }
+    }
+
+    static func noMetadataLeader(unreachable: [Int32]) -> String {
+        "the metadata has no leader that this node knows of" + naming(unreachable)
+    }
+
+    private static func naming(_ nodes: [Int32]) -> String {
+        nodes.isEmpty
+            ? "" : "; unreachable nodes: " + nodes.map(String.init).joined(separator: ", ")
+    }
+}
+
+extension ClusterLink {
+    /// The other nodes whose heartbeats do not arrive.
+    var unreachableNodes: [Int32] { nodeIDs.filter { $0 != nodeID && !hears($0) }.sorted() }
+}
