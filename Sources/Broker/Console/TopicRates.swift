@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaProtocol
 import Platform
 import Synchronization
@@ -15,6 +16,7 @@ final class TopicRates: Sendable {
 
     struct Reading: Sendable {
         let time: Int64
+        let image: MetadataImage
         let partitions: [TopicPartition: PartitionStatistics]
     }
 
@@ -28,8 +30,8 @@ final class TopicRates: Sendable {
             for id in partitions {
                 for (node, replica) in now.partitions[id]?.replicas ?? [:] {
                     // A replica that was not read may have counted for days, unless its topic is new.
-                    let before =
-                        earlier.partitions[id].map { $0.replicas[node]?.traffic } ?? Traffic()
+                    let isNew = earlier.image.topic(id.topic) == nil
+                    let before = isNew ? Traffic() : earlier.partitions[id]?.replicas[node]?.traffic
                     if let before { sum = sum + replica.traffic.since(before) }
                 }
             }
@@ -49,11 +51,13 @@ final class TopicRates: Sendable {
     /// At most two, oldest first.
     private let kept = Mutex<[Reading]>([])
 
-    func window(_ statistics: ClusterStatistics, on loop: EventLoop) async -> Window {
+    func window(_ admin: NodeAdmin) async -> Window {
+        let loop = admin.shards[0].loop
         func read() async -> Reading {
             let reading = Reading(
                 time: loop.clock.monotonicNanoseconds,
-                partitions: await statistics.partitions()
+                image: admin.image,
+                partitions: await admin.statistics.partitions()
             )
             kept.withLock { kept in
                 kept.removeAll { reading.time - $0.time > Self.longest }
