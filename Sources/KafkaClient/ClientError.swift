@@ -56,7 +56,11 @@ package enum ClientError: Error, Equatable, CustomStringConvertible {
     }
 
     /// By Kafka's list, which counts a topic that may just have been created.
-    package var isRetriable: Bool { isNetworkFailure || code?.isRetriable == true }
+    ///
+    /// So is a broker that has left the metadata: its partitions get other leaders.
+    package var isRetriable: Bool {
+        isNetworkFailure || code?.isRetriable == true || code == .brokerNotAvailable
+    }
 
     package var description: String {
         switch self {

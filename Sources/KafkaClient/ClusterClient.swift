@@ -150,8 +150,14 @@ package final class ClusterClient: @unchecked Sendable {
         guard window.allowsRetry(at: now, timeout: timeout ?? settings.retryTimeout) else {
             return false
         }
-        await loop.sleep(nanoseconds: RetryWindow.backoff)
+        await backOff()
         return true
+    }
+
+    /// Pauses after a failure, and turns to another broker: this one's metadata may be stale.
+    package func backOff() async {
+        turn += 1
+        await loop.sleep(nanoseconds: RetryWindow.backoff)
     }
 
     // MARK: Routes

@@ -12,7 +12,7 @@ enum ChronikProgram {
                 Exit codes: 0 done; 1 failed or unhealthy; 64 a wrong command line; 69 no broker \
                 reached; 77 authentication or authorization failed; 130 interrupted.
                 """,
-            sections: [.init("Output options", [Output.formatOption])]
+            sections: [.init("Output options", [Output.formatOption]), ConnectionKey.section]
         ),
         RecordCommands.all + ResourceCommands.all + ClusterCommands.all + LocalCommands.all
     )

@@ -1,4 +1,4 @@
 /// The commands that write and read records.
 enum RecordCommands {
-    static let all: [CommandNode] = []
+    static let all: [CommandNode] = [.command(ProduceCommand.self), .command(ConsumeCommand.self)]
 }

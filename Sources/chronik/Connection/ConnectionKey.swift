@@ -1,0 +1,70 @@
+import Arguments
+import Platform
+import Security
+
+/// A setting of the connection: `key` in a profile, `--key` as an option, `CHRONIK_KEY` as a variable.
+enum ConnectionKey: String, CaseIterable, Sendable {
+    case brokers
+    case admin
+    case adminToken = "admin-token"
+    case adminTokenFile = "admin-token-file"
+    case tls
+    case tlsCA = "tls-ca"
+    case tlsCert = "tls-cert"
+    case tlsKey = "tls-key"
+    case tlsKeyPassword = "tls-key-password"
+    case saslMechanism = "sasl-mechanism"
+    case saslUser = "sasl-user"
+    case saslPassword = "sasl-password"
+    case saslPasswordFile = "sasl-password-file"
+    case saslToken = "sasl-token"
+    case saslTokenFile = "sasl-token-file"
+    case retryTimeout = "retry-timeout"
+
+    static let profileOption = Option(
+        "--profile",
+        .name(),
+        "A table of the profiles file; also CHRONIK_PROFILE [default]."
+    )
+    static let section = CommandSpec.Section(
+        "Connection options",
+        [profileOption] + allCases.compactMap(\.parameter)
+    )
+
+    static let addresses = ValueKind<SocketAddress>.address.list
+    static let mechanisms = ValueKind<SaslMechanism>.cases
+    static let retryTimes = ValueKind<Int>.duration(0...86_400_000)
+
+    var option: String { "--" + rawValue }
+
+    var variable: String { "CHRONIK_" + rawValue.uppercased().map { $0 == "-" ? "_" : $0 } }
+
+    /// The key that names a file with this secret.
+    var file: ConnectionKey? { ConnectionKey(rawValue: rawValue + "-file") }
+
+    /// `nil` for a secret: other users of the machine can read a command line.
+    private var parameter: (any Parameter)? {
+        switch self {
+        case .adminToken, .tlsKeyPassword, .saslPassword, .saslToken: nil
+        case .brokers:
+            Option(option, Self.addresses, "Brokers; also CHRONIK_BROKERS [127.0.0.1:9092].")
+        case .admin: Option(option, .name("URL"), "A node's admin port; also CHRONIK_ADMIN.")
+        case .adminTokenFile:
+            Option(option, .path(), "Holds the admin port's token; or set CHRONIK_ADMIN_TOKEN.")
+        case .tls: Flag(option, "Connect with TLS; the other --tls options imply it.")
+        case .tlsCA: Option(option, .path(), "Trusted authorities, in PEM [the system's].")
+        case .tlsCert: Option(option, .path(), "The client's certificate chain, in PEM.")
+        case .tlsKey:
+            Option(option, .path(), "Its key; CHRONIK_TLS_KEY_PASSWORD decrypts it [--tls-cert].")
+        case .saslMechanism:
+            Option(option, Self.mechanisms, "[SCRAM-SHA-256, or OAUTHBEARER with a token].")
+        case .saslUser: Option(option, .name(), "Log in as this user.")
+        case .saslPasswordFile:
+            Option(option, .path(), "Holds the password; or set CHRONIK_SASL_PASSWORD.")
+        case .saslTokenFile:
+            Option(option, .path(), "Holds an OAuth bearer token; or set CHRONIK_SASL_TOKEN.")
+        case .retryTimeout:
+            Option(option, Self.retryTimes, "How long to wait for a leader or a broker [15s].")
+        }
+    }
+}

@@ -1,0 +1,203 @@
+import Arguments
+import Authentication
+import Bytes
+import KafkaClient
+import Platform
+import Security
+import TLS
+
+/// Where the cluster is and how to log in, from options, variables and a profile.
+///
+/// Options win. A profile named by `--profile` wins over variables; any other loses to them. The
+/// profile `default` counts only while nothing else names brokers, so that its password does not go
+/// to another cluster.
+struct ConnectionOptions {
+    private struct Layer {
+        let values: [ConnectionKey: String]
+        /// How an error names a key of this layer.
+        let name: (ConnectionKey) -> String
+    }
+
+    private static let maxSecretBytes = 64 << 10
+
+    private let layers: [Layer]
+    private let platform: any HostPlatform
+
+    init(_ context: CommandContext) throws(CommandError) {
+        let entries = context.arguments.entries.map { ($0.name, $0.text) }
+        try self.init(
+            options: Dictionary(entries) { $1 },
+            environment: context.environment,
+            profiles: Profiles(environment: context.environment, files: context.platform.files),
+            platform: context.platform
+        )
+    }
+
+    /// `options` has an empty text for a flag.
+    init(
+        options: [String: String],
+        environment: [String: String],
+        profiles: Profiles,
+        platform: any HostPlatform
+    ) throws(CommandError) {
+        self.platform = platform
+        let environment = environment.filter { !$0.value.isEmpty }
+        var (given, variables): ([ConnectionKey: String], [ConnectionKey: String]) = ([:], [:])
+        for key in ConnectionKey.allCases {
+            given[key] = options[key.option].map { key == .tls ? "true" : $0 }
+            variables[key] = environment[key.variable]
+        }
+        var layers = [
+            Layer(values: given, name: \.option), Layer(values: variables, name: \.variable),
+        ]
+        let chosen = options[ConnectionKey.profileOption.spec.name]
+        let named = chosen ?? environment["CHRONIK_PROFILE"]
+        let name = named ?? "default"
+        if let values = profiles[name],
+            named != nil || given[.brokers] ?? variables[.brokers] == nil
+        {
+            let layer = Layer(values: values) { "\($0.rawValue) of [\(name)] in \(profiles.path)" }
+            layers.insert(layer, at: chosen == nil ? 2 : 1)
+        } else if named != nil {
+            let known = profiles.names.joined(separator: ", ")
+            throw .usage(
+                "\(profiles.path) has no profile \(name)",
+                remedy: "add a table [\(name)]" + (known.isEmpty ? "" : ", or use one of \(known)")
+            )
+        }
+        self.layers = layers
+    }
+
+    // MARK: Values
+
+    subscript(key: ConnectionKey) -> String? { layers.lazy.compactMap { $0.values[key] }.first }
+
+    /// A secret, given directly or in its file, of which a final line break is dropped.
+    func secret(_ key: ConnectionKey) throws(CommandError) -> String? {
+        for layer in layers {
+            if let value = layer.values[key] { return value }
+            guard let fileKey = key.file, let path = layer.values[fileKey] else { continue }
+            var bytes: [UInt8]
+            do {
+                bytes = try platform.files.readAll(path, limit: Self.maxSecretBytes).array
+            } catch {
+                throw CommandError("cannot read \(layer.name(fileKey)): \(error)")
+            }
+            while bytes.last == 0x0a || bytes.last == 0x0d { bytes.removeLast() }
+            guard let text = String(validating: bytes, as: UTF8.self), !text.isEmpty else {
+                throw CommandError("\(path) is empty, is no regular file, or is not UTF-8")
+            }
+            return text
+        }
+        return nil
+    }
+
+    func value<Value>(_ key: ConnectionKey, _ kind: ValueKind<Value>) throws(CommandError) -> Value?
+    {
+        guard let layer = layers.first(where: { $0.values[key] != nil }), let text = self[key]
+        else {
+            return nil
+        }
+        guard let value = kind.parse(text) else {
+            throw .usage("\(layer.name(key)) is '\(text)'; expected \(kind.expected)")
+        }
+        return value
+    }
+
+    // MARK: What follows from them
+
+    func brokers() throws(CommandError) -> [SocketAddress] {
+        try value(.brokers, ConnectionKey.addresses) ?? [
+            SocketAddress(host: "127.0.0.1", port: 9092)
+        ]
+    }
+
+    func clientSettings() throws(CommandError) -> ClientSettings {
+        var settings = ClientSettings(clientID: "chronik")
+        if try usesTLS() { settings.tls = BrokerTLS(tls: try tls()) }
+        settings.sasl = try login()
+        if let milliseconds = try value(.retryTimeout, ConnectionKey.retryTimes) {
+            settings.retryTimeout = .milliseconds(Int64(milliseconds))
+        }
+        return settings
+    }
+
+    func usesTLS() throws(CommandError) -> Bool {
+        try value(.tls, .choice(["true": true, "false": false]))
+            ?? [.tlsCA, .tlsCert, .tlsKey].contains { self[$0] != nil }
+    }
+
+    /// The TLS options, whether or not the brokers use them: the admin port may.
+    func tls() throws(CommandError) -> ClientTLS {
+        var files = ClientTLS.Files()
+        files.authority = self[.tlsCA]
+        files.identity = self[.tlsCert].map { ($0, self[.tlsKey] ?? $0) }
+        files.keyPassword = self[.tlsKeyPassword].map(KeyPassword.init)
+        guard files.identity != nil || self[.tlsKey] == nil else {
+            throw .usage("a TLS key is given without its certificate", remedy: "add --tls-cert")
+        }
+        do {
+            let worker = platform.makeWorker(name: "tls")
+            return try ClientTLS(files, fileSystem: platform.files, worker: worker)
+        } catch {
+            throw CommandError("\(error)")
+        }
+    }
+
+    func login() throws(CommandError) -> SaslLogin? {
+        let mechanism = try value(.saslMechanism, ConnectionKey.mechanisms)
+        if mechanism == .oauthBearer || (mechanism == nil && self[.saslUser] == nil) {
+            if let token = try secret(.saslToken) { return .oauthBearer(token: Array(token.utf8)) }
+            guard mechanism == nil else { throw Self.missing("a token", .saslToken) }
+            guard try secret(.saslPassword) != nil else { return nil }
+        }
+        guard let user = self[.saslUser] else {
+            throw .usage("SASL needs a user", remedy: "add --sasl-user")
+        }
+        guard let text = try secret(.saslPassword) else {
+            throw Self.missing("the password of \(user)", .saslPassword)
+        }
+        let password = Array(text.utf8)
+        if mechanism == .plain { return .plain(user: user, password: password) }
+        let hash: ScramMechanism = mechanism == .scramSHA512 ? .sha512 : .sha256
+        return .scram(hash, user: user, password: password, nonces: SecureRandom(platform))
+    }
+
+    private static func missing(_ what: String, _ key: ConnectionKey) -> CommandError {
+        .usage("SASL needs \(what)", remedy: "set \(key.variable), or add \(key.option)-file")
+    }
+}
+
+private struct BrokerTLS: TLSConnector {
+    let tls: ClientTLS
+
+    func secure(
+        _ socket: Socket,
+        to address: SocketAddress
+    ) async throws(ClientError) -> Socket {
+        do {
+            return try await tls.secure(socket, host: address.host)
+        } catch {
+            guard case .wrongName(_, let host, let names) = error else {
+                throw .tls(address, reason: "\(error)")
+            }
+            let named = names.isEmpty ? "no host" : names.joined(separator: ", ")
+            throw .tls(address, reason: "the certificate is for \(named), not for \(host)")
+        }
+    }
+}
+
+extension CommandContext {
+    /// A client that has reached a broker and knows the others.
+    func connect() async throws(CommandError) -> ClusterClient {
+        let options = try ConnectionOptions(self)
+        let settings = try options.clientSettings()
+        let cluster = ClusterClient(bootstrap: try options.brokers(), settings, on: loop)
+        do {
+            _ = try await cluster.refresh([])
+        } catch {
+            throw error.atFirstContact(with: settings)
+        }
+        return cluster
+    }
+}

@@ -1,0 +1,84 @@
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+
+extension ClientError: CommandErrorConvertible {
+    /// For a cluster that has responded, so that the addresses are those it advertises.
+    var commandError: CommandError { failure(remedy) }
+
+    /// Before the first response, the address or the protocol is more likely wrong than the broker.
+    func atFirstContact(with settings: ClientSettings) -> CommandError {
+        switch self {
+        case .unreachable:
+            failure(
+                "name a running broker with --brokers, CHRONIK_BROKERS or a profile; "
+                    + "`chronik dev` starts one"
+            )
+        case .disconnected(_, .apiVersions) where settings.tls == nil:
+            failure("add --tls if the listener uses TLS; otherwise check that it is a Kafka port")
+        case .disconnected(_, .apiVersions):
+            failure("add --tls-cert and --tls-key if the listener asks for a client certificate")
+        case .disconnected(_, .metadata) where settings.sasl == nil:
+            failure("if the listener uses SASL, add --sasl-user and set CHRONIK_SASL_PASSWORD")
+        case .timedOut, .malformedResponse:
+            failure("check that --brokers names the Kafka port, and that the node is ready")
+        default: commandError
+        }
+    }
+
+    private func failure(_ remedy: String?) -> CommandError {
+        let exitCode: CommandError.ExitCode =
+            switch self {
+            case .unreachable, .disconnected, .timedOut, .wrongProtocol, .tls: .unavailable
+            case .authentication: .denied
+            default: code?.isDenial == true ? .denied : .failure
+            }
+        return CommandError(description, remedy: remedy, exitCode: exitCode)
+    }
+
+    private var remedy: String? {
+        switch self {
+        case .unreachable:
+            "the cluster advertises this address; start that broker, or give it an "
+                + "advertised.listeners that this machine can reach"
+        case .disconnected, .timedOut: "see the broker's log, and `chronik cluster health`"
+        case .wrongProtocol(_, .tls): "add --tls"
+        case .wrongProtocol(_, .http): "name the Kafka port with --brokers, not the admin port"
+        case .tls:
+            "check that the listener uses TLS, that --tls-ca holds its authority, that its "
+                + "certificate names this host, and whether it needs --tls-cert"
+        case .authentication:
+            "check --sasl-mechanism, --sasl-user and the password or token against the listener"
+        case .errorCode: code?.remedy
+        case .unsupported, .malformedResponse: nil
+        }
+    }
+}
+
+extension ErrorCode {
+    var isDenial: Bool {
+        switch self {
+        case .topicAuthorizationFailed, .groupAuthorizationFailed, .clusterAuthorizationFailed,
+            .transactionalIdAuthorizationFailed, .saslAuthenticationFailed:
+            true
+        default: false
+        }
+    }
+
+    /// What an operator can do about it, where the name does not say.
+    var remedy: String? {
+        switch self {
+        case _ where isDenial: "log in as a user whose ACLs allow it; see `chronik acl list`"
+        case .unknownTopicOrPartition:
+            "see `chronik topic list`, or create it with `chronik topic create`"
+        case .invalidTopicException: "use 1 to 249 letters, digits, dots, underscores and hyphens"
+        case .messageTooLarge, .recordListTooLarge:
+            "raise the topic's max.message.bytes, or send smaller records"
+        case .leaderNotAvailable, .notLeaderOrFollower, .notEnoughReplicas,
+            .notEnoughReplicasAfterAppend, .coordinatorNotAvailable, .notController,
+            .brokerNotAvailable, .requestTimedOut, .kafkaStorageError:
+            "see `chronik cluster health`; --retry-timeout sets how long to wait"
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,170 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// `chronik consume`: prints a topic's records.
+enum ConsumeCommand: Command {
+    static let topic = Positional(.name("TOPIC"), "The topic to read.")
+    static let follow = Flag("--follow", short: "-f", "Wait for new records at the end.")
+    static let offset = Option<Int64>(
+        "--offset",
+        short: "-o",
+        .integer(0...Int64.max),
+        "Start each partition at this offset."
+    )
+    static let last = Option<Int64>(
+        "--last",
+        .integer(0...Int64.max),
+        "Start N offsets before each partition's end; 0 with --follow shows only new records."
+    )
+    static let since = Option(
+        "--since",
+        PointInTime.kind,
+        "Start at a time: ISO 8601 (UTC without a zone), milliseconds since 1970, or 1h ago."
+    )
+    static let until = Option("--until", PointInTime.kind, "End before this time.")
+    static let partitions = Option(
+        "--partition",
+        short: "-p",
+        ValueKind<Int32>.integer(0...Int32.max).list,
+        "Read only these partitions [all]."
+    )
+    static let count = Option<Int>(
+        "--count",
+        short: "-n",
+        .integer(1...Int.max),
+        "End after N records."
+    )
+    static let readCommitted = Option<Bool>(
+        "--isolation",
+        .choice(["read_committed": true, "read_uncommitted": false]),
+        "Whether open and aborted transactions are hidden [read_committed]."
+    )
+    static let template = Option(
+        "--template",
+        short: "-t",
+        RecordTemplate.kind,
+        #"How a record is printed [%v\n]."#
+    )
+
+    static let spec = CommandSpec(
+        "consume",
+        "Prints the records of a topic.",
+        details: #"""
+            It reads from the beginning to the current end, joins no group and commits nothing. \#
+            --format json prints an object per line. On a terminal, control characters are escaped.
+
+            A template has %t topic, %p partition, %o offset, %k key, %v value, %K and %V their \#
+            lengths (-1 for null), %T timestamp in milliseconds, %d timestamp in ISO 8601, \#
+            %h headers, %% and the escapes \n \t \r \0 \\ \xNN.
+            """#,
+        parameters: [
+            topic, follow, offset, last, since, until, partitions, count, readCommitted, template,
+        ]
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let (arguments, output) = (context.arguments, context.output)
+        try check(arguments, format: output.format)
+        let cluster = try await context.connect()
+        let name = arguments[topic]
+        let reader = TopicReader(
+            topic: name,
+            ranges: try await ranges(arguments, in: cluster),
+            readCommitted: arguments[readCommitted] ?? true,
+            in: cluster
+        )
+        let template = arguments[template] ?? .valueLine
+        let isTerminal = output.terminal.columns(of: .output) != nil
+        var left = arguments[count] ?? .max
+        try await reader.read { event in
+            switch event {
+            case .skipped(let range, let index):
+                let offsets = "\(range.lowerBound) to \(range.upperBound - 1)"
+                output.note("Offsets \(offsets) of \(name)-\(index) are deleted; reading on.")
+            case .records(let records, let index):
+                let partition = TopicPartition(topic: name, partition: index)
+                var text: [UInt8] = []
+                for record in records.prefix(left) {
+                    if output.format == .json {
+                        text += (TerminalText.json(record.json(of: partition)) + "\n").utf8
+                    } else {
+                        template.render(record, of: partition, escaping: isTerminal, into: &text)
+                    }
+                }
+                output.write(text)
+                left -= min(left, records.count)
+            }
+            return left > 0
+        }
+    }
+
+    private static func check(_ arguments: ParsedArguments, format: Output.Format) throws {
+        let exclusive: [[any Parameter]] = [[offset, last, since], [follow, until]]
+        for options in exclusive {
+            let given = options.filter { arguments.contains($0) }.map(\.spec.name)
+            guard given.count < 2 else {
+                throw CommandError.usage("\(given.joined(separator: " and ")) exclude each other")
+            }
+        }
+        guard format != .json || !arguments.contains(template) else {
+            throw CommandError.usage("--template and --format json exclude each other")
+        }
+    }
+
+    /// The offsets to read of each partition.
+    private static func ranges(
+        _ arguments: ParsedArguments,
+        in cluster: ClusterClient
+    ) async throws -> [Int32: Range<Int64>] {
+        let chosen = try await chosenPartitions(arguments, in: cluster)
+        let (now, isCommitted) = (
+            cluster.loop.clock.wallMilliseconds, arguments[readCommitted] ?? true
+        )
+        func offsets(at position: OffsetLookup.Position) async throws -> [TopicPartition: Int64] {
+            try await OffsetLookup(position, readCommitted: isCommitted, in: cluster).offsets(
+                of: chosen
+            )
+        }
+        func offsets(at option: Option<String>) async throws -> [TopicPartition: Int64]? {
+            guard let time = arguments[option].flatMap({ PointInTime.milliseconds($0, now: now) })
+            else { return nil }
+            return try await offsets(at: .time(time)).filter { $0.value >= 0 }
+        }
+        // The ends come first: a record that arrives between the lookups then lies behind them.
+        let (latest, earliest) = (try await offsets(at: .latest), try await offsets(at: .earliest))
+        let (starts, stops) = (try await offsets(at: since), try await offsets(at: until))
+        if let wanted = arguments[offset], let end = latest.values.max(), wanted > end {
+            throw CommandError("offset \(wanted) is beyond the end, which is \(end)")
+        }
+        var ranges: [Int32: Range<Int64>] = [:]
+        for partition in chosen {
+            let (first, end) = (max(0, earliest[partition] ?? 0), max(0, latest[partition] ?? 0))
+            var start = arguments[offset].map { min($0, end) } ?? first
+            if let count = arguments[last] { start = max(first, end - count) }
+            if let starts { start = starts[partition] ?? end }
+            let stop = arguments[follow] ? .max : min(end, stops?[partition] ?? end)
+            ranges[partition.partition] = start..<max(start, stop)
+        }
+        return ranges
+    }
+
+    private static func chosenPartitions(
+        _ arguments: ParsedArguments,
+        in cluster: ClusterClient
+    ) async throws -> [TopicPartition] {
+        let name = arguments[topic]
+        let all = try await cluster.metadata(of: [name]).topic(name).partitions.map(
+            \.partitionIndex
+        )
+        let named = Set(arguments.all(partitions).joined())
+        if let missing = named.subtracting(all).min() {
+            throw CommandError.noPartition(missing, of: name, count: all.count)
+        }
+        return (named.isEmpty ? Set(all) : named).sorted().map {
+            TopicPartition(topic: name, partition: $0)
+        }
+    }
+}

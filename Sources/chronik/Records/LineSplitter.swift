@@ -1,0 +1,53 @@
+import Bytes
+import Glibc
+
+/// Cuts a stream into lines, which share the memory of its chunks.
+struct LineSplitter {
+    /// As much as a batch may hold.
+    static let maxLineBytes = 64 << 20
+
+    private var unfinished: [UInt8] = []
+
+    /// The lines that `chunk` ends, without their line feeds; an empty chunk ends the stream.
+    mutating func lines(in chunk: ByteSlice) throws(CommandError) -> [ByteSlice] {
+        var (lines, rest): ([ByteSlice], ByteSlice) = ([], chunk)
+        while let end = rest.firstIndex(of: [0x0a]) {
+            lines.append(try finish(rest.prefix(end)))
+            rest = rest.dropFirst(end + 1)
+        }
+        try keep(rest)
+        if chunk.isEmpty, !unfinished.isEmpty { lines.append(try finish(rest)) }
+        return lines
+    }
+
+    private mutating func finish(_ end: ByteSlice) throws(CommandError) -> ByteSlice {
+        guard !unfinished.isEmpty else { return end }
+        try keep(end)
+        defer { unfinished = [] }
+        return ByteSlice(unfinished)
+    }
+
+    private mutating func keep(_ bytes: ByteSlice) throws(CommandError) {
+        guard unfinished.count + bytes.count <= Self.maxLineBytes else {
+            throw CommandError("a line is longer than \(Self.maxLineBytes >> 20) MiB")
+        }
+        bytes.withUnsafeBytes { unfinished += $0 }
+    }
+}
+
+extension ByteSlice {
+    /// Where `pattern`, which is not empty, first occurs.
+    func firstIndex(of pattern: [UInt8]) -> Int? {
+        withUnsafeBytes { bytes in
+            var from = 0
+            while let base = bytes.baseAddress,
+                let found = memchr(base + from, Int32(pattern[0]), bytes.count - from)
+            {
+                let index = UnsafeRawPointer(found) - base
+                if bytes[index...].starts(with: pattern) { return index }
+                from = index + 1
+            }
+            return nil
+        }
+    }
+}
