@@ -1,4 +1,28 @@
+import Arguments
+
 /// The commands for the cluster as a whole.
 enum ClusterCommands {
-    static let all: [CommandNode] = []
+    static let all: [CommandNode] = [
+        .group(
+            CommandSpec("cluster", "Shows the cluster's health and nodes, and moves replicas."),
+            [
+                .command(HealthCommand.self), .command(MembersCommand.self),
+                .command(TransferCommand.self), .command(ReassignCommand.self),
+                .command(RebalanceCommand.self), .command(DecommissionCommand.self),
+                .command(ReplaceCommand.self), .command(UpgradeCommand.self),
+            ]
+        ),
+        .group(
+            CommandSpec(
+                "backup",
+                "Takes and lists recovery points in the object store.",
+                details: "`chronik-server restore` prepares a new cluster from a recovery point."
+            ),
+            [.command(CreateBackupCommand.self), .command(ListBackupsCommand.self)]
+        ),
+    ]
+}
+
+extension ValueKind where Value == Int32 {
+    static var node: Self { .integer(0...Int32.max, "NODE") }
 }

@@ -1,0 +1,45 @@
+import Authentication
+import HTTP
+import Platform
+
+/// Where the admin port is, and the credentials for it.
+///
+/// Without `--admin` it is the default port of the first broker's host. An address without a scheme
+/// means HTTPS if the brokers use TLS and it is not on loopback.
+struct AdminEndpoint {
+    private static let defaultPort: UInt16 = 9644
+
+    let url: HTTPURL
+    /// The value of the Authorization header: the token if there is one, else the SASL user.
+    let authorization: String?
+
+    init(_ options: ConnectionOptions) throws(CommandError) {
+        let host = try options.brokers()[0].host
+        let text = options[.admin] ?? "\(SocketAddress(host: host, port: Self.defaultPort))"
+        let explicit = HTTPURL(text)
+        let bare = SocketAddress(text).flatMap { _ in HTTPURL("http://" + text) }
+        let isSecure = try options.usesTLS() && bare?.isLoopback == false
+        guard let url = explicit ?? (isSecure ? HTTPURL("https://" + text) : bare) else {
+            throw .usage("the admin port is '\(text)'; expected HOST:PORT, or \(HTTPURL.expected)")
+        }
+        self.url = url
+        if let token = try options.secret(.adminToken) {
+            guard token.isHeaderValue else {
+                throw .usage("the admin token is not one line of printable ASCII")
+            }
+            authorization = "Bearer \(token)"
+        } else if let user = options[.saslUser], let password = try options.secret(.saslPassword) {
+            // SCRAM keeps the password off the network; HTTP Basic does not.
+            guard url.isSecure || url.isLoopback || explicit != nil else {
+                throw .usage(
+                    "the password would reach \(url.authority) unencrypted",
+                    remedy: "give --admin https://\(url.authority), or http:// to accept that"
+                )
+            }
+            let encoded = Base64.encode(Array("\(user):\(password)".utf8))
+            authorization = "Basic " + String(decoding: encoded, as: UTF8.self)
+        } else {
+            authorization = nil
+        }
+    }
+}

@@ -1,0 +1,52 @@
+import Platform
+
+extension CommandContext {
+    /// Reads until `isFinal` holds or the time is over, and returns the last reading.
+    ///
+    /// Within that time, a node that is starting or cannot be reached is asked again.
+    func poll<Value>(
+        milliseconds: Int,
+        _ read: () async throws -> Value,
+        until isFinal: (Value) -> Bool = { _ in true }
+    ) async throws -> Value {
+        let deadline = loop.clock.monotonicNanoseconds + Int64(milliseconds) * 1_000_000
+        while true {
+            let isLast = loop.clock.monotonicNanoseconds >= deadline
+            do {
+                let value = try await read()
+                if isLast || isFinal(value) { return value }
+            } catch {
+                let isTransient =
+                    (error as? AdminClient.Refusal)?.isTransient
+                    ?? (CommandError(error).exitCode == .unavailable)
+                if isLast || !isTransient { throw error }
+            }
+            await interrupt.sleep(nanoseconds: .milliseconds(200), on: loop)
+            if interrupt.isRequested { throw CommandError(nil, exitCode: .interrupted) }
+        }
+    }
+}
+
+extension AdminClient {
+    /// Repeats a request that the cluster's state refuses (409) or delays, as when it has not yet
+    /// fenced a stopped node.
+    @discardableResult
+    func post(
+        _ path: String,
+        retryingFor milliseconds: Int,
+        _ context: CommandContext
+    ) async throws -> AdminDocument {
+        let result: Result<AdminDocument, Refusal> = try await context.poll(
+            milliseconds: milliseconds
+        ) {
+            do {
+                return .success(try await post(path))
+            } catch let refusal as Refusal where refusal.status == 409 {
+                return .failure(refusal)
+            }
+        } until: {
+            (try? $0.get()) != nil
+        }
+        return try result.get()
+    }
+}

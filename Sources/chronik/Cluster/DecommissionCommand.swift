@@ -1,0 +1,135 @@
+import Arguments
+import KafkaProtocol
+import Platform
+
+struct DecommissionCommand: Command {
+    static let nodes = Positional<Int32>(
+        .node,
+        count: .oneOrMore,
+        "The nodes to remove, up or down."
+    )
+    static let cancel = Flag("--cancel", "Let these draining nodes take replicas again.")
+    static let spec = CommandSpec(
+        "decommission",
+        "Moves all replicas off nodes, and removes the nodes from the cluster.",
+        details: """
+            The nodes get no new replicas, hand theirs over, lose their vote on the metadata, and \
+            exit. Use the admin port of a node that stays. After an interruption, run it again.
+            """,
+        parameters: [nodes, cancel] + MoveRun.parameters
+    )
+
+    private static let removalMilliseconds = 30_000
+
+    static func run(_ context: CommandContext) async throws {
+        let asked = Set(context.arguments.all(nodes)).sorted()
+        if context.arguments[cancel] { return try await undrain(asked, context) }
+        var run = try await MoveRun(context)
+        let admin = try AdminClient(context)
+        var cluster = try await ClusterMembership(admin, of: run.clusterID)
+        let leaving = try members(asked, of: cluster, context)
+        var moves = try MovePlanner.decommission(leaving, in: cluster.layout(of: run.partitions))
+        let plan = await run.plan(
+            moves,
+            suffix: "Remove node \(list(leaving)) for good." + warning(moves, cluster)
+        )
+        guard try await plan.confirm(context) else { return }
+        for id in leaving {
+            let member = try cluster.member(id)
+            // Level 1 cannot drain, and a dead node must not hold the next level back for ever.
+            if member.isDraining || (member.state == .down && cluster.featureLevel < 2) { continue }
+            try await admin.post("admin/cluster/drain-node/\(id)")
+        }
+        var count = 0
+        // Until the drain took effect, new partitions could be placed on the nodes.
+        repeat {
+            try await run.refresh()
+            cluster = try await ClusterMembership(admin)
+            moves = try MovePlanner.decommission(leaving, in: cluster.layout(of: run.partitions))
+            count += moves.count + run.running.count
+            try await run.carryOut(moves)
+        } while !moves.isEmpty
+        for id in leaving { try await remove(id, admin, context) }
+        context.output.print(
+            "Reassigned \(counted(count, "partition")), and removed node \(list(leaving)).",
+            json: .object(["reassigned": .integer(count), "removed": Cell.nodes(leaving).json])
+        )
+    }
+
+    private static func list(_ ids: [Int32]) -> String {
+        ids.map(\.description).joined(separator: ", ")
+    }
+
+    /// Leaves out those that an interrupted run may have removed, unless that is all of them.
+    private static func members(
+        _ asked: [Int32],
+        of cluster: ClusterMembership,
+        _ context: CommandContext
+    ) throws -> [Int32] {
+        let known = asked.filter { id in cluster.members.contains { $0.id == id } }
+        if known.isEmpty { _ = try cluster.member(asked[0]) }
+        for id in asked where !known.contains(id) {
+            context.output.note("Node \(id) is no member.")
+        }
+        guard !known.contains(cluster.responder) else {
+            throw CommandError(
+                "node \(cluster.responder) cannot remove itself",
+                remedy: "run this on a node that stays, or name one with --admin"
+            )
+        }
+        return known
+    }
+
+    private static func warning(_ moves: [PartitionMove], _ cluster: ClusterMembership) -> String {
+        let layout = cluster.layout(of: [])
+        let narrowed = moves.filter { layout.rackCount(of: $0.to) < layout.rackCount(of: $0.from) }
+        return narrowed.isEmpty
+            ? "" : " \(counted(narrowed.count, "partition")) will be in fewer racks than now."
+    }
+
+    private static func remove(
+        _ id: Int32,
+        _ admin: AdminClient,
+        _ context: CommandContext
+    ) async throws {
+        do {
+            let path = "admin/cluster/remove-node/\(id)"
+            try await admin.post(path, retryingFor: removalMilliseconds, context)
+        } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
+            // An attempt that timed out has removed it.
+            guard try await !ClusterMembership(admin).members.contains(where: { $0.id == id })
+            else {
+                throw refusal
+            }
+        }
+    }
+
+    private static func undrain(_ ids: [Int32], _ context: CommandContext) async throws {
+        guard !context.arguments[Plan.dryRun] else {
+            throw CommandError.usage("--cancel has no plan for --dry-run to print")
+        }
+        let admin = try AdminClient(context)
+        for id in ids {
+            let result = try await admin.post("admin/cluster/undrain-node/\(id)")
+            context.output.print("Node \(id) takes replicas again.", json: result.json)
+        }
+    }
+}
+
+extension MovePlanner.Refusal: CommandErrorConvertible {
+    var commandError: CommandError {
+        switch self {
+        case .tooFewNodes(let id, let replicas, let remaining):
+            CommandError(
+                "too few nodes would remain: \(id) has \(replicas) replicas, for \(remaining)",
+                remedy:
+                    "add a node first, or give it fewer replicas with `chronik cluster reassign`"
+            )
+        case .noNodeAvailable(let id, let unavailable):
+            CommandError(
+                "no node can take the replica of \(id); down or draining: node \(abridged(unavailable))",
+                remedy: "start that node, or add one"
+            )
+        }
+    }
+}

@@ -1,0 +1,186 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// Shows moves as a plan and carries them out: throttled, a few at a time, with progress.
+///
+/// The cluster holds the state of every move, so an interrupted run leaves its moves under way and
+/// throttled, and the next run waits for them.
+struct MoveRun {
+    /// Bytes per second; `nil` for none.
+    static let rate = Option<Int?>(
+        "--throttle",
+        ValueKind("SIZE|none", expected: "bytes per second such as 50MiB, or none") { text in
+            text == "none" ? .some(nil) : ByteSize.parse(text).flatMap { $0 > 0 ? .some($0) : nil }
+        },
+        "Bytes per second that each node sends to new replicas, and receives for them [64MiB]."
+    )
+    static let limit = Option<Int>(
+        "--max-moves",
+        .integer(1...10_000),
+        "Partitions that are copied at a time [16]."
+    )
+    static let parameters: [any Parameter] = [rate, limit] + Plan.parameters
+
+    private static let pollInterval = Int64.milliseconds(100)
+    private static let noteInterval = Int64.seconds(30)
+
+    let client: ClusterClient
+    let clusterID: String
+    private let context: CommandContext
+    private let reassignments: Reassignments
+    private var throttle: MoveThrottle
+    private(set) var running: [TopicPartition: [Int32]] = [:]
+    /// Where the replicas are once the running moves are complete.
+    private(set) var partitions: [ReplicaLayout.Partition] = []
+
+    init(_ context: CommandContext) async throws {
+        self.context = context
+        client = try await context.connect()
+        clusterID = try await client.metadata().clusterId ?? ""
+        reassignments = Reassignments(client: client)
+        throttle = try MoveThrottle(clusterID: clusterID, client, context)
+        try await refresh()
+    }
+
+    mutating func refresh() async throws {
+        running = try await reassignments.running()
+        partitions = try await reassignments.partitions(of: nil).map {
+            .init(id: $0.id, replicas: running[$0.id] ?? $0.replicas)
+        }
+    }
+
+    private var bytesPerSecond: Int? { context.arguments[Self.rate] ?? 64 << 20 }
+
+    /// `suffix` says what else the command does.
+    func plan(_ moves: [PartitionMove], suffix: String = "") async -> Plan {
+        let sizes = await reassignments.sizes(on: client.routes.brokers.keys.sorted())
+        let bytes = moves.map { (sizes[$0.partition] ?? 0) * Int64(min($0.added.count, 64)) }
+        let rows: [[Cell]] = zip(moves, bytes).map { move, bytes in
+            [
+                .text(move.partition.topic), .integer(move.partition.partition), .nodes(move.from),
+                .nodes(move.to), .size(bytes),
+            ]
+        }
+        let copies = moves.reduce(0) { $0 + $1.added.count }
+        let speed =
+            bytesPerSecond.map { "at up to \(Cell.size($0).text)/s per node" } ?? "unthrottled"
+        let total = Cell.size(
+            bytes.reduce(0.0) { $0 + Double($1) } < 1e18 ? bytes.reduce(0, +) : nil
+        )
+        let sentences = [
+            running.isEmpty ? "" : "Wait for \(counted(running.count, "move")) under way.",
+            moves.isEmpty
+                ? ""
+                : "Reassign \(counted(moves.count, "partition")): copy \(counted(copies, "replica")), "
+                    + "\(total.text), \(speed).",
+            suffix,
+        ]
+        return Plan(
+            sentences.filter { !$0.isEmpty }.joined(separator: " "),
+            steps: Table(["topic", "partition", "from", "to", "copies"], rows: rows)
+        )
+    }
+
+    /// Confirms and carries out the moves, and prints the result; `settled` says why there are none.
+    mutating func perform(_ moves: [PartitionMove], settled: String) async throws {
+        let count = moves.count + running.count
+        if count > 0 {
+            guard try await plan(moves).confirm(context) else { return }
+        }
+        if !context.arguments[Plan.dryRun] { try await carryOut(moves) }
+        context.output.print(
+            count == 0 ? settled : "Reassigned \(counted(count, "partition")).",
+            json: .object(["reassigned": .integer(count)])
+        )
+    }
+
+    /// Returns once these moves and those under way are complete, and the throttle is restored.
+    mutating func carryOut(_ moves: [PartitionMove]) async throws {
+        context.interrupt.handle()
+        do {
+            try await setThrottle(for: moves)
+            try await drive(
+                MoveQueue(moves, running: running, limit: context.arguments[Self.limit] ?? 16)
+            )
+        } catch {
+            // Moves that go on keep their throttle.
+            if (try? await reassignments.running())?.isEmpty == true {
+                try? await throttle.restore()
+            }
+            throw error
+        }
+        running = [:]
+        try await throttle.restore()
+    }
+
+    /// Takes back the moves under way, and restores the throttle.
+    mutating func cancel() async throws {
+        try await reassignments.alter(running.keys.sorted().map { ($0, nil) })
+        try await drive(MoveQueue([], running: try await reassignments.running(), limit: 1))
+        try await throttle.restore()
+    }
+
+    private mutating func setThrottle(for moves: [PartitionMove]) async throws {
+        let copied = moves.filter { !$0.added.isEmpty }.map(\.partition) + running.keys
+        guard let bytesPerSecond, !copied.isEmpty else { return try await throttle.restore() }
+        do {
+            try await throttle.set(
+                bytesPerSecond: bytesPerSecond,
+                nodes: client.routes.brokers.keys.sorted(),
+                topics: Set(copied.map(\.topic))
+            )
+        } catch let error as ClientError where error.code == .invalidRequest {
+            throw CommandError("\(error)", remedy: "finish the upgrade, or use --throttle none")
+        }
+    }
+
+    private func drive(_ queue: consuming MoveQueue) async throws {
+        var lastNote = context.loop.clock.monotonicNanoseconds
+        while !queue.isDone {
+            guard !context.interrupt.isRequested else {
+                throw CommandError(
+                    "interrupted after \(queue.completed) of \(counted(queue.total, "move")); "
+                        + "those under way go on",
+                    remedy:
+                        "run the command again to finish, or `chronik cluster reassign --cancel`",
+                    exitCode: .interrupted
+                )
+            }
+            try await reassignments.alter(queue.start().map { ($0.partition, $0.to) })
+            let state = "\(queue.completed) of \(counted(queue.total, "partition")) moved"
+            context.output.progress(state, done: Int64(queue.completed), of: Int64(queue.total))
+            let now = context.loop.clock.monotonicNanoseconds
+            if now - lastNote >= Self.noteInterval {
+                lastNote = now
+                context.output.note("\(state); \(await waitingFor(queue.running))")
+            }
+            await context.interrupt.sleep(nanoseconds: Self.pollInterval, on: context.loop)
+            try await check(queue.end(allBut: try await reassignments.running().keys))
+        }
+        context.output.endProgress()
+    }
+
+    private func waitingFor(_ running: [TopicPartition: [Int32]]) async -> String {
+        let text = "waiting for \(abridged(running.keys.sorted()))"
+        guard let up = try? await client.metadata().brokers.map(\.nodeId) else { return text }
+        let down = Set(running.values.joined()).subtracting(up).sorted()
+        return down.isEmpty ? text : "\(text); down: node \(abridged(down))"
+    }
+
+    /// A move also ends when someone cancels it or gives it another target.
+    private func check(_ ended: [TopicPartition: [Int32]]) async throws {
+        guard !ended.isEmpty else { return }
+        let topics = Set(ended.keys.map(\.topic)).sorted()
+        for partition in try await reassignments.partitions(of: topics) {
+            guard let target = ended[partition.id], target != partition.replicas else { continue }
+            throw CommandError(
+                "\(partition.id) is on nodes \(abridged(partition.replicas)), not on "
+                    + "\(abridged(target)): its move was cancelled or changed",
+                remedy: "run the command again once nobody else moves replicas"
+            )
+        }
+    }
+}

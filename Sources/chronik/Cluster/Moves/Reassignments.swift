@@ -1,0 +1,100 @@
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+
+/// The replicas of a cluster's partitions, read and changed through Kafka's APIs.
+struct Reassignments {
+    /// The broker's limit for one request.
+    private static let partitionsPerRequest = 10_000
+
+    let client: ClusterClient
+
+    /// The target of each reassignment that is under way.
+    func running() async throws(ClientError) -> [TopicPartition: [Int32]] {
+        let response = try await client.send(ListPartitionReassignmentsRequest()) { [$0.errorCode] }
+        try ClientError.check(
+            response.errorCode,
+            "listing the reassignments",
+            message: response.errorMessage
+        )
+        var targets: [TopicPartition: [Int32]] = [:]
+        for topic in response.topics {
+            for partition in topic.partitions {
+                let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                targets[id] = partition.replicas.filter { !partition.removingReplicas.contains($0) }
+            }
+        }
+        return targets
+    }
+
+    /// The partitions of these topics, or of all, in order; a topic that does not exist has none.
+    ///
+    /// Call it after ``running()``, which brings the responding broker's metadata up to date.
+    func partitions(of topics: [String]?) async throws(ClientError) -> [ReplicaLayout.Partition] {
+        var partitions: [ReplicaLayout.Partition] = []
+        for topic in try await client.metadata(of: topics).topics {
+            guard let name = topic.name,
+                topic.errorCode != ErrorCode.unknownTopicOrPartition.rawValue
+            else { continue }
+            try ClientError.check(topic.errorCode, "topic \(name)")
+            partitions += topic.partitions.map {
+                .init(
+                    id: .init(topic: name, partition: $0.partitionIndex),
+                    replicas: $0.replicaNodes
+                )
+            }
+        }
+        return partitions.sorted { $0.id < $1.id }
+    }
+
+    /// Each partition's size on the node that has most of it; nodes that fail are left out.
+    func sizes(on nodes: [Int32]) async -> [TopicPartition: Int64] {
+        var request = DescribeLogDirsRequest()
+        request.topics = nil
+        var sizes: [TopicPartition: Int64] = [:]
+        for case .success(let response) in await client.send(
+            each: nodes.map { (request, .broker($0)) }
+        ) {
+            for topic in response.results.flatMap(\.topics) {
+                for partition in topic.partitions {
+                    let id = TopicPartition(topic: topic.name, partition: partition.partitionIndex)
+                    // The bound keeps sums of sizes from overflowing.
+                    sizes[id] = max(sizes[id] ?? 0, min(partition.partitionSize, 1 << 44))
+                }
+            }
+        }
+        return sizes
+    }
+
+    /// Starts reassignments, or cancels those whose target is `nil`.
+    ///
+    /// A partition that was deleted meanwhile, or has nothing left to cancel, is no error.
+    func alter(_ targets: [(TopicPartition, [Int32]?)]) async throws(ClientError) {
+        let harmless = [ErrorCode.unknownTopicOrPartition, .noReassignmentInProgress].map(
+            \.rawValue
+        )
+        for start in stride(from: 0, to: targets.count, by: Self.partitionsPerRequest) {
+            var request = AlterPartitionReassignmentsRequest()
+            for (id, replicas) in targets[start...].prefix(Self.partitionsPerRequest) {
+                if request.topics.last?.name != id.topic {
+                    request.topics.append(.init())
+                    request.topics[request.topics.count - 1].name = id.topic
+                }
+                var partition = AlterPartitionReassignmentsRequest.ReassignablePartition()
+                (partition.partitionIndex, partition.replicas) = (id.partition, replicas)
+                request.topics[request.topics.count - 1].partitions.append(partition)
+            }
+            let response = try await client.send(request) { [$0.errorCode] }
+            try ClientError.check(response.errorCode, "reassigning", message: response.errorMessage)
+            for topic in response.responses {
+                for partition in topic.partitions where !harmless.contains(partition.errorCode) {
+                    try ClientError.check(
+                        partition.errorCode,
+                        "reassigning \(topic.name)-\(partition.partitionIndex)",
+                        message: partition.errorMessage
+                    )
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,40 @@
+import KafkaProtocol
+
+/// Whether every partition keeps taking `acks=all` writes while one node is stopped.
+enum RestartVerdict: Equatable {
+    case safe
+    /// These depend on the node until their other replicas are in sync.
+    case notYet([TopicPartition])
+    /// These depend on each of their replicas, however long one waits.
+    case interrupts([TopicPartition])
+
+    struct Partition {
+        let id: TopicPartition
+        let replicas: [Int32]
+        let inSync: [Int32]
+        var minInSync = 1
+
+        var required: Int { max(replicas.count / 2 + 1, min(minInSync, replicas.count)) }
+    }
+
+    init(node: Int32, partitions: [Partition]) {
+        let dependent = partitions.filter { partition in
+            partition.inSync.contains(node) && partition.inSync.count <= partition.required
+        }
+        let lagging = dependent.filter { $0.replicas.count > $0.required }
+        if !lagging.isEmpty {
+            self = .notYet(lagging.map(\.id))
+        } else {
+            self = dependent.isEmpty ? .safe : .interrupts(dependent.map(\.id))
+        }
+    }
+
+    /// Why the restart is not safe.
+    var reason: String? {
+        switch self {
+        case .safe: nil
+        case .notYet(let ids): "too few other replicas are in sync for \(abridged(ids))"
+        case .interrupts(let ids): "every replica is needed for \(abridged(ids))"
+        }
+    }
+}

@@ -1,0 +1,115 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+struct UpgradeCommand: Command {
+    static let node = Option<Int32>(
+        "--can-restart",
+        .node,
+        "Exit with 1 unless this node can be restarted without interrupting a partition."
+    )
+    static let wait = Option<Int>("--wait", .duration(), "Wait this long until it can.")
+    static let spec = CommandSpec(
+        "upgrade",
+        "Shows each node's release and feature level, and whether it can be restarted now.",
+        details: "It changes nothing: the cluster finalizes a feature level by itself.",
+        parameters: [node, wait]
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let (asked, milliseconds) = (context.arguments[node], context.arguments[wait])
+        guard asked != nil || milliseconds == nil else {
+            throw CommandError.usage("--wait needs --can-restart")
+        }
+        let client = try await context.connect()
+        let admin = try AdminClient(context)
+        let (cluster, verdicts) = try await context.poll(milliseconds: milliseconds ?? 0) {
+            let clusterID = try await client.metadata().clusterId ?? ""
+            let cluster = try await ClusterMembership(admin, of: clusterID)
+            if let asked { _ = try cluster.member(asked) }
+            let partitions = try await partitions(admin, client)
+            let verdicts = cluster.members.map {
+                RestartVerdict(node: $0.id, partitions: partitions)
+            }
+            return (cluster, Dictionary(zip(cluster.members.map(\.id), verdicts)) { $1 })
+        } until: { _, verdicts in
+            if case .notYet = asked.flatMap({ verdicts[$0] }) { false } else { true }
+        }
+        context.output.print(report(cluster, verdicts))
+        guard let asked, let verdict = verdicts[asked], verdict != .safe else { return }
+        let remedy =
+            if case .notYet = verdict {
+                "wait for the other replicas; see `chronik cluster health`"
+            } else {
+                "give them three replicas and a lower min.insync.replicas, or accept the interruption"
+            }
+        throw CommandError(
+            "node \(asked) cannot be restarted: \(verdict.reason ?? "")",
+            remedy: remedy
+        )
+    }
+
+    private static func partitions(
+        _ admin: AdminClient,
+        _ client: ClusterClient
+    ) async throws -> [RestartVerdict.Partition] {
+        let key = { ConfigValues.Key(resource: .topic, name: $0, key: "min.insync.replicas") }
+        // Internal topics need only a majority.
+        let topics = try await client.metadata(of: nil).topics.filter { !$0.isInternal }
+        let minimums = try await ConfigValues(client: client).read(
+            topics.compactMap(\.name).map(key)
+        )
+        return try await PartitionState.all(admin).map {
+            RestartVerdict.Partition(
+                id: $0.id,
+                replicas: $0.replicas,
+                inSync: $0.inSync,
+                minInSync: minimums[key($0.id.topic)]?.text.flatMap { Int($0) } ?? 1
+            )
+        }
+    }
+
+    private static func report(
+        _ cluster: ClusterMembership,
+        _ verdicts: [Int32: RestartVerdict]
+    ) -> Details {
+        let rows: [[Cell]] = cluster.members.map {
+            [
+                .integer($0.id), .text($0.state.rawValue), .text($0.release),
+                .integer($0.maxFeatureLevel), .bool(verdicts[$0.id] == .safe),
+                .text(verdicts[$0.id]?.reason),
+            ]
+        }
+        let columns = ["node", "state", "release", "max_level", "can_restart", "reason"]
+        let status = finalization(
+            of: cluster.featureLevel,
+            nodes: cluster.members.map { ($0.id, $0.maxFeatureLevel, $0.state == .down) }
+        )
+        return Details(
+            ["feature_level": .integer(cluster.featureLevel), "finalizing": .text(status)],
+            tables: ["nodes": Table(columns, rows: rows)]
+        )
+    }
+
+    /// What the next feature level waits for.
+    static func finalization(
+        of level: Int64,
+        nodes: [(id: Int32, maxLevel: Int64?, isDown: Bool)]
+    ) -> String {
+        guard let newest = nodes.compactMap(\.maxLevel).max() else {
+            return "unknown: the responding node is to be upgraded"
+        }
+        guard newest > level else { return "done: no node supports a higher level" }
+        let down = nodes.filter(\.isDown).map(\.id)
+        let old = nodes.filter { !$0.isDown && $0.maxLevel ?? newest < newest }.map(\.id)
+        let waits = [
+            old.isEmpty
+                ? nil : "node \(abridged(old)) to be upgraded, or to drop feature.level.max",
+            down.isEmpty ? nil : "node \(abridged(down)) to return, or to be decommissioned",
+        ].compactMap { $0 }
+        return "level \(newest) waits for "
+            + (waits.isEmpty ? "the metadata leader" : waits.joined(separator: "; and for "))
+    }
+}

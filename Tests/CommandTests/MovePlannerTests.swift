@@ -1,0 +1,181 @@
+import KafkaProtocol
+import Platform
+import Testing
+
+@testable import chronik
+
+@Suite struct MovePlannerTests {
+    /// Topics on the first `used` nodes, each replica set drawn at random.
+    private func layout(
+        seed: UInt64,
+        racks: [String?],
+        used: Int,
+        topics: [(partitions: Int, replicas: Int)]
+    ) -> ReplicaLayout {
+        var random = SeededGenerator(seed: seed)
+        let nodes = racks.enumerated().map { ReplicaLayout.Node(id: Int32($0 + 1), rack: $1) }
+        let holders = nodes.prefix(used).map(\.id)
+        let partitions = topics.enumerated().flatMap { number, topic in
+            (0..<Int32(topic.partitions)).map {
+                ReplicaLayout.Partition(
+                    id: TopicPartition(topic: "t\(number)", partition: $0),
+                    replicas: Array(holders.shuffled(using: &random).prefix(topic.replicas))
+                )
+            }
+        }
+        return ReplicaLayout(nodes: nodes, partitions: partitions)
+    }
+
+    private func anyLayout(seed: UInt64, racks: Int, replicas: ClosedRange<Int>) -> ReplicaLayout {
+        var random = SeededGenerator(seed: seed)
+        let count = Int.random(in: 4...9, using: &random)
+        return layout(
+            seed: seed,
+            racks: (0..<count).map { _ in
+                racks == 0 ? nil : "r\(Int.random(in: 0..<racks, using: &random))"
+            },
+            used: .random(in: 3...count, using: &random),
+            topics: (0..<Int.random(in: 1...6, using: &random)).map { _ in
+                (.random(in: 1...20, using: &random), .random(in: replicas, using: &random))
+            }
+        )
+    }
+
+    private func spread(_ counts: [Int]) -> Int { (counts.max() ?? 0) - (counts.min() ?? 0) }
+    private func copies(_ moves: [PartitionMove]) -> Int { moves.reduce(0) { $0 + $1.added.count } }
+
+    private func expectValid(_ moves: [PartitionMove], seed: UInt64) {
+        #expect(Set(moves.map(\.partition)).count == moves.count, "seed \(seed)")
+        for move in moves {
+            #expect(move.to != move.from, "seed \(seed)")
+            #expect(move.to.count == move.from.count, "seed \(seed)")
+            #expect(Set(move.to).count == move.to.count, "seed \(seed)")
+        }
+    }
+
+    @Test func `without racks a rebalance is even, with the fewest copies`() {
+        for seed in UInt64(0)..<200 {
+            let before = anyLayout(seed: seed, racks: 0, replicas: 3...3)
+            let moves = MovePlanner.rebalance(before)
+            let after = before.applying(moves)
+            expectValid(moves, seed: seed)
+            let ids = before.nodes.map(\.id)
+            #expect(spread(ids.map(after.replicaCount)) <= 1, "seed \(seed)")
+            #expect(spread(ids.map(after.leaderCount)) <= 1, "seed \(seed)")
+            // The fullest nodes keep the remainder.
+            let total = before.partitions.count * 3
+            let surplus = ids.map(before.replicaCount).sorted(by: >).enumerated().map {
+                max(0, $1 - total / ids.count - ($0 < total % ids.count ? 1 : 0))
+            }
+            #expect(copies(moves) == surplus.reduce(0, +), "seed \(seed)")
+        }
+    }
+
+    @Test func `a rebalance uses every rack it can, and a second one moves nothing`() {
+        for seed in UInt64(0)..<200 {
+            let before = anyLayout(seed: seed, racks: Int(seed % 5), replicas: 1...3)
+            let moves = MovePlanner.rebalance(before)
+            let after = before.applying(moves)
+            expectValid(moves, seed: seed)
+            let racks = before.rackCount(of: before.nodes.map(\.id))
+            for partition in after.partitions {
+                let expected = min(racks, partition.replicas.count)
+                #expect(after.rackCount(of: partition.replicas) == expected, "seed \(seed)")
+            }
+            for rack in Set(after.nodes.map(\.rack)) {
+                let counts = after.nodes.filter { $0.rack == rack }.map {
+                    after.replicaCount(on: $0.id)
+                }
+                #expect(spread(counts) <= 1, "seed \(seed)")
+            }
+            #expect(MovePlanner.rebalance(before) == moves, "seed \(seed)")
+            #expect(MovePlanner.rebalance(after).isEmpty, "seed \(seed)")
+        }
+    }
+
+    @Test func `an interrupted rebalance goes on with the copies that were left`() {
+        for seed in UInt64(0)..<100 {
+            let before = anyLayout(seed: seed, racks: 0, replicas: 3...3)
+            let moves = MovePlanner.rebalance(before)
+            let done = Array(moves.prefix(moves.count / 2))
+            let rest = MovePlanner.rebalance(before.applying(done))
+            #expect(copies(done) + copies(rest) <= copies(moves), "seed \(seed)")
+        }
+    }
+
+    @Test func `new nodes get their share of every topic`() {
+        let topics = [(50, 3)] + Array(repeating: (10, 3), count: 8)
+        let before = layout(seed: 1, racks: [nil, nil, nil, nil, nil], used: 3, topics: topics)
+        let after = before.applying(MovePlanner.rebalance(before))
+        for topic in Set(after.partitions.map(\.id.topic)) {
+            var one = after
+            one.partitions.removeAll { $0.id.topic != topic }
+            #expect(spread(one.nodes.map { one.replicaCount(on: $0.id) }) <= 1, "\(topic)")
+        }
+    }
+
+    @Test(arguments: [ReplicaLayout.Node.State.down, .draining])
+    func `a rebalance leaves an unavailable node as it is`(state: ReplicaLayout.Node.State) {
+        for seed in UInt64(0)..<50 {
+            var before = anyLayout(seed: seed, racks: Int(seed % 4), replicas: 1...3)
+            let index = Int(seed) % before.nodes.count
+            before.nodes[index].state = state
+            let id = before.nodes[index].id
+            for move in MovePlanner.rebalance(before) {
+                #expect(move.from.contains(id) == move.to.contains(id), "seed \(seed)")
+            }
+        }
+    }
+
+    @Test func `a decommission copies the node's replicas and no others`() throws {
+        for seed in UInt64(0)..<200 {
+            let before = anyLayout(seed: seed, racks: Int(seed % 5), replicas: 1...3)
+            let leaving: [Int32] = before.nodes.count > 4 ? [1, 3] : [2]
+            let moves = try MovePlanner.decommission(leaving, in: before)
+            let after = before.applying(moves)
+            expectValid(moves, seed: seed)
+            #expect(leaving.map(after.replicaCount).allSatisfy { $0 == 0 }, "seed \(seed)")
+            #expect(copies(moves) == leaving.map(before.replicaCount).reduce(0, +), "seed \(seed)")
+            let racks = before.rackCount(
+                of: before.nodes.map(\.id).filter { !leaving.contains($0) }
+            )
+            for move in moves {
+                #expect(move.from.contains(where: leaving.contains), "seed \(seed)")
+                let expected = min(racks, before.rackCount(of: move.from))
+                #expect(before.rackCount(of: move.to) >= expected, "seed \(seed)")
+            }
+        }
+    }
+
+    @Test func `a decommission keeps an even cluster even`() throws {
+        let racks = [String?](repeating: nil, count: 6)
+        var before = layout(seed: 3, racks: racks, used: 6, topics: [(50, 3), (30, 3)])
+        before = before.applying(MovePlanner.rebalance(before))
+        let after = before.applying(try MovePlanner.decommission([2], in: before))
+        let rest: [Int32] = [1, 3, 4, 5, 6]
+        #expect(spread(rest.map(after.replicaCount)) <= 1)
+        #expect(spread(rest.map(after.leaderCount)) <= 1)
+    }
+
+    @Test func `a decommission is refused if too few nodes would remain or are up`() {
+        var before = layout(seed: 1, racks: [nil, nil, nil, nil], used: 3, topics: [(1, 3)])
+        let id = before.partitions[0].id
+        #expect(throws: MovePlanner.Refusal.tooFewNodes(id, replicas: 3, remaining: 2)) {
+            try MovePlanner.decommission([1, 4], in: before)
+        }
+        before.nodes[3].state = .down
+        #expect(throws: MovePlanner.Refusal.noNodeAvailable(id, unavailable: [4])) {
+            try MovePlanner.decommission([1], in: before)
+        }
+    }
+
+    @Test func `ten thousand partitions are rebalanced`() {
+        let racks: [String?] = (0..<9).map { "r\($0 % 3)" }
+        let topics = Array(repeating: (10, 3), count: 1_000)
+        let before = layout(seed: 1, racks: racks, used: 3, topics: topics)
+        let moves = MovePlanner.rebalance(before)
+        #expect(copies(moves) <= 20_000)
+        let after = before.applying(moves)
+        #expect(spread(after.nodes.map { after.replicaCount(on: $0.id) }) <= 1)
+    }
+}
