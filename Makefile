@@ -15,6 +15,8 @@ MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens
 FUZZ_SECONDS ?= 30
 SIMULATION_SEEDS ?= 100
+PREFIX ?= /usr/local
+HOURS ?= 24
 
 # Fresh seeds derive from this number, so a commit plays the same ones on every machine.
 COMMIT_SEED ?= $(shell scripts/commit-seed)
@@ -30,7 +32,8 @@ PYTEST := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-ser
 .PHONY: help setup setup-tests run build build-sim build-tests check test test-long test-quick \
 	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
-	test-object-storage console-picture lint format clean
+	test-object-storage test-packaging test-install package install soak console-picture \
+	lint format clean
 
 help: ## what each target does
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1: \2/p' Makefile
@@ -45,13 +48,21 @@ setup-tests:
 
 run: build ## build, and start the broker on 127.0.0.1:9092 with its data in ./data
 	@echo "The broker starts on 127.0.0.1:9092. From another terminal, send it the first message:"
-	@echo "    echo hello | kcat -b 127.0.0.1:9092 -t greetings -P"
-	@echo "    kcat -b 127.0.0.1:9092 -t greetings -C -o beginning -e -q"
+	@echo "    echo hello | .build/release/chronik produce greetings"
+	@echo "    .build/release/chronik consume greetings"
+	@echo "Its console is at http://127.0.0.1:9644/"
 	.build/release/chronik-server standalone
 
 build: setup ## the release programs, under .build/release
 	swift build $(RELEASE_FLAGS) --product chronik-server
 	swift build $(RELEASE_FLAGS) --product chronik-bench
+	swift build $(RELEASE_FLAGS) --product chronik
+
+package: build ## a Debian package and a tarball, in dist/
+	scripts/package
+
+install: build ## the programs, their manual pages and the systemd unit, below PREFIX=/usr/local
+	DESTDIR="$(DESTDIR)" scripts/install "$(PREFIX)"
 
 build-sim: setup ## the release chronik-sim, from the modules that `make build` compiles
 	swift build $(RELEASE_FLAGS) --product chronik-sim
@@ -69,13 +80,14 @@ check: ## the quick gate for each commit: lint, and the Swift tests but those of
 test: ## everything that has to pass, with each stage's time
 	@FUZZ_SECONDS=$${FUZZ_SECONDS:-10} scripts/stages setup setup-tests \
 		'build build-sim build-tests | lint fuzz test-embedding' \
-		test-unit test-integration test-simulation test-compatibility test-clients test-cluster
+		test-unit test-integration test-simulation 'test-compatibility | test-packaging' \
+		test-clients test-cluster
 
 test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
 	@FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
 		scripts/stages setup setup-tests \
 		'build build-sim test-simulation test-planted | fuzz' \
-		test-timing test-upgrade test-object-storage test-cluster-long
+		test-timing test-upgrade test-install test-object-storage test-cluster-long
 
 # Their stages
 
@@ -115,6 +127,13 @@ test-clients: setup-tests build build-tests ## real client libraries against the
 test-compatibility: setup-tests build build-tests ## the stored data and the interfaces of release 0.1.0
 	$(PYTEST) -n $(TEST_JOBS) --dist loadfile Tests/Compatibility
 
+test-packaging: setup-tests build ## the package, the unit and the files for containers
+	$(PYTEST) -n 2 --dist loadfile Tests/Packaging
+
+test-install: setup-tests build ## as root: the package on a minimal Debian, and `make install` in a clone
+	@scripts/setup --install-tests
+	$(PYTEST) -m install Tests/Packaging
+
 test-cluster: setup-tests build build-sim ## clusters of real processes: killed, cut off, restarted; their logs compared
 	CHRONIK_TRANSPORTS=$${CHRONIK_TRANSPORTS:-framed} \
 		$(PYTEST) -n $(TEST_JOBS) --dist loadgroup Tests/Cluster
@@ -152,6 +171,9 @@ simulate: build-sim ## whole clusters under faults, one seed after the other, un
 	.build/release/chronik-sim cluster --seed $${SEED:-$$(date +%s)} --endless \
 		--minutes $${MINUTES:-120} --processes $${PROCESSES:-$$(nproc)}
 
+soak: setup-tests build ## three nodes under load and faults for HOURS=24, with a verdict on growth
+	CHRONIK_SOAK_HOURS=$(HOURS) $(PYTEST) -s Tests/Cluster/test_soak.py -k without_a_finding
+
 docs: ## the documentation of the Raft library, under .build/docs
 	scripts/docs
 
@@ -163,4 +185,4 @@ format: ## the sources as the formatter wants them
 	swift format --in-place --parallel --recursive $(SOURCES)
 
 clean: ## away with everything built, but not with ./data
-	rm -rf .build .venv
+	rm -rf .build .venv dist

@@ -194,6 +194,8 @@ class Transactions(Load):
         producer = self.make_producer(**{
             "transactional.id": self.name, "transaction.timeout.ms": 60_000,
             "message.timeout.ms": 60_000,
+            # Against librdkafka's issue 5511: docs/transactions.md.
+            "metadata.max.age.ms": 5_000, "connections.max.idle.ms": 5_000,
         })
         producer.init_transactions(SECONDS)
         producer.list_topics(self.name, SECONDS)
