@@ -333,7 +333,7 @@ let package = Package(
             "BenchTests",
             [
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Simulator",
-                "chronik-bench",
+                "Arguments", "chronik-bench",
             ]
         ),
     ],

@@ -1,3 +1,4 @@
+import Arguments
 import Platform
 import S3
 
@@ -17,32 +18,12 @@ package struct CommandLineParser {
         case print(String)
     }
 
-    static let program = "chronik-server"
-    static let commands =
-        ["standalone", "cluster", "start"] + DirectoryCommand.names + [RestoreCommand.name]
-    /// Options that are not settings.
-    static let ownOptions = [
-        "--config", "--set", "--help", "--version", "--config-check", "--config-reference",
-    ]
-
-    private let version: String
+    private let arguments: ParsedArguments
     private let machine: Machine
     private var options: [Assignment] = []
-    private var file: String?
-    private var problems: [String] = []
-    private var command: String?
-    private var isCheck = false
-    /// Options that only some commands take; the command may follow them.
-    private var commandOptions: [String] = []
-    private var point: String?
-    private var answer: String?
+    private var problems: [String]
 
-    private init(version: String, machine: Machine) {
-        self.version = version
-        self.machine = machine
-        file = machine.environment[EnvironmentSettings.fileVariable].map(\.unquoted)
-            .flatMap { $0.isEmpty ? nil : $0 }
-    }
+    private var isCheck: Bool { arguments[ServerCommands.check] }
 
     /// Reads `arguments`, which do not include the program's name.
     package static func parse(
@@ -71,30 +52,32 @@ package struct CommandLineParser {
             memoryLimit: memoryLimit,
             readFile: readFile
         )
-        var parser = CommandLineParser(version: version, machine: machine)
-        parser.read(arguments)
-        return try parser.result()
+        let (request, problems, _) = Program(ServerCommands.program, version: version).read(
+            arguments
+        )
+        switch request {
+        case .print(let text): return .print(text)
+        case .run(let parsed):
+            if parsed[ServerCommands.reference] { return .print(ReferencePage.text()) }
+            var parser = Self(arguments: parsed, machine: machine, problems: problems.map(describe))
+            for entry in parsed.entries { parser.read(entry) }
+            return try parser.result()
+        }
     }
 
     // MARK: Arguments
 
-    private mutating func read(_ arguments: [String]) {
-        var rest = arguments[...]
-        while let argument = rest.popFirst() {
-            if !argument.hasPrefix("-") {
-                // It may be the value of a misspelled option.
-                let previous = arguments[..<(rest.startIndex - 1)].last ?? ""
-                let isCommand = command == nil && Self.commands.contains(argument)
-                readCommand(isCommand ? argument : Self.shown(argument, after: previous))
-                continue
-            }
-            let parts = argument.split(
-                separator: "=",
-                maxSplits: 1,
-                omittingEmptySubsequences: false
-            )
-            let value = parts.count == 2 ? String(parts[1]) : nil
-            readOption(String(parts[0]), value, &rest)
+    /// Without the stray words that may be secrets.
+    private static func describe(_ problem: UsageProblem) -> String {
+        switch problem {
+        case .missingCommand:
+            "no command given; expected chronik-server standalone, cluster or start, or --help"
+        case .unknownCommand(let word, let previous, let names):
+            "\(UsageProblem.unknownCommand(shown(word, after: previous), previous: "", among: names))"
+        case .unexpectedArgument(let word, let previous):
+            "\(UsageProblem.unexpectedArgument(shown(word, after: previous), previous: ""))"
+        case .misplacedOption(let name, _, _): "\(UsageProblem.unknownOption(name, among: []))"
+        default: "\(problem)"
         }
     }
 
@@ -106,86 +89,15 @@ package struct CommandLineParser {
         return "\(name)=\(Secret.placeholder)"
     }
 
-    private mutating func readCommand(_ name: String) {
-        if command != nil {
-            problems.append("unexpected argument \(name)")
-        } else if Self.commands.contains(name) {
-            command = name
-        } else {
-            command = name
-            let near = Spelling.suggestion(for: name, among: Self.commands)
-            problems.append("unknown command \(name)\(near)")
-        }
-    }
-
-    private mutating func readOption(
-        _ name: String,
-        _ value: String?,
-        _ rest: inout ArraySlice<String>
-    ) {
-        switch name {
-        case "--help", "-h": answer = HelpText.help(command: command)
-        case "--version", "-V": answer = "\(Self.program) \(version)\n"
-        case "--config-reference": answer = ReferencePage.text()
-        case "--config-check": isCheck = true
-        case RestoreCommand.pointOption:
-            commandOptions.append(name)
-            point = value ?? takeValue(of: name, "ID", &rest)
-        case RestoreCommand.fromOption:
-            commandOptions.append(name)
-            if let url = ServerSettings.named("object.store.url") {
-                readSetting(url, name, value, &rest)
-            }
-        case DirectoryCommand.jsonOption, DirectoryCommand.applyOption, RestoreCommand.listOption,
-            RestoreCommand.dryRunOption:
-            commandOptions.append(name)
-            if value != nil { problems.append("\(name) takes no value") }
-        case "--config":
-            if let path = value ?? takeValue(of: name, "FILE", &rest) { file = path }
-        case "--set":
-            if let pair = value ?? takeValue(of: name, "KEY=VALUE", &rest) { readPair(pair) }
-        default:
-            guard let setting = Self.settings[name] else {
-                let known =
-                    Self.ownOptions + optionsOfCommand
-                    + Self.settings.keys.sorted()
-                problems.append(
-                    "unknown flag \(name)\(Spelling.suggestion(for: name, among: known))"
-                )
-                return
-            }
-            readSetting(setting, name, value, &rest)
-        }
-    }
-
-    private var optionsOfCommand: [String] {
-        command == RestoreCommand.name
-            ? RestoreCommand.options : DirectoryCommand.options(of: command)
-    }
-
-    private static let settings = Dictionary(
-        ServerSettings.all.flatMap { setting in
-            let options = ([setting.key] + setting.aliases).map(Setting.option(of:))
-            return (options + setting.otherOptions).map { ($0, setting) }
-        },
-        uniquingKeysWith: { first, _ in first }
-    )
-
-    private mutating func readSetting(
-        _ setting: Setting,
-        _ name: String,
-        _ value: String?,
-        _ rest: inout ArraySlice<String>
-    ) {
-        var value = value
-        if value == nil && setting.isFlag {
-            // The option alone says true; a word that is no boolean is not its value.
-            let follows = rest.first.flatMap(ValueType.flag.parse) != nil
-            value = follows ? rest.popFirst() : "true"
-        }
-        guard let value = value ?? takeValue(of: name, setting.placeholder, &rest) else { return }
+    private mutating func read(_ entry: ParsedArguments.Entry) {
+        if entry.name == ServerCommands.set.spec.name { return readPair(entry.text) }
+        let isFrom = entry.name == RestoreCommand.from.spec.name
+        let setting =
+            isFrom ? ServerSettings.named("object.store.url") : ServerCommands.settings[entry.name]
+        guard let setting else { return }
+        let name = entry.spelling
         options.append(
-            Assignment(setting: setting, name: name, value: value, origin: .option(name))
+            Assignment(setting: setting, name: name, value: entry.text, origin: .option(name))
         )
     }
 
@@ -207,32 +119,12 @@ package struct CommandLineParser {
         )
     }
 
-    private mutating func takeValue(
-        of name: String,
-        _ placeholder: String,
-        _ rest: inout ArraySlice<String>
-    ) -> String? {
-        guard let next = rest.first, !next.hasPrefix("--") else {
-            problems.append("\(name) needs a value: \(name) \(placeholder)")
-            return nil
-        }
-        rest.removeFirst()
-        return next
-    }
-
     // MARK: What follows
 
     private func result() throws(ConfigurationError) -> Invocation {
-        if let answer { return .print(answer) }
         var problems = problems
-        if command == nil && problems.isEmpty {
-            problems.append(
-                "no command given; expected \(Self.program) standalone, cluster or start, or --help"
-            )
-        }
-        for name in commandOptions where !optionsOfCommand.contains(name) {
-            problems.append("unknown flag \(name)")
-        }
+        let named = machine.environment[EnvironmentSettings.fileVariable].map(\.unquoted)
+        let file = arguments[ServerCommands.config] ?? named.flatMap { $0.isEmpty ? nil : $0 }
         var parsed: ConfigurationFile?
         if let file {
             let path = HomeDirectory(environment: machine.environment).expanding(file) ?? file
@@ -245,30 +137,28 @@ package struct CommandLineParser {
         let layers = ConfigurationLayers(file: parsed, options: options, on: machine)
         problems += layers.problems
         guard problems.isEmpty else { throw ConfigurationError(problems) }
-        if !isCheck, DirectoryCommand.names.contains(command ?? "") { return directory(layers) }
-        if !isCheck, command == RestoreCommand.name { return try restore(layers) }
-        let isCluster = command == "cluster" || (command != "standalone" && layers.namesNodes)
-        return try isCluster ? cluster(layers) : standalone(layers)
+        switch arguments.command.first {
+        case DirectoryCommand.inspect.name where !isCheck: return directory(.inspect, layers)
+        case DirectoryCommand.repair.name where !isCheck:
+            return directory(arguments[DirectoryCommand.apply] ? .applyRepair : .planRepair, layers)
+        case RestoreCommand.spec.name where !isCheck:
+            return .restore(try RestoreCommand(arguments, configuration: layers.configuration))
+        case "standalone": return try standalone(layers)
+        case "cluster": return try cluster(layers)
+        default: return try layers.namesNodes ? cluster(layers) : standalone(layers)
+        }
     }
 
-    private func directory(_ layers: ConfigurationLayers) -> Invocation {
-        let applies = commandOptions.contains(DirectoryCommand.applyOption)
-        return .directory(
+    private func directory(
+        _ action: DirectoryCommand.Action,
+        _ layers: ConfigurationLayers
+    ) -> Invocation {
+        .directory(
             DirectoryCommand(
-                action: command == "inspect" ? .inspect : applies ? .applyRepair : .planRepair,
-                printsJSON: commandOptions.contains(DirectoryCommand.jsonOption),
+                action: action,
+                printsJSON: arguments[DirectoryCommand.json],
                 configuration: layers.configuration,
                 hasPeers: layers.namesNodes
-            )
-        )
-    }
-
-    private func restore(_ layers: ConfigurationLayers) throws(ConfigurationError) -> Invocation {
-        .restore(
-            try RestoreCommand(
-                given: commandOptions,
-                point: point,
-                configuration: layers.configuration
             )
         )
     }
@@ -282,7 +172,11 @@ package struct CommandLineParser {
         let store = try checkObjectStore(layers.configuration)
         if isCheck {
             return .print(
-                HelpText.effective(layers.configuration, layers.warnings, scopes: [.server]) + store
+                CheckedConfiguration.effective(
+                    layers.configuration,
+                    layers.warnings,
+                    scopes: [.server]
+                ) + store
             )
         }
         return .standalone(layers.configuration, warnings: layers.warnings)
@@ -300,12 +194,12 @@ package struct CommandLineParser {
         let store = try checkObjectStore(layers.configuration)
         let warnings = layers.warnings + resolution.warnings
         if isCheck {
-            let text = HelpText.effective(
+            let text = CheckedConfiguration.effective(
                 layers.configuration,
                 warnings,
                 scopes: [.server, .cluster]
             )
-            return .print(text + store + HelpText.nodes(resolved, given.nodes))
+            return .print(text + store + CheckedConfiguration.nodes(resolved, given.nodes))
         }
         return .cluster(resolved, warnings: warnings)
     }

@@ -1,3 +1,4 @@
+import Arguments
 import Broker
 import Configuration
 import Glibc
@@ -7,7 +8,7 @@ import Platform
 /// The broker's process: reads what it is told, runs a node, and ends when it is asked to.
 @main
 enum ChronikServer {
-    static let version = "0.1.0"
+    static let version = Program.release
     private static let log = Logger("server")
 
     static func main() {

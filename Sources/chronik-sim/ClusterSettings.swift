@@ -1,3 +1,4 @@
+import Arguments
 import ClusterSimulation
 
 /// What `chronik-sim cluster` is to do.
@@ -12,82 +13,85 @@ struct ClusterSettings: Equatable {
     var isTallied = false
     var historyPath: String?
 
-    init(parsing arguments: ArraySlice<String>) throws(SimError) {
-        var rest = arguments
-        while let argument = rest.popFirst() {
-            let parts = argument.split(separator: "=", maxSplits: 1).map(String.init)
-            let flag = parts.first ?? ""
-            switch flag {
-            case "--tell" where parts.count == 1: isTold = true
-            case "--endless" where parts.count == 1: isEndless = true
-            case "--tally" where parts.count == 1: isTallied = true
-            case "--seed", "--seeds", "--nodes", "--minutes", "--seconds", "--faults", "--plant",
-                "--processes", "--history", "--store", "--security":
-                guard let value = parts.count > 1 ? parts[1] : rest.popFirst() else {
-                    throw .usage("\(flag) needs a value")
-                }
-                try set(flag, value)
-            default: throw .usage("unknown flag \(argument); see --help")
-            }
+    private static let yesOrNo = ValueKind.choice(["yes": true, "no": false])
+    private static let endless = Flag(
+        "--endless",
+        "One seed after the other, from --seed on, until something is found."
+    )
+    private static let nodes = Option(
+        "--nodes",
+        .integer(1...7),
+        "Nodes of the cluster [\(ClusterPlan.defaultNodes)]."
+    )
+    private static let minutes = Option<Int64>(
+        "--minutes",
+        .integer(1...100_000),
+        "Minutes of faults, in virtual time."
+    )
+    private static let seconds = Option<Int64>(
+        "--seconds",
+        .integer(1...100_000),
+        "The same in seconds [\(ClusterPlan.defaultSeconds)]."
+    )
+    private static let faults = Option.faults(ClusterFaults.names.map(\.name)) { ClusterFaults($0) }
+    private static let store = Option(
+        "--store",
+        yesOrNo,
+        "Whether the nodes have an object store; without it they have one if --faults needs one, "
+            + "or else in a quarter of the seeds."
+    )
+    private static let security = Option(
+        "--security",
+        yesOrNo,
+        "Whether the nodes have SASL and ACLs; without it they have them in a quarter of the "
+            + "seeds, unless --faults is given."
+    )
+    private static let plant = Option<PlantedClusterBug>.plant(
+        "Makes a mistake on purpose: docs/cluster-simulation.md."
+    )
+    private static let processes = Option(
+        "--processes",
+        .integer(1...256),
+        "Runs at the same time, each in a process of its own, with --seeds or --endless [1]."
+    )
+    private static let tell = Flag("--tell", "Prints everything that happens (a single seed).")
+    private static let tally = Flag("--tally", "Prints one line for every seed.")
+    private static let history = Option(
+        "--history",
+        .path(),
+        "Writes down what clients saw (a single seed)."
+    )
+
+    static let parameters: [any Parameter] = [
+        SeedOptions.seed, SeedOptions.seeds, endless, nodes, minutes, seconds, faults, store,
+        security, plant, processes, tell, tally, history,
+    ]
+
+    init(_ arguments: ParsedArguments) throws(SimError) {
+        seeds = SeedOptions.chosen(in: arguments)
+        (isEndless, isTold) = (arguments[Self.endless], arguments[Self.tell])
+        isTallied = arguments[Self.tally]
+        processes = arguments[Self.processes] ?? processes
+        historyPath = arguments[Self.history]
+        plan.nodes = arguments[Self.nodes] ?? plan.nodes
+        let durations = [Self.minutes.spec.name, Self.seconds.spec.name]
+        let isInMinutes =
+            arguments.entries.last { durations.contains($0.name) }?.name == durations[0]
+        let duration =
+            isInMinutes ? arguments[Self.minutes].map { $0 * 60 } : arguments[Self.seconds]
+        plan.seconds = duration ?? plan.seconds
+        plan.faults = arguments[Self.faults]
+        plan.hasStore = arguments[Self.store]
+        plan.isSecured = arguments[Self.security]
+        plan.plant = arguments[Self.plant]
+        if let plant = plan.plant, !plant.isAvailable {
+            throw .usage("--plant \(plant.rawValue) needs a build with -Xswiftc -DCHRONIK_PLANT")
         }
         guard let seeds else { throw .usage("--seed or --seeds is missing") }
         plan.seed = seeds.lowerBound
         if (isTold || historyPath != nil) && (seeds.count > 1 || isEndless) {
             throw .usage("--tell and --history take a single seed")
         }
-    }
-
-    private mutating func set(_ flag: String, _ value: String) throws(SimError) {
-        let expected: String
-        switch flag {
-        case "--seed", "--seeds":
-            seeds = SimCommandLine.seeds(value)
-            if seeds != nil { return }
-            expected = "a number, or a range such as 1-1000"
-        case "--nodes":
-            if let count = Int(value), (1...7).contains(count) {
-                plan.nodes = count
-                return
-            }
-            expected = "1 to 7"
-        case "--minutes", "--seconds":
-            if let count = Int64(value), (1...100_000).contains(count) {
-                plan.seconds = flag == "--minutes" ? count * 60 : count
-                return
-            }
-            expected = "a number from 1 on"
-        case "--faults":
-            plan.faults = ClusterFaults(value)
-            if plan.faults != nil { return }
-            expected =
-                "all, none, or of " + ClusterFaults.names.map(\.name).joined(separator: ",")
-        case "--store":
-            plan.hasStore = ["yes": true, "no": false][value]
-            if plan.hasStore != nil { return }
-            expected = "yes or no"
-        case "--security":
-            plan.isSecured = ["yes": true, "no": false][value]
-            if plan.isSecured != nil { return }
-            expected = "yes or no"
-        case "--plant":
-            plan.plant = PlantedClusterBug(rawValue: value)
-            if let plant = plan.plant {
-                if plant.isAvailable { return }
-                throw .usage("--plant \(value) needs a build with -Xswiftc -DCHRONIK_PLANT")
-            }
-            let names = PlantedClusterBug.allCases.map(\.rawValue)
-            expected = "one of " + names.joined(separator: ", ")
-        case "--processes":
-            if let count = Int(value), (1...256).contains(count) {
-                processes = count
-                return
-            }
-            expected = "1 to 256"
-        default:
-            historyPath = value
-            return
-        }
-        throw .usage("\(flag) is '\(value)'; expected \(expected)")
     }
 
     /// The arguments that play one run, told in one line.

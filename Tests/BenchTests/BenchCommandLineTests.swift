@@ -1,3 +1,4 @@
+import Arguments
 import Platform
 import Testing
 
@@ -136,11 +137,14 @@ import Testing
         #expect(problem() != nil)
     }
 
-    @Test func `help names every option`() throws {
-        guard case .help(let text) = try BenchCommandLine.parse(["produce", "--help"]) else {
+    @Test(arguments: BenchMode.allCases)
+    func `help names exactly the options of a command`(mode: BenchMode) throws {
+        guard case .help(let text) = try BenchCommandLine.parse([mode.rawValue, "--help"]) else {
             throw BenchError.usage("no help")
         }
-        for option in BenchOption.table { #expect(text.contains("  \(option.name) ")) }
+        for option in BenchOption.table {
+            #expect(text.contains("\n  \(option.spec.name) ") == option.modes.contains(mode))
+        }
     }
 }
 

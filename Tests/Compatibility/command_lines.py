@@ -172,8 +172,11 @@ def record_flags():
         text = run(program(name), "--help").stdout
         commands = re.findall(r"^  ([a-z-]+) ", text.split("Commands:")[1].split("\n\n")[0], re.M)
         if name == "chronik-server":
-            text = run(SERVER, "standalone", "--help").stdout.split("Each setting")[0] + "  -V "
-        flags = {"--help", "-h", *re.findall(r"^  (--?[\w-]+) ", text, re.M)}
+            text = run(SERVER, "standalone", "--help").stdout.split("Each setting")[0]
+        else:
+            text = "".join(run(program(name), command, "--help").stdout for command in commands)
+        flags = {"--help", "-h", "--version", "-V", "--generate"}
+        flags |= set(re.findall(r"^  (--[\w-]+)", text, re.M))
         calls += [(name, command) for command in commands]
         calls += [(name, command, flag) for command in commands for flag in flags]
     return {" ".join(call) for call in calls if takes_flag(*call)}

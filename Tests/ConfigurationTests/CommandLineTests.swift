@@ -254,6 +254,15 @@ private func problems(
         #expect(problems("standalone", environment: environment) == [])
     }
 
+    @Test(arguments: [
+        "CHRONIK_BROKERS", "CHRONIK_ADMIN", "CHRONIK_PROFILE", "CHRONIK_SASL_PASSWORD",
+    ])
+    func `a variable of the chronik command is ignored with a warning`(name: String) throws {
+        guard case .standalone(_, let warnings) = try invoke("standalone", environment: [name: "x"])
+        else { throw ConfigurationError("no configuration") }
+        #expect(warnings == ["\(name) is for the chronik command; the server ignores it"])
+    }
+
     @Test func `there is one directory`() {
         #expect(
             problems("standalone", "--set", "log.dirs=/a,/b") == [

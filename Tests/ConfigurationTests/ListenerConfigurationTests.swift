@@ -101,7 +101,7 @@ import Testing
             "standalone --listeners A://localhost:1,B://[::1]:2 --advertised-listeners B://b:3 "
             + "--max-connections-per-ip 3 --max-connections-per-ip-overrides ::ffff:10.0.0.1:0,0::1:9"
         let first = try Parsed(command)
-        let printed = HelpText.effective(first.server, [], scopes: [.server])
+        let printed = CheckedConfiguration.effective(first.server, [], scopes: [.server])
         let again = try Parsed(toml: printed)
         #expect(described(again) == described(first))
         let options = again.server.listenerOptions

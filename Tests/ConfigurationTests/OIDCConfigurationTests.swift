@@ -41,7 +41,8 @@ import Testing
         let server = try parse("https://a/keys?k=hunter2")
         #expect(try server.oidcInUse?.keySet != parse("https://a/keys").oidcInUse?.keySet)
         #expect(throws: ConfigurationError.self) { try parse("https://a/keys?[hidden]") }
-        let shown = HelpText.effective(server, [], scopes: [.server]) + "\(server.given)"
+        let shown =
+            CheckedConfiguration.effective(server, [], scopes: [.server]) + "\(server.given)"
         #expect(shown.contains("https://a/keys?[hidden]") && !shown.contains("hunter2"))
     }
 
@@ -77,7 +78,7 @@ import Testing
                 environment: ["KAFKA_LISTENER_NAME_OUT__SIDE_SASL_ENABLED_MECHANISMS": "PLAIN"]
             ),
         ]
-        let printed = HelpText.effective(all[0].server, [], scopes: [.server])
+        let printed = CheckedConfiguration.effective(all[0].server, [], scopes: [.server])
         for parsed in try all + [Parsed(toml: printed)] {
             let mechanisms = parsed.server.listeners.map(\.sasl.mechanisms)
             #expect(mechanisms == [SaslSettings().mechanisms, [.plain]])

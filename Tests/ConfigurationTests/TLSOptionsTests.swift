@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test func `the defaults that the check prints are not called ignored`() throws {
-        let printed = HelpText.effective(try Parsed().server, [], scopes: [.server])
+        let printed = CheckedConfiguration.effective(try Parsed().server, [], scopes: [.server])
         let warnings = try Parsed(toml: printed).warnings
         #expect(!warnings.contains { $0.contains("ssl.") || $0.contains("sasl.") }, "\(warnings)")
     }

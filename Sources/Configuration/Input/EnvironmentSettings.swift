@@ -8,6 +8,13 @@ struct EnvironmentSettings {
     /// The older name of metadata.acks, which is a flag.
     private static let metadataVariable = "CHRONIK_USE_METADATA_WAL"
 
+    /// Those of the `chronik` command, which a shell may export for both programs.
+    private static let commandVariables = [
+        "BROKERS", "PROFILE", "ADMIN", "ADMIN_TOKEN", "RETRY_TIMEOUT", "TLS", "TLS_CA", "TLS_CERT",
+        "TLS_KEY", "TLS_KEY_PASSWORD", "SASL_MECHANISM", "SASL_USER", "SASL_PASSWORD",
+        "SASL_PASSWORD_FILE", "SASL_TOKEN", "SASL_TOKEN_FILE",
+    ].map { "CHRONIK_" + $0 }
+
     /// Those of Kafka's start scripts and of the JVM; no key of `server.properties` is behind them.
     private static let launcherVariables = [
         "HOME", "DIR", "VERSION", "DEBUG", "OPTS", "HEAP_", "JVM_", "JMX_", "GC_", "LOG4J_",
@@ -66,6 +73,9 @@ struct EnvironmentSettings {
             )
         } else if name == Self.metadataVariable {
             readMetadataVariable(value)
+        } else if Self.commandVariables.contains(name) {
+            // Not silently: CHRONIK_TLS or CHRONIK_ADMIN_TOKEN may be meant to secure the server.
+            chronik.warnings.append("\(name) is for the chronik command; the server ignores it")
         } else if name != Self.fileVariable {
             let known = Self.byName.keys.sorted() + [Self.fileVariable, Self.metadataVariable]
             let near = Spelling.suggestion(for: name, among: known)

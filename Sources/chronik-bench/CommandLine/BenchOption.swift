@@ -1,403 +1,319 @@
+import Arguments
 import Compression
 import Platform
 
-/// One option: its name, what it means, and how its value is read.
+/// One option: its declaration, the commands that take it, and the setting that it gives.
 struct BenchOption: Sendable {
-    let name: String
-    /// Empty for an option without a value.
-    let placeholder: String
+    let spec: ParameterSpec
     let modes: Set<BenchMode>
-    let help: String
-    let allowed: String
-    /// False when the value is not allowed.
-    let set: @Sendable (inout BenchSettings, String) -> Bool
+    let apply: @Sendable (ParsedArguments, inout BenchSettings) -> Void
 
     private static let all = Set(BenchMode.allCases)
     private static let network: Set<BenchMode> = [.produce, .consume, .roundTrip, .metadata]
     private static let producing: Set<BenchMode> = [.produce, .roundTrip]
     private static let consuming: Set<BenchMode> = [.consume, .roundTrip]
 
-    private init(
-        _ name: String,
-        _ placeholder: String,
-        _ modes: Set<BenchMode>,
-        _ help: String,
-        allowed: String = "",
-        _ set: @escaping @Sendable (inout BenchSettings, String) -> Bool
-    ) {
-        self.name = name
-        self.placeholder = placeholder
-        self.modes = modes
-        self.help = help
-        self.allowed = allowed
-        self.set = set
-    }
-
-    /// Whole numbers within a range.
-    private static func number<Value: FixedWidthInteger & Sendable>(
+    private init<Value>(
         _ name: String,
         _ path: any WritableKeyPath<BenchSettings, Value> & Sendable,
-        _ range: ClosedRange<Value>,
+        _ kind: ValueKind<Value>,
         _ modes: Set<BenchMode>,
         _ help: String
-    ) -> BenchOption {
-        BenchOption(
-            name,
-            "N",
-            modes,
-            help,
-            allowed: "a whole number from \(range.lowerBound) to \(range.upperBound)"
-        ) { settings, text in
-            guard let value = Value(text), range.contains(value) else { return false }
-            settings[keyPath: path] = value
-            return true
-        }
+    ) {
+        let option = Option(name, kind, help)
+        (spec, self.modes) = (option.spec, modes)
+        apply = { if let value = $0[option] { $1[keyPath: path] = value } }
     }
 
-    private static func size(
+    /// For a setting that has no value unless one is given.
+    private init<Value>(
         _ name: String,
-        _ path: any WritableKeyPath<BenchSettings, Int> & Sendable,
-        _ range: ClosedRange<Int>,
+        optional path: any WritableKeyPath<BenchSettings, Value?> & Sendable,
+        _ kind: ValueKind<Value>,
         _ modes: Set<BenchMode>,
         _ help: String
-    ) -> BenchOption {
-        let (least, most) = (ByteSize.text(range.lowerBound), ByteSize.text(range.upperBound))
-        return BenchOption(
-            name,
-            "SIZE",
-            modes,
-            help,
-            allowed: "a size such as 100, 64KiB or 1MiB, \(least) to \(most)"
-        ) { settings, text in
-            guard let value = ByteSize.parse(text), range.contains(value) else { return false }
-            settings[keyPath: path] = value
-            return true
-        }
+    ) {
+        let option = Option(name, kind, help)
+        (spec, self.modes) = (option.spec, modes)
+        apply = { $1[keyPath: path] = $0[option] }
     }
 
-    private static func flag(
-        _ name: String,
-        _ path: any WritableKeyPath<BenchSettings, Bool> & Sendable,
+    private init<Value: Sendable>(
+        flag name: String,
+        _ path: any WritableKeyPath<BenchSettings, Value> & Sendable,
+        _ value: Value,
         _ modes: Set<BenchMode>,
         _ help: String
-    ) -> BenchOption {
-        BenchOption(name, "", modes, help) { settings, _ in
-            settings[keyPath: path] = true
-            return true
-        }
+    ) {
+        let flag = Flag(name, help)
+        (spec, self.modes) = (flag.spec, modes)
+        apply = { if $0[flag] { $1[keyPath: path] = value } }
     }
 
-    /// Durations of up to an hour, kept in milliseconds.
-    private static func time(
-        _ name: String,
-        _ path: any WritableKeyPath<BenchSettings, Int> & Sendable,
-        bare unit: TimeUnit,
-        _ modes: Set<BenchMode>,
-        _ help: String
-    ) -> BenchOption {
-        BenchOption(name, "TIME", modes, help, allowed: "a duration such as 5ms or 30s, 0 to 1h") {
-            settings,
-            text in
-            guard let value = unit.milliseconds(in: text), value <= 3_600_000 else { return false }
-            settings[keyPath: path] = value
-            return true
-        }
-    }
-
-    private static func cleanup(
-        _ name: String,
-        _ value: TopicCleanup,
-        _ help: String
-    ) -> BenchOption {
-        BenchOption(
-            name,
-            "",
-            network,
-            help,
-            allowed: "only one of --delete-topics and --keep-topics"
-        ) {
-            settings,
-            _ in
-            defer { settings.cleanup = value }
-            return settings.cleanup ?? value == value
-        }
-    }
-
-    static let table = connection + load + reading + metadata + limits + raft + output
+    static let table = connection + cleanup + load + reading + limits + raft + output
 
     private static let connection: [BenchOption] = [
-        BenchOption(
+        Self(
             "--bootstrap",
-            "HOST:PORT",
+            \.bootstrap,
+            .address,
             network,
-            "Broker to ask first [127.0.0.1:9092].",
-            allowed: "HOST:PORT"
-        ) { settings, text in
-            guard let address = SocketAddress(text) else { return false }
-            settings.bootstrap = address
-            return true
-        },
-        BenchOption(
+            "Broker to ask first [127.0.0.1:9092]."
+        ),
+        Self(
             "--topic",
-            "NAME",
+            \.topic,
+            .name(),
             network,
-            "Topic; made if it is missing [chronik-bench]; metadata: what names begin with.",
-            allowed: "a name"
-        ) { settings, text in
-            settings.topic = text
-            return !text.isEmpty
-        },
-        number(
+            "Topic; made if it is missing [chronik-bench]; metadata: what names begin with."
+        ),
+        Self(
             "--partitions",
             \.partitions,
-            1...100_000,
+            .integer(1...100_000),
             network,
             "Partitions of a topic it makes [1]."
         ),
-        number(
+        Self(
             "--replication-factor",
             \.replicationFactor,
-            1...Int16.max,
+            .integer(1...Int16.max),
             network,
             "Replicas of a topic it makes [the broker's default]."
         ),
-        cleanup(
-            "--delete-topics",
-            .delete,
-            "Delete the topics that this run created [round-trip, metadata, an empty consume]."
-        ),
-        cleanup("--keep-topics", .keep, "Keep them [produce]. A topic that it found always stays."),
-        time(
+        Self(
             "--retry-timeout",
             \.retryTimeoutMilliseconds,
-            bare: .seconds,
+            .duration(0...3_600_000),
             network,
             "How long to retry a retriable error; 0 for no retry [30s]."
         ),
-        number(
+        Self(
             "--threads",
             \.threads,
-            1...64,
+            .integer(1...64),
             network,
             "Event loop threads of this program [1]."
         ),
-        BenchOption(
+        Self(
             "--dir",
-            "DIR",
+            \.directory,
+            .path("DIR"),
             [.limits, .raft, .raftRecovery],
-            "Directory for files, and to measure the disk of [.].",
-            allowed: "a directory"
-        ) { settings, text in
-            settings.directory = text
-            return !text.isEmpty
-        },
+            "Directory for files, and to measure the disk of [.]."
+        ),
+        Self(
+            "--clients",
+            \.clients,
+            .integer(1...10_000),
+            [.metadata],
+            "Connections that write at once [64]."
+        ),
     ]
 
+    static let cleanup: [BenchOption] = [
+        Self(
+            flag: "--delete-topics",
+            \.cleanup,
+            .delete,
+            network,
+            "Delete the topics that this run created [round-trip, metadata, an empty consume]."
+        ),
+        Self(
+            flag: "--keep-topics",
+            \.cleanup,
+            .keep,
+            network,
+            "Keep them [produce]. A topic that it found always stays."
+        ),
+    ]
+
+    private static let rate = ValueKind("N", expected: "a number above 0") { text in
+        Double(text).flatMap { $0 > 0 && $0.isFinite ? $0 : nil }
+    }
+
+    private static let acks = ValueKind<Int16>(
+        "0|1|all",
+        expected: "0, 1 or all",
+        completion: .words(["0", "1", "all"])
+    ) { ["0": 0, "1": 1, "all": -1, "-1": -1][$0] }
+
+    private static let codec = ValueKind<Codec>.choice([
+        "none": .none, "gzip": .gzip, "snappy": .snappy, "lz4": .lz4, "zstd": .zstd,
+    ])
+
     private static let load: [BenchOption] = [
-        number(
+        Self(
             "--producers",
             \.producers,
-            1...100_000,
+            .integer(1...100_000),
             producing,
             "Producers, each with a connection per leader that it needs [1]."
         ),
-        number(
+        Self(
             "--in-flight",
             \.inFlight,
-            1...10_000,
+            .integer(1...10_000),
             producing,
             "Requests of a producer not answered yet [5]."
         ),
-        size(
+        Self(
             "--record-bytes",
             \.recordBytes,
-            0...(64 << 20),
+            .size(0...(64 << 20)),
             producing,
             "Length of a record's value [100]."
         ),
-        size(
+        Self(
             "--batch-bytes",
             \.batchBytes,
-            1...(512 << 20),
+            .size(1...(512 << 20)),
             producing,
             "Size of a request's batch, about; with --rate, at most [64KiB]."
         ),
-        BenchOption(
+        Self(
             "--records-per-request",
-            "N",
+            optional: \.recordsPerRequest,
+            .integer(1...10_000_000),
             producing,
-            "Records of a request, instead of its size.",
-            allowed: "a whole number from 1 to 10000000"
-        ) { settings, text in
-            settings.recordsPerRequest = Int(text)
-            return settings.recordsPerRequest.map { (1...10_000_000).contains($0) } ?? false
-        },
-        BenchOption(
+            "Records of a request, instead of its size."
+        ),
+        Self(
             "--rate",
-            "N",
+            optional: \.rate,
+            rate,
             producing,
-            "Records a second over all producers, sent at even intervals however slow the answers.",
-            allowed: "a number above 0"
-        ) { settings, text in
-            settings.rate = Double(text)
-            return settings.rate.map { $0 > 0 && $0.isFinite } ?? false
-        },
-        time(
+            "Records a second over all producers, sent at even intervals however slow the answers."
+        ),
+        Self(
             "--linger",
             \.lingerMilliseconds,
-            bare: .milliseconds,
+            .duration(bare: .milliseconds, 0...3_600_000),
             producing,
             "With --rate, a batch holds the records that a producer gets in this time [5ms]."
         ),
-        BenchOption(
-            "--acks",
-            "0|1|all",
-            producing,
-            "Who must have a record before it counts [all].",
-            allowed: "0, 1 or all"
-        ) { settings, text in
-            let values: [String: Int16] = ["0": 0, "1": 1, "all": -1, "-1": -1]
-            guard let acks = values[text] else { return false }
-            settings.acks = acks
-            return true
-        },
-        flag(
-            "--idempotent",
+        Self("--acks", \.acks, acks, producing, "Who must have a record before it counts [all]."),
+        Self(
+            flag: "--idempotent",
             \.isIdempotent,
+            true,
             producing,
             "Number the batches, so that the broker drops repeated ones."
         ),
-        BenchOption(
-            "--compression",
-            "CODEC",
-            producing,
-            "Codec of the batches: none, gzip, snappy, lz4 or zstd [none].",
-            allowed: "none, gzip, snappy, lz4 or zstd"
-        ) { settings, text in
-            guard let codec = Codec.allCases.first(where: { "\($0)" == text }) else { return false }
-            settings.compression = codec
-            return true
-        },
+        Self("--compression", \.compression, codec, producing, "Codec of the batches [none]."),
     ]
 
     private static let reading: [BenchOption] = [
-        number(
+        Self(
             "--consumers",
             \.consumers,
-            1...100_000,
+            .integer(1...100_000),
             consuming,
             "Consumers, each with a connection per leader that it needs [1]."
         ),
-        BenchOption(
+        Self(
             "--from",
-            "earliest|latest",
+            \.from,
+            .choice(["earliest": .earliest, "latest": .latest]),
             [.consume],
-            "Where to begin [earliest].",
-            allowed: "earliest or latest"
-        ) { settings, text in
-            guard text == "earliest" || text == "latest" else { return false }
-            settings.from = text == "earliest" ? .earliest : .latest
-            return true
-        },
-        size(
+            "Where to begin [earliest]."
+        ),
+        Self(
             "--max-bytes",
             \.maxBytes,
-            1024...(512 << 20),
+            .size(1024...(512 << 20)),
             consuming,
             "Largest answer to a fetch [16MiB]."
         ),
     ]
 
-    private static let metadata: [BenchOption] = [
-        number(
-            "--clients",
-            \.clients,
-            1...10_000,
-            [.metadata],
-            "Connections that write at once [64]."
-        )
-    ]
-
     private static let limits: [BenchOption] = [
-        BenchOption(
+        Self(
             "--only",
-            "append|sync",
+            optional: \.onlyLimit,
+            .choice(["append": .append, "sync": .sync]),
             [.limits],
-            "Measure only appending once, or only fdatasync plus round trip.",
-            allowed: "append or sync"
-        ) { settings, text in
-            settings.onlyLimit = MachineLimits.Limit(rawValue: text)
-            return settings.onlyLimit != nil
-        },
-        number("--files", \.files, 1...100_000, [.limits], "Files to append to [4]."),
-        size(
+            "Measure only appending once, or only fdatasync plus round trip."
+        ),
+        Self("--files", \.files, .integer(1...100_000), [.limits], "Files to append to [4]."),
+        Self(
             "--append-bytes",
             \.appendBytes,
-            1...TransferBuffer.capacity,
+            .size(1...TransferBuffer.capacity),
             [.limits],
             "Bytes per append and sync, rounded up to 4KiB [256KiB]."
         ),
-        size(
+        Self(
             "--total-bytes",
             \.totalBytes,
-            4096...(1 << 40),
+            .size(4096...(1 << 40)),
             [.limits],
             "Bytes to append, unless the time or half of the free space runs out [2GiB]."
         ),
     ]
 
     private static let raft: [BenchOption] = [
-        number(
+        Self(
             "--entries",
             \.entries,
-            1...100_000_000,
+            .integer(1...100_000_000),
             [.raft, .raftRecovery],
             "Entries to commit, or to recover [1000000]."
         ),
-        BenchOption(
+        Self(
             "--groups",
-            "N",
+            optional: \.groups,
+            .integer(1...100_000),
             [.raft, .raftRecovery],
-            "Raft groups [raft: 10000, raft-recovery: 1000].",
-            allowed: "a whole number from 1 to 100000"
-        ) { settings, text in
-            settings.groups = Int(text)
-            return settings.groups.map { (1...100_000).contains($0) } ?? false
-        },
-        flag(
-            "--core",
+            "Raft groups [raft: 10000, raft-recovery: 1000]."
+        ),
+        Self(
+            flag: "--core",
             \.isCoreWanted,
+            true,
             [.raft],
             "What the core commits, without logs and loops; without any of --core, --idle and "
                 + "--active, all three."
         ),
-        flag("--idle", \.isIdleWanted, [.raft], "What groups cost while nothing happens."),
-        flag("--active", \.isActiveWanted, [.raft], "What groups commit that are all in use."),
+        Self(
+            flag: "--idle",
+            \.isIdleWanted,
+            true,
+            [.raft],
+            "What groups cost while nothing happens."
+        ),
+        Self(
+            flag: "--active",
+            \.isActiveWanted,
+            true,
+            [.raft],
+            "What groups commit that are all in use."
+        ),
     ]
 
     private static let output: [BenchOption] = [
-        BenchOption(
+        Self(
             "--records",
-            "N",
+            optional: \.records,
+            .integer(1...Int.max),
             network,
-            "Stop after that many records; metadata: topics made one after another [1000].",
-            allowed: "a whole number above 0"
-        ) { settings, text in
-            settings.records = Int(text)
-            return settings.records.map { $0 > 0 } ?? false
-        },
-        BenchOption(
+            "Stop after that many records; metadata: topics made one after another [1000]."
+        ),
+        Self(
             "--duration",
-            "TIME",
+            optional: \.durationMilliseconds,
+            .duration(1...315_360_000_000),
             network.union([.raft, .limits]),
             "Stop after that time; a bare number is seconds [10s; consume: at the topic's end; "
-                + "limits: 3s per measurement].",
-            allowed: "a duration such as 10, 500ms, 30s or 2m"
-        ) { settings, text in
-            settings.durationMilliseconds = TimeUnit.seconds.milliseconds(in: text)
-            return settings.durationMilliseconds.map { $0 > 0 } ?? false
-        },
-        flag("--json", \.isJSON, all, "Print one JSON object instead of a table."),
-        flag("--quiet", \.isQuiet, network.union([.raft]), "No progress on standard error."),
+                + "limits: 3s per measurement]."
+        ),
+        Self(flag: "--json", \.isJSON, true, all, "Print one JSON object instead of a table."),
+        Self(
+            flag: "--quiet",
+            \.isQuiet,
+            true,
+            network.union([.raft]),
+            "No progress on standard error."
+        ),
     ]
 }

@@ -14,15 +14,15 @@ enum BenchMode: String, CaseIterable, Sendable {
 
     var summary: String {
         switch self {
-        case .produce: "send records and measure how soon they are acknowledged"
-        case .consume: "read records and measure how many a second"
-        case .roundTrip: "do both at once and measure how soon a record reaches a consumer"
-        case .metadata: "make topics and change configurations, and measure how soon that is done"
-        case .limits: "measure what this machine's disk and loopback can do at best"
+        case .produce: "Send records and measure how soon they are acknowledged."
+        case .consume: "Read records and measure how many a second."
+        case .roundTrip: "Do both at once and measure how soon a record reaches a consumer."
+        case .metadata: "Make topics and change configurations, and measure how soon that is done."
+        case .limits: "Measure what this machine's disk and loopback can do at best."
         case .raft:
-            "measure what the Raft library does by itself, with three replicas of each group"
-        case .raftRecovery: "write a log of many Raft groups and measure its recovery"
-        case .raftWire: "measure the wire between nodes over loopback, two of them in this process"
+            "Measure what the Raft library does by itself, with three replicas of each group."
+        case .raftRecovery: "Write a log of many Raft groups and measure its recovery."
+        case .raftWire: "Measure the wire between nodes over loopback, two of them in this process."
         }
     }
 }
