@@ -40,7 +40,7 @@ extension JSONValue {
     static func integers(_ numbers: [Int32]) -> JSONValue { .array(numbers.map { .integer($0) }) }
 
     static func rounded(_ number: Double?) -> JSONValue {
-        .optional(number.flatMap { Int64(exactly: $0.rounded()) })
+        number.map(JSONValue.number) ?? .null
     }
 
     static func partitions(_ numbers: [Int32], of topic: String) -> JSONValue {

@@ -1,0 +1,59 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Security
+import Testing
+
+@testable import Broker
+
+struct RecordScanTests {
+    private func scan(_ values: [String], filter: String = "", maxBytes: Int = 100) -> RecordScan {
+        var builder = RecordBatchBuilder(baseTimestamp: 1)
+        for value in values { builder.append(key: nil, value: ByteSlice(value)) }
+        var data = FetchResponse.PartitionData()
+        data.records = ByteRope(builder.finish().bytes)
+        var scan = RecordScan(filter: filter, limit: 50, maxBytes: maxBytes)
+        scan.partitions = [.init(0, from: 0, to: Int64(values.count))]
+        scan.take(data, at: 0, decoder: RecordDecoder())
+        return scan
+    }
+
+    @Test func `a filter finds a text that begins within a failed match`() {
+        var found = scan(["aabaAbaaC", "aabaab", "", "aabaac"], filter: "AABAac")
+        #expect(found.finish().map { $0["offset"]?.stringValue } == ["0", "3"])
+    }
+
+    @Test func `a scan without matches stops at its limit, within a batch`() {
+        let found = scan(Array(repeating: "a", count: RecordScan.maxRecords + 5), filter: "b")
+        #expect(found.partitions[0].position == Int64(RecordScan.maxRecords))
+        #expect(found.unfinished.isEmpty)
+    }
+
+    @Test func `records that do not fit the response are left to the next scan`() {
+        let large = String(repeating: "a", count: 1 << 20)
+        var found = scan(Array(repeating: large, count: 6), maxBytes: 1 << 20)
+        #expect(found.finish().count == 4)
+        #expect(found.partitions[0].position == 4)
+    }
+
+    @Test func `what a small partition cannot give is taken from the others`() {
+        #expect(RecordScan.shares(of: 10, among: [100, 0, 2, 100]) == [4, 0, 2, 4])
+        #expect(RecordScan.shares(of: 10, among: [1, 2]) == [1, 2])
+    }
+
+    @Test func `a peer can forward only the requests that the console sends`() throws {
+        let client = ClientIdentity(principal: .anonymous, host: "::1", listener: "admin")
+        let fetch = ForwardedRequest(from: client, frame: ByteSlice([0, 1, 0, 12]))
+        #expect(try ForwardedRequest(decoding: fetch.encoded()) == fetch)
+        let produce = ForwardedRequest(from: client, frame: ByteSlice([0, 0, 0, 9]))
+        #expect(throws: MalformedBytes.self) { try ForwardedRequest(decoding: produce.encoded()) }
+    }
+
+    @Test func `a quantile is interpolated within its bucket`() {
+        let histogram = LatencyHistogram()
+        #expect(LatencyHistogram.nanoseconds(atQuantile: 0.5, of: histogram.counts) == nil)
+        for time: Int64 in [3_000, 3_000, 3_000, 3_000] { histogram.record(time) }
+        #expect(LatencyHistogram.nanoseconds(atQuantile: 0.5, of: histogram.counts) == 3_000)
+    }
+}
