@@ -1,4 +1,4 @@
 /// The commands that also concern this machine.
 enum LocalCommands {
-    static let all: [CommandNode] = []
+    static let all: [CommandNode] = [.command(DevCommand.self), .command(DoctorCommand.self)]
 }

@@ -168,7 +168,7 @@ struct ConnectionOptions {
     }
 }
 
-private struct BrokerTLS: TLSConnector {
+struct BrokerTLS: TLSConnector {
     let tls: ClientTLS
 
     func secure(

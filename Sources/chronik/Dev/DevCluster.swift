@@ -1,0 +1,145 @@
+import Glibc
+import KafkaClient
+import KafkaMessages
+import Platform
+
+/// The addresses of one node of a development cluster.
+struct DevNode {
+    let id: Int
+    let kafka: SocketAddress
+    let admin: SocketAddress
+    /// `nil` for a standalone node.
+    let raft: SocketAddress?
+}
+
+/// Server processes on this machine, from their start to their end.
+final class DevCluster {
+    private static let timeout = Int64.seconds(60)
+    private static let pollInterval = Int64.milliseconds(50)
+
+    private let nodes: [DevNode]
+    private let directory: DevDirectory
+    private let context: CommandContext
+    /// Those that were started and have not been seen to end.
+    private var running: [(node: DevNode, process: ChildProcess)] = []
+
+    init(_ nodes: [DevNode], in directory: DevDirectory, _ context: CommandContext) {
+        self.nodes = nodes
+        self.directory = directory
+        self.context = context
+    }
+
+    var summary: Details {
+        Details(
+            [
+                "brokers": .text(nodes.map { "\($0.kafka)" }.joined(separator: ",")),
+                "console": "http://\(nodes[0].admin)/", "data_dir": .text(directory.path),
+            ],
+            tables: [
+                "nodes": Table(
+                    ["node", "pid", "broker", "admin", "log"],
+                    rows: running.map { node, process in
+                        [
+                            .integer(node.id), .integer(process.id), "\(node.kafka)",
+                            "\(node.admin)", .text(directory.log(of: node.id)),
+                        ]
+                    }
+                )
+            ]
+        )
+    }
+
+    /// Returns once every node serves clients and knows all others.
+    func start() async throws(CommandError) {
+        // The server would take the variables of a production node for its settings.
+        let environment = context.environment.filter {
+            !$0.key.hasPrefix("CHRONIK_") && $0.key != "NOTIFY_SOCKET"
+        }
+        for node in nodes {
+            let log = directory.log(of: node.id)
+            running.append(
+                (node, try ChildProcess(words(for: node), environment: environment, log: log))
+            )
+        }
+        let deadline = context.loop.clock.monotonicNanoseconds + Self.timeout
+        for (index, node) in nodes.enumerated() {
+            context.output.progress("nodes ready", done: Int64(index), of: Int64(nodes.count))
+            while await !isReady(node) {
+                if context.interrupt.isRequested { throw CommandError(nil, exitCode: .interrupted) }
+                if let ended = takeEnded().first { throw CommandError(ended) }
+                guard context.loop.clock.monotonicNanoseconds < deadline else {
+                    throw CommandError(
+                        "node \(node.id) is not ready after a minute: \(directory.lastLogLine(of: node.id))",
+                        remedy: "with --data-dir, the logs are kept"
+                    )
+                }
+                await context.loop.sleep(nanoseconds: Self.pollInterval)
+            }
+        }
+    }
+
+    /// Returns at a signal; a node may be killed meanwhile, to see what the others do.
+    func watch() async throws(CommandError) {
+        while !context.interrupt.isRequested {
+            for ended in takeEnded() { context.output.note(ended) }
+            guard !running.isEmpty else { throw CommandError("no node is running any more") }
+            await context.interrupt.sleep(nanoseconds: .milliseconds(200), on: context.loop)
+        }
+    }
+
+    /// Returns what went wrong, once all have ended.
+    func stop() async -> [String] {
+        for (_, process) in running { process.signal(SIGTERM) }
+        let deadline = context.loop.clock.monotonicNanoseconds + Self.timeout
+        for (_, process) in running {
+            while process.state == .running {
+                if context.loop.clock.monotonicNanoseconds > deadline { process.signal(SIGKILL) }
+                await context.loop.sleep(nanoseconds: Self.pollInterval)
+            }
+        }
+        running.removeAll { $0.process.state == .exited(0) }
+        return takeEnded()
+    }
+
+    private func takeEnded() -> [String] {
+        let ended = running.filter { $0.process.state != .running }
+        running.removeAll { entry in ended.contains { $0.process === entry.process } }
+        return ended.map { node, process in
+            let reason =
+                if case .exited(1...) = process.state {
+                    ": " + directory.lastLogLine(of: node.id)
+                } else { "" }
+            return "node \(node.id) \(process.state)\(reason)"
+        }
+    }
+
+    private func isReady(_ node: DevNode) async -> Bool {
+        let settings = ClientSettings(clientID: "chronik")
+        let client = ClusterClient(bootstrap: [node.kafka], settings, on: context.loop)
+        defer { client.close() }
+        return (try? await client.refresh([]))?.brokers.count == nodes.count
+    }
+
+    private func words(for node: DevNode) -> [String] {
+        let common = [
+            "--listen-addr=\(node.kafka)", "--admin-addr=\(node.admin)",
+            "--data-dir=\(directory.data(of: node.id))", "--group-initial-rebalance-delay-ms=0",
+        ]
+        guard let raft = node.raft else { return [server, "standalone"] + common }
+        let peers = nodes.filter { $0.id != node.id }.compactMap { peer in
+            peer.raft.map { "\(peer.id)@\($0)" }
+        }
+        return [
+            server, "cluster", "--node-id=\(node.id)", "--raft-addr=\(raft)",
+            "--peers=\(peers.joined(separator: ","))", "--cluster-name=\(directory.clusterName)",
+        ] + common
+    }
+
+    /// The one beside this program, else the one on the `PATH`.
+    private var server: String {
+        let files = context.platform.files
+        let beside = (try? files.absolutePath("/proc/self/exe"))
+            .map { FileSystem.parent(of: $0) + "/chronik-server" }
+        return beside.flatMap { files.exists($0) ? $0 : nil } ?? "chronik-server"
+    }
+}

@@ -1,0 +1,107 @@
+import Arguments
+import Platform
+
+enum DevCommand: Command {
+    private static let nodes = Option(
+        "--nodes",
+        short: "-n",
+        .integer(1...9),
+        "Number of nodes; one is a standalone node [1]."
+    )
+    private static let directory = Option(
+        "--data-dir",
+        .path("DIR"),
+        "Keeps data and logs there for the next run [a temporary directory, removed at the end]."
+    )
+    private static let ports = ValueKind<UInt16>.integer(1...65_500, "PORT").list
+    private static let kafkaPort = Option(
+        "--port",
+        ports,
+        "The first node's Kafka port, from which the others count up; or one port per node [9092]."
+    )
+    private static let adminPort = Option(
+        "--admin-port",
+        ports,
+        "The same for the admin port and the console [9644]."
+    )
+    private static let raftPort = Option(
+        "--raft-port",
+        ports,
+        "The same for the port between nodes [5001]."
+    )
+
+    static let spec = CommandSpec(
+        "dev",
+        "Run a broker or a cluster on this machine until Ctrl-C.",
+        details: "The nodes listen on 127.0.0.1, without TLS or authentication.",
+        parameters: [nodes, directory, kafkaPort, adminPort, raftPort]
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let count = context.arguments[nodes] ?? 1
+        let kafka = try addresses(kafkaPort, from: 9092, count: count, context)
+        let admin = try addresses(adminPort, from: 9644, count: count, context)
+        let raft = count > 1 ? try addresses(raftPort, from: 5001, count: count, context) : []
+        guard Set(kafka + admin + raft).count == kafka.count + admin.count + raft.count else {
+            throw CommandError.usage(
+                "a port is used twice",
+                remedy: "set --port, --admin-port and --raft-port further apart"
+            )
+        }
+        context.interrupt.handle()
+        let directory = try DevDirectory(given: context.arguments[directory], nodes: count, context)
+        let cluster = DevCluster(
+            (0..<count).map {
+                DevNode(
+                    id: $0 + 1,
+                    kafka: kafka[$0],
+                    admin: admin[$0],
+                    raft: count > 1 ? raft[$0] : nil
+                )
+            },
+            in: directory,
+            context
+        )
+        var failure: CommandError?
+        do {
+            try await cluster.start()
+            context.output.print(cluster.summary)
+            context.output.note(
+                "Ready. Ctrl-C stops it" + (directory.isTemporary ? " and deletes its data." : ".")
+            )
+            try await cluster.watch()
+        } catch {
+            failure = error
+        }
+        let problems = await cluster.stop()
+        try directory.removeIfTemporary()
+        if let failure { throw failure }
+        guard problems.isEmpty else { throw CommandError(problems.joined(separator: "; ")) }
+    }
+
+    /// One per node, each checked to be free: another broker there would pass for ours.
+    private static func addresses(
+        _ option: Option<[UInt16]>,
+        from standard: UInt16,
+        count: Int,
+        _ context: CommandContext
+    ) throws(CommandError) -> [SocketAddress] {
+        let given = context.arguments[option] ?? [standard]
+        let ports = given.count == 1 ? (0..<count).map { given[0] + UInt16($0) } : given
+        guard ports.count == count else {
+            throw .usage(
+                "\(option.spec.name) has \(given.count) ports for \(counted(count, "node"))"
+            )
+        }
+        let addresses = ports.map { SocketAddress(host: "127.0.0.1", port: $0) }
+        do {
+            for address in addresses { try context.loop.listen(address).close() }
+        } catch {
+            throw CommandError(
+                "\(error)",
+                remedy: "stop what listens there, or choose another \(option.spec.name)"
+            )
+        }
+        return addresses
+    }
+}

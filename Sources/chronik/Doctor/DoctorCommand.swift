@@ -1,0 +1,70 @@
+import Arguments
+import HTTP
+import KafkaMessages
+import Platform
+
+enum DoctorCommand: Command {
+    private static let directory = Option(
+        "--data-dir",
+        .path("DIR"),
+        "A node's data directory on this machine; also checks its disk and this machine's limits."
+    )
+
+    static let spec = CommandSpec(
+        "doctor",
+        "Check the listeners as a client sees them, the clocks, the disk and the limits.",
+        details:
+            "Every finding comes with its remedy. Exits with 1 if a check failed; warnings leave it at 0.",
+        parameters: [directory]
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let options = try ConnectionOptions(context)
+        let listeners = try ListenerCheck(options, on: context.loop)
+        var (findings, cluster) = await listeners.checkBootstrap()
+        if let cluster {
+            findings += await listeners.checkBrokers(of: cluster)
+            do {
+                let members = try await AdminClient(context).get("admin/cluster/members")
+                guard try members.text("cluster_id") == cluster.clusterId else {
+                    throw CommandError(
+                        "the admin port belongs to another cluster",
+                        remedy: "give this cluster's with --admin"
+                    )
+                }
+                findings += try await listeners.checkOthers(in: members, of: cluster)
+            } catch {
+                findings.append(Finding(.skipped, "other listeners", CommandError(error)))
+            }
+            do {
+                findings += try await ClockCheck.findings(
+                    admin: AdminEndpoint(options).url,
+                    hosts: cluster.brokers.map(\.host),
+                    options,
+                    on: context.platform
+                )
+            } catch {
+                findings.append(Finding(.skipped, "clock", CommandError(error)))
+            }
+        }
+        findings += await machine(context)
+        context.output.print(Findings(all: findings))
+        if findings.contains(where: { $0.status == .failed }) { throw CommandError(nil) }
+    }
+
+    private static func machine(_ context: CommandContext) async -> [Finding] {
+        guard let path = context.arguments[directory] else {
+            return [
+                Finding(
+                    .skipped,
+                    "disk and limits",
+                    "no directory given",
+                    remedy: "run this on a node, with --data-dir"
+                )
+            ]
+        }
+        let worker = context.platform.makeWorker(name: "disk")
+        defer { worker.stop() }
+        return await worker.run { MachineCheck.findings(directory: path, on: context.platform) }
+    }
+}

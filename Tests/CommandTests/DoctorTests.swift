@@ -1,0 +1,46 @@
+import Platform
+import Testing
+
+@testable import chronik
+
+@Suite struct `What the doctor finds` {
+    @Test(arguments: [
+        ("127.0.0.1:1", "node.example:1", true), ("localhost:1", "192.0.2.1:1", true),
+        ("[::1]:1", "node.example:1", true), ("127.0.0.1:1", "localhost:1", false),
+        ("node.example:1", "192.0.2.1:1", false),
+    ])
+    func `loopback is of no use to a remote client`(
+        advertised: String,
+        by: String,
+        fails: Bool
+    ) throws {
+        let (address, bootstrap) = (
+            try #require(SocketAddress(advertised)), try #require(SocketAddress(by))
+        )
+        #expect((ListenerCheck.unusable(address, "node 1", reachedBy: [bootstrap]) != nil) == fails)
+    }
+
+    @Test func `clocks are compared with each other, not only with this machine's`() {
+        #expect(ClockCheck.compare([("a", 1_500), ("b", 0)]).status == .ok)
+        #expect(ClockCheck.compare([("a", 1_500), ("b", -1_500)]).detail == "a is 3 s ahead of b")
+    }
+
+    @Test func `a Date header is read, or refused`() {
+        #expect(ClockCheck.milliseconds("Sun, 06 Nov 1994 08:49:37 GMT") == 784_111_777_000)
+        for header in ["", "Sun, 06 Nox 1994 08:49:37 GMT", "x 1 Nov 99999999999999999999 : GMT"] {
+            #expect(ClockCheck.milliseconds(header) == nil)
+        }
+    }
+
+    @Test func `a machine that is short of something gets a remedy`() {
+        let short = [
+            MachineCheck.freeSpace(1 << 29, of: 1 << 30),
+            MachineCheck.freeSpace(2 << 30, of: 1 << 40),
+            MachineCheck.syncLatency(.milliseconds(20)), MachineCheck.openFiles(limit: 1_024),
+            MachineCheck.memory(bytes: 1 << 28),
+        ]
+        #expect(short.map(\.status) == [.failed, .warning, .warning, .warning, .warning])
+        #expect(short.allSatisfy { $0.remedy != nil })
+        #expect(MachineCheck.freeSpace(1 << 39, of: 1 << 40).remedy == nil)
+    }
+}
