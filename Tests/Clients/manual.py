@@ -8,6 +8,7 @@ import sys
 from typing import NamedTuple
 
 from broker import ENVIRONMENT, ROOT, SERVER
+from command import Chronik
 
 PAGES = [
     ROOT / "README.md",
@@ -25,6 +26,7 @@ NOT_RUN_COMMANDS = [
     "make run",
     "make test",
     "make build-sim",
+    "chronik dev -n 3",
     "echo hello | chronik produce greetings",
     "scripts/benchmark cluster",
     '    --broker "kafka syncing=$KAFKA_ADDRESS" --topic-config "kafka syncing=flush.messages=1"',
@@ -132,13 +134,21 @@ def run(block, folder, replacements):
     text = re.sub(pattern, lambda match: replacements[match[0]], block.text)
     interpreters = {"python": [sys.executable, "-c"], "sh": ["bash", "-euo", "pipefail", "-c"]}
     assert block.language in interpreters, f"{block.place} cannot be run"
+    environment = ENVIRONMENT
+    if re.search(r"(?:^|[|(] ?)chronik [a-z-]", text, re.M):
+        # The command's defaults are the addresses that the examples name.
+        environment = Chronik(
+            PATH=f"{pathlib.Path(SERVER).resolve().parent}:{ENVIRONMENT['PATH']}",
+            CHRONIK_BROKERS=replacements.get("127.0.0.1:9092", ""),
+            CHRONIK_ADMIN=replacements.get("127.0.0.1:9644", ""),
+        ).environment
     done = subprocess.run(
         [*interpreters[block.language], text],
         cwd=folder,
         capture_output=True,
         text=True,
         timeout=BLOCK_SECONDS,
-        env=ENVIRONMENT,
+        env=environment,
     )
     assert done.returncode == 0, f"{block.place} failed:\n{done.stdout}{done.stderr}"
     return done.stdout
