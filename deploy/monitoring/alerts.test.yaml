@@ -1,0 +1,260 @@
+# Each alert is quiet at first, and then fires for the one series that deserves it.
+rule_files:
+  - alerts.yaml
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - series: 'up{job="chronik", instance="a"}'
+        values: 0x60
+      - series: 'up{job="chronik", instance="b"}'
+        values: 1x60
+      - series: 'up{job="other", instance="c"}'
+        values: 0x60
+    alert_rule_test:
+      - {alertname: ChronikNodeDown, eval_time: 1m}
+      - alertname: ChronikNodeDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a cannot be scraped."
+              remedy: "Check its process, its log and /readyz."
+
+  - interval: 1m
+    input_series:
+      - series: 'raft_metadata_has_leader{job="chronik", instance="a"}'
+        values: 0x60
+      - series: 'raft_metadata_has_leader{job="chronik", instance="b"}'
+        values: 0 1x60
+    alert_rule_test:
+      - {alertname: ChronikNoMetadataLeader, eval_time: 0m}
+      - alertname: ChronikNoMetadataLeader
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a knows no metadata leader."
+              remedy: "Bring back a majority of the nodes; /readyz names those that are unreachable."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_leaderless_partitions{job="chronik", instance="a"}'
+        values: 3x60
+      - series: 'chronik_leaderless_partitions{job="chronik", instance="b"}'
+        values: 2x60
+    alert_rule_test:
+      - {alertname: ChronikLeaderlessPartitions, eval_time: 0m}
+      - alertname: ChronikLeaderlessPartitions
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik}
+            exp_annotations:
+              summary: "3 partitions cannot serve."
+              remedy: "Run chronik cluster health, and bring back the nodes that it names."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_under_replicated_partitions{job="chronik", instance="a"}'
+        values: 7x60
+      - series: 'chronik_under_replicated_partitions{job="chronik", instance="b"}'
+        values: 0x60
+    alert_rule_test:
+      - {alertname: ChronikUnderReplicatedPartitions, eval_time: 9m}
+      - alertname: ChronikUnderReplicatedPartitions
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: "7 partitions have replicas that are not in sync."
+              remedy: "Run chronik cluster health, and check the disk and network of the nodes that it names."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_disk_free_bytes{job="chronik", instance="a"}'
+        values: 50x60
+      - series: 'chronik_disk_free_bytes{job="chronik", instance="b"}'
+        values: 150x60
+      - series: 'chronik_disk_total_bytes{job="chronik", instance="a"}'
+        values: 1000x60
+      - series: 'chronik_disk_total_bytes{job="chronik", instance="b"}'
+        values: 1000x60
+    alert_rule_test:
+      - {alertname: ChronikDiskAlmostFull, eval_time: 4m}
+      - alertname: ChronikDiskAlmostFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a has 5% of its disk free."
+              remedy: "Shorten retention, delete a topic, or add a node and rebalance."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_disk_free_bytes{job="chronik", instance="a"}'
+        values: 390-2x60
+      - series: 'chronik_disk_free_bytes{job="chronik", instance="b"}'
+        values: 390x60
+      - series: 'chronik_disk_total_bytes{job="chronik", instance="a"}'
+        values: 1000x60
+      - series: 'chronik_disk_total_bytes{job="chronik", instance="b"}'
+        values: 1000x60
+    alert_rule_test:
+      - {alertname: ChronikDiskFillingUp, eval_time: 20m}
+      - alertname: ChronikDiskFillingUp
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "The disk of node a will be full within six hours."
+              remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="a", le="0.1"}'
+        values: 0+50x60
+      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="a", le="1"}'
+        values: 0+100x60
+      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="a", le="+Inf"}'
+        values: 0+100x60
+      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="b", le="0.1"}'
+        values: 0+100x60
+      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="b", le="1"}'
+        values: 0+100x60
+      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="b", le="+Inf"}'
+        values: 0+100x60
+    alert_rule_test:
+      - {alertname: ChronikSlowDisk, eval_time: 9m}
+      - alertname: ChronikSlowDisk
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "An fdatasync on node a takes over 250 ms at the 99th percentile."
+              remedy: "Check the device, and what else writes to it."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_damaged_segments{job="chronik", instance="a"}'
+        values: 1x60
+      - series: 'chronik_damaged_segments{job="chronik", instance="b"}'
+        values: 1x5 0x55
+    alert_rule_test:
+      - {alertname: ChronikDamagedSegments, eval_time: 14m}
+      - alertname: ChronikDamagedSegments
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a has damaged segments that are not repaired."
+              remedy: "Its log names the files; check the disk, and that another replica is up."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_consumergroup_max_lag_seconds{job="chronik", instance="a", consumergroup="slow", topic="t"}'
+        values: 600x60
+      - series: 'chronik_consumergroup_max_lag_seconds{job="chronik", instance="a", consumergroup="fast", topic="t"}'
+        values: 2x60
+      - series: 'chronik_consumergroup_max_lag_seconds{job="chronik", instance="a", consumergroup="stopped", topic="t"}'
+        values: 9000x60
+      - series: 'kafka_consumergroup_members{job="chronik", instance="a", consumergroup="slow"}'
+        values: 2x60
+      - series: 'kafka_consumergroup_members{job="chronik", instance="a", consumergroup="fast"}'
+        values: 2x60
+      - series: 'kafka_consumergroup_members{job="chronik", instance="a", consumergroup="stopped"}'
+        values: 0x60
+    alert_rule_test:
+      - {alertname: ChronikConsumerGroupLag, eval_time: 9m}
+      - alertname: ChronikConsumerGroupLag
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, consumergroup: slow, topic: t}
+            exp_annotations:
+              summary: "Group slow is 10m 0s behind in t."
+              remedy: "Check that its consumers commit, or add consumers."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_partition_oldest_transaction_age_seconds{job="chronik", instance="a", topic="t", partition="0"}'
+        values: 900+60x60
+      - series: 'chronik_partition_oldest_transaction_age_seconds{job="chronik", instance="b", topic="t", partition="0"}'
+        values: 900+60x60
+    alert_rule_test:
+      - {alertname: ChronikHangingTransaction, eval_time: 9m}
+      - alertname: ChronikHangingTransaction
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, topic: t, partition: "0"}
+            exp_annotations:
+              summary: "A transaction in t-0 has been open for over 20 minutes."
+              remedy: "It blocks read_committed consumers; find and abort it with chronik txn."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_recovery_point_age_seconds{job="chronik", instance="a"}'
+        values: 3000+60x60
+      - series: 'chronik_recovery_point_age_seconds{job="chronik", instance="b"}'
+        values: 3000+60x60
+    alert_rule_test:
+      - {alertname: ChronikRecoveryPointOld, eval_time: 14m}
+      - alertname: ChronikRecoveryPointOld
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: "The newest recovery point is over an hour old."
+              remedy: "Run chronik cluster health; it says why the object store cannot be used."
+
+  - interval: 1m
+    input_series:
+      - series: 'raft_tls_certificate_expiry_timestamp_seconds{job="chronik", instance="a"}'
+        values: 86400x60
+      - series: 'chronik_admin_tls_certificate_expiry_timestamp_seconds{job="chronik", instance="a"}'
+        values: 9000000x60
+      - series: 'chronik_admin_tls_certificate_expiry_timestamp_seconds{job="chronik", instance="b"}'
+        values: 9000000x60
+    alert_rule_test:
+      - {alertname: ChronikCertificateExpiring, eval_time: 4m}
+      - alertname: ChronikCertificateExpiring
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "A certificate of node a expires within 14 days."
+              remedy: "Replace its files; the node reads them again without a restart."
+
+  - interval: 1m
+    input_series:
+      - series: 'process_open_fds{job="chronik", instance="a"}'
+        values: 900x60
+      - series: 'process_open_fds{job="chronik", instance="b"}'
+        values: 100x60
+      - series: 'process_max_fds{job="chronik", instance="a"}'
+        values: 1000x60
+      - series: 'process_max_fds{job="chronik", instance="b"}'
+        values: 1000x60
+    alert_rule_test:
+      - {alertname: ChronikDescriptorsRunningOut, eval_time: 9m}
+      - alertname: ChronikDescriptorsRunningOut
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a uses over 80% of its file descriptors."
+              remedy: "Raise LimitNOFILE, or lower max.connections."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_metrics_omitted_series{job="chronik", instance="a"}'
+        values: 40x60
+      - series: 'chronik_metrics_omitted_series{job="chronik", instance="b"}'
+        values: 0x60
+    alert_rule_test:
+      - {alertname: ChronikMetricsOmitted, eval_time: 14m}
+      - alertname: ChronikMetricsOmitted
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: info, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a leaves 40 series out of its metrics."
+              remedy: "Raise metrics.max.series, or delete unused groups and topics."

@@ -1,0 +1,135 @@
+# Alert rules for Prometheus; docs/monitoring.md describes them. Each cluster is one scrape job whose
+# name begins with "chronik". Test a change with: promtool test rules alerts.test.yaml
+groups:
+  - name: chronik
+    rules:
+      - alert: ChronikNodeDown
+        expr: up{job=~"chronik.*"} == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot be scraped."
+          remedy: "Check its process, its log and /readyz."
+
+      - alert: ChronikNoMetadataLeader
+        expr: raft_metadata_has_leader == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Node {{ $labels.instance }} knows no metadata leader."
+          remedy: "Bring back a majority of the nodes; /readyz names those that are unreachable."
+
+      - alert: ChronikLeaderlessPartitions
+        expr: max by (job) (chronik_leaderless_partitions) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} partitions cannot serve."
+          remedy: "Run chronik cluster health, and bring back the nodes that it names."
+
+      - alert: ChronikUnderReplicatedPartitions
+        expr: max by (job) (chronik_under_replicated_partitions) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} partitions have replicas that are not in sync."
+          remedy: "Run chronik cluster health, and check the disk and network of the nodes that it names."
+
+      - alert: ChronikDiskAlmostFull
+        expr: chronik_disk_free_bytes / chronik_disk_total_bytes < 0.1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Node {{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free."
+          remedy: "Shorten retention, delete a topic, or add a node and rebalance."
+
+      - alert: ChronikDiskFillingUp
+        expr: >-
+          predict_linear(chronik_disk_free_bytes[1h], 6 * 3600) < 0
+          and chronik_disk_free_bytes / chronik_disk_total_bytes < 0.4
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of node {{ $labels.instance }} will be full within six hours."
+          remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention."
+
+      - alert: ChronikSlowDisk
+        expr: histogram_quantile(0.99, rate(chronik_wal_fdatasync_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An fdatasync on node {{ $labels.instance }} takes over 250 ms at the 99th percentile."
+          remedy: "Check the device, and what else writes to it."
+
+      - alert: ChronikDamagedSegments
+        expr: chronik_damaged_segments > 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Node {{ $labels.instance }} has damaged segments that are not repaired."
+          remedy: "Its log names the files; check the disk, and that another replica is up."
+
+      - alert: ChronikConsumerGroupLag
+        expr: >-
+          max by (job, consumergroup, topic) (chronik_consumergroup_max_lag_seconds) > 300
+          and on (job, consumergroup) kafka_consumergroup_members > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
+          remedy: "Check that its consumers commit, or add consumers."
+
+      - alert: ChronikHangingTransaction
+        expr: max by (job, topic, partition) (chronik_partition_oldest_transaction_age_seconds) > 1200
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A transaction in {{ $labels.topic }}-{{ $labels.partition }} has been open for over 20 minutes."
+          remedy: "It blocks read_committed consumers; find and abort it with chronik txn."
+
+      - alert: ChronikRecoveryPointOld
+        expr: min by (job) (chronik_recovery_point_age_seconds) > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The newest recovery point is over an hour old."
+          remedy: "Run chronik cluster health; it says why the object store cannot be used."
+
+      - alert: ChronikCertificateExpiring
+        expr: >-
+          min by (job, instance) ({__name__=~"chronik_tls_certificate_expiry_timestamp_seconds|chronik_admin_tls_certificate_expiry_timestamp_seconds|raft_tls_certificate_expiry_timestamp_seconds"}) - time() < 14 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A certificate of node {{ $labels.instance }} expires within 14 days."
+          remedy: "Replace its files; the node reads them again without a restart."
+
+      - alert: ChronikDescriptorsRunningOut
+        expr: process_open_fds{job=~"chronik.*"} / process_max_fds > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} uses over 80% of its file descriptors."
+          remedy: "Raise LimitNOFILE, or lower max.connections."
+
+      - alert: ChronikMetricsOmitted
+        expr: chronik_metrics_omitted_series > 0
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: "Node {{ $labels.instance }} leaves {{ $value }} series out of its metrics."
+          remedy: "Raise metrics.max.series, or delete unused groups and topics."
