@@ -145,6 +145,12 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
             _ = view.metrics.gauge("first", "", labels: ["topic": topic, "partition": "0"])
             _ = view.metrics.gauge("second", "", labels: ["node_id": "1", "topic": topic])
         }
+        for (group, topic) in [("open", "hidden"), ("hidden", "open"), ("hidden\",topic=", "open")]
+        {
+            _ = view.metrics.gauge("lag", "", labels: ["consumergroup": group, "topic": topic])
+        }
+        _ = view.metrics.gauge("lag", "", labels: ["consumergroup": "open", "topic": "open"])
+        #expect(await ask("/metrics", login("reader")).body.contains("lag{consumergroup=\"open\""))
         for path in ["/metrics", "/admin/cluster/health"] {
             let body = await ask(path, login("reader")).body
             #expect(body.contains("\"open\"") && !body.contains("hidden"), "\(body)")

@@ -126,8 +126,12 @@ def test_promtool_accepts_the_rules_and_each_alert_has_a_test():
     promtool("check", "rules", "alerts.yaml")
     promtool("test", "rules", "alerts.test.yaml")
     alerts = set(re.findall(r"alert: (\w+)", (MONITORING / "alerts.yaml").read_text()))
-    assert alerts == set(re.findall(r"- alertname: (\w+)", (MONITORING / "alerts.test.yaml").read_text()))
-    assert alerts == set(re.findall(r"`(Chronik[A-Z]\w+)`", (ROOT / "docs/monitoring.md").read_text()))
+    assert alerts == set(
+        re.findall(r"- alertname: (\w+)", (MONITORING / "alerts.test.yaml").read_text())
+    )
+    assert alerts == set(
+        re.findall(r"`(Chronik[A-Z]\w+)`", (ROOT / "docs/monitoring.md").read_text())
+    )
 
 
 def test_promtool_accepts_the_queries_of_the_dashboard(tmp_path):
@@ -168,7 +172,9 @@ def test_each_series_of_kafka_exporter_comes_from_one_node(busy):
         wait_for(busy, f"kafka_topic_partition_{name}", expected, topic="copied")
     leaders = {("0",): [1], ("1",): [2], ("2",): [3]}
     wait_for(busy, "kafka_topic_partition_leader", leaders, topic="orders")
-    wait_for(busy, "kafka_consumergroup_current_offset_sum", {("orders",): [5]}, consumergroup="billing")
+    wait_for(
+        busy, "kafka_consumergroup_current_offset_sum", {("orders",): [5]}, consumergroup="billing"
+    )
 
 
 def test_group_ids_stay_text_and_apart(busy):
@@ -183,10 +189,15 @@ def test_a_topic_s_traffic_and_size_are_counted_once(busy):
         # This one reads, drops what it read, waits, and reads again.
         last = len(reader.fetch("orders", 0, 2, wait_ms=50, min_bytes=1 << 20).records)
     expected = {
-        "records_in_total": 3, "bytes_in_total": size, "size_bytes": size,
-        "records_out_total": 4, "bytes_out_total": size + last,
+        "records_in_total": 3,
+        "bytes_in_total": size,
+        "size_bytes": size,
+        "records_out_total": 4,
+        "bytes_out_total": size + last,
     }
-    assert {name: node.metric(f"chronik_topic_{name}", topic="orders") for name in expected} == expected
+    assert {
+        name: node.metric(f"chronik_topic_{name}", topic="orders") for name in expected
+    } == expected
     free, used, total = (node.metric(f"chronik_disk_{n}_bytes") for n in ["free", "used", "total"])
     assert 0 < free < total and 0 < used < total
 

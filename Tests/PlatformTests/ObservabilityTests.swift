@@ -154,6 +154,20 @@ import Testing
         var wallMilliseconds: Int64 { 0 }
     }
 
+    @Test func `a lasting condition is said once per cause, and its end once`() {
+        let clock = HandClock()
+        let condition = LastingCondition(clock: clock)
+        var lines: [String] = []
+        condition.ended { lines.append($0) }
+        for cause in ["a", "a", "b", "a"] {
+            condition.holds(because: cause) { lines.append(cause) }
+            clock.now += .milliseconds(630)
+        }
+        for _ in 0..<2 { condition.ended { lines.append($0) } }
+        condition.holds(because: "a") { lines.append("again") }
+        #expect(lines == ["a", "b", "2.5", "again"])
+    }
+
     @Test func `one line a period goes through, with the number of those held back`() {
         let clock = HandClock()
         let limiter = LogLimiter(every: .seconds(10), clock: clock)

@@ -1,0 +1,48 @@
+import KafkaProtocol
+import Testing
+
+@testable import LogStorage
+
+/// The time of the first record that a consumer has yet to read.
+@Suite struct NextRecordLookupTests {
+    private func time(_ log: PartitionLog, from offset: Int64) throws -> NextRecordLookup.Time {
+        let lookup = log.lookUpNextRecord(from: Offset(offset))
+        return lookup.time(given: lookup.needsDisk(given: nil) ? try lookup.perform() : nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `it is that of the batch at the offset, or at the log's start`(inSegments: Bool) throws {
+        let fixture = try LogFixture()
+        fixture.append(count: 5)
+        if inSegments {
+            try fixture.flush()
+            try fixture.reopen()
+        }
+        let log: PartitionLog = fixture.log
+        #expect(log.lookUpNextRecord(from: .zero).needsDisk(given: nil) == inSegments)
+        for batch in fixture.batches {
+            #expect(try time(log, from: batch.lastOffset.rawValue) == .at(batch.maxTimestamp))
+        }
+        #expect(try time(log, from: log.logEndOffset.rawValue) == .noRecord)
+        #expect(try time(log, from: .max) == .noRecord)
+        log.deleteRecords(before: fixture.batches[2].baseOffset)
+        #expect(try time(log, from: 0) == .at(fixture.batches[2].maxTimestamp))
+    }
+
+    @Test func `a marker is no record, and what was found before the log grew is not trusted`()
+        throws
+    {
+        let fixture = try LogFixture()
+        fixture.append(CompactedLog.marker(.commit, by: 7))
+        #expect(try time(fixture.log, from: 0) == .noRecord)
+        try fixture.flush()
+        try fixture.reopen()
+        let before = try fixture.log.lookUpNextRecord(from: .zero).perform()
+        #expect(fixture.log.lookUpNextRecord(from: .zero).time(given: before) == .noRecord)
+        let batch = fixture.append()
+        try fixture.flush()
+        try fixture.reopen()
+        #expect(fixture.log.lookUpNextRecord(from: .zero).time(given: before) == .unknown)
+        #expect(try time(fixture.log, from: 0) == .at(batch.maxTimestamp))
+    }
+}
