@@ -1,5 +1,4 @@
 import Bytes
-import Coordinators
 import FuzzDriver
 
 @testable import Broker
@@ -31,20 +30,14 @@ enum StatisticsCalls {
 
     static var seeds: [FuzzProgram.Seed] {
         let offset = OffsetReference(raftGroupID: 9, offset: 3)
-        let summary = GroupSummary(
-            id: "g",
-            type: .classic,
-            protocolType: "consumer",
-            state: .stable,
-            members: 1
-        )
-        let page = GroupPage(
-            coordinatorPartitions: 1,
-            groups: [GroupOffsets(summary: summary, offsets: [offset])]
-        )
+        let texts = ["g", "classic", "consumer", "Stable"].flatMap {
+            [0, 0, 0, UInt8($0.utf8.count)] + Array($0.utf8)
+        }
+        let one: [UInt8] = [0, 0, 0, 1]
+        let page = [one, [1], texts, one, one, Array(repeating: 1, count: 16)].flatMap(\.self)
         return [
             ("call-backlogs", [kind] + StatisticsRequest.backlogs([offset]).encoded().array),
-            ("call-group-page", [kind] + page.encoded().array),
+            ("call-group-page", [kind] + page),
         ]
     }
 }
