@@ -30,11 +30,13 @@ enum StatisticsCalls {
 
     static var seeds: [FuzzProgram.Seed] {
         let offset = OffsetReference(raftGroupID: 9, offset: 3)
-        let texts = ["g", "classic", "consumer", "Stable"].flatMap {
-            [0, 0, 0, UInt8($0.utf8.count)] + Array($0.utf8)
+        var page: [UInt8] = [0, 0, 0, 1, 1]
+        for text in ["g", "classic", "consumer", "Stable"] {
+            page += [0, 0, 0, UInt8(text.utf8.count)]
+            page += text.utf8
         }
-        let one: [UInt8] = [0, 0, 0, 1]
-        let page = [one, [1], texts, one, one, Array(repeating: 1, count: 16)].flatMap(\.self)
+        page += [0, 0, 0, 1, 0, 0, 0, 1]
+        page += [UInt8](repeating: 1, count: 16)
         return [
             ("call-backlogs", [kind] + StatisticsRequest.backlogs([offset]).encoded().array),
             ("call-group-page", [kind] + page),
