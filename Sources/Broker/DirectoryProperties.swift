@@ -12,7 +12,19 @@ package import Platform
 /// | `cluster.id`, `node.id`, `directory.id` | whose directory it is |
 /// | `registered` | `true` before the node first serves |
 /// | `feature.level` | the finalized level, once it is above the initial one |
+/// | `recovery.plan`, `recovery.source` | the last plan of `recover`, and whose metadata it kept |
 package struct DirectoryProperties: Sendable, Equatable {
+    package struct Recovery: Sendable, Equatable {
+        package let plan: String
+        /// The node that begins as the metadata's only voter.
+        let metadataSource: Int32
+
+        package init(plan: String, metadataSource: Int32) {
+            self.plan = plan
+            self.metadataSource = metadataSource
+        }
+    }
+
     static let formatVersions = 1...2
     private static let checksumKey = "checksum="
     private static let maxBytes = 64 << 10
@@ -25,6 +37,7 @@ package struct DirectoryProperties: Sendable, Equatable {
     /// The cluster has taken the node in with this directory, which has a log since.
     package var isRegistered: Bool
     package var featureLevel: FeatureLevel
+    package var recovery: Recovery?
     /// Whether the file had one when it was read; it is always written.
     var hasChecksum: Bool
 
@@ -57,6 +70,9 @@ package struct DirectoryProperties: Sendable, Equatable {
             """
         if isRegistered { text += "registered=true\n" }
         if featureLevel > .initial { text += "feature.level=\(featureLevel)\n" }
+        if let recovery {
+            text += "recovery.plan=\(recovery.plan)\nrecovery.source=\(recovery.metadataSource)\n"
+        }
         try files.replaceAtomically(path, with: ByteSlice(Self.checksumLine(text) + "\n" + text))
     }
 
@@ -89,7 +105,7 @@ package struct DirectoryProperties: Sendable, Equatable {
                     + " knows \(formatVersions.lowerBound) to \(formatVersions.upperBound)"
             )
         }
-        return DirectoryProperties(
+        var properties = DirectoryProperties(
             path: path,
             clusterID: try value("cluster.id") { $0 },
             nodeID: try value("node.id") { Int32($0) },
@@ -100,6 +116,11 @@ package struct DirectoryProperties: Sendable, Equatable {
             },
             hasChecksum: hasChecksum
         )
+        if let plan = entries["recovery.plan"] {
+            let source = try value("recovery.source") { Int32($0) }
+            properties.recovery = Recovery(plan: plan, metadataSource: source)
+        }
+        return properties
     }
 
     /// The same, but `nil` for a file that is missing or damaged.

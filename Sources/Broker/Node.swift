@@ -99,7 +99,7 @@ package final class Node: Sendable {
     ) async throws -> Node {
         var settings = settings
         if let cluster = settings.cluster, !cluster.seeds.isEmpty {
-            settings.startup.enter(.joining)
+            settings.startup.enter(.joining(nil))
             settings = try await ClusterJoin(
                 settings: settings,
                 cluster: cluster,

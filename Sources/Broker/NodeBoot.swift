@@ -399,7 +399,11 @@ struct NodeBoot {
         var votedUpTo = Term.zero
         if remembered == nil {
             if link != nil { settings.startup.enter(.formingCluster) }
-            if let link { (beginning, votedUpTo) = try await link.introduce() }
+            if directory.properties.recovery?.metadataSource == nodeID {
+                beginning = .founder(voters: [nodeID])
+            } else if let link {
+                (beginning, votedUpTo) = try await link.introduce()
+            }
             guard !directory.properties.isRegistered else {
                 let path = settings.broker.dataDirectory
                 throw link == nil ? NodeProblem.logGone(path) : .logGoneOf(nodeID, path)

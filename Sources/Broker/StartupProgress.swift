@@ -6,7 +6,8 @@ import Synchronization
 package final class StartupProgress: StartupView {
     enum Stage: Sendable {
         case starting
-        case joining
+        /// With the reason why no member has responded, once one was asked.
+        case joining(String?)
         case recoveringWAL
         case formingCluster
         case startingReplicas(started: Int, of: Int)
@@ -46,7 +47,8 @@ package final class StartupProgress: StartupView {
         }
         return switch stage.withLock({ $0 }) {
         case .starting: "the node is starting"
-        case .joining: "the node waits for a member of the cluster to let it join"
+        case .joining(let reason):
+            "the node waits for a member of the cluster to let it join" + (reason.map { ": \($0)" } ?? "")
         case .recoveringWAL: "the node is recovering its write-ahead log"
         case .formingCluster:
             "the node waits for a majority of the cluster's nodes" + Self.naming(unreachable)

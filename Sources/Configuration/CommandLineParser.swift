@@ -14,6 +14,8 @@ package struct CommandLineParser {
         case directory(DirectoryCommand)
         /// List recovery points, or prepare a data directory from one.
         case restore(RestoreCommand)
+        /// Plan or apply the recovery from a lost majority.
+        case recover(RecoverCommand)
         /// Print this to standard output and exit with 0.
         case print(String)
     }
@@ -143,6 +145,9 @@ package struct CommandLineParser {
             return directory(arguments[DirectoryCommand.apply] ? .applyRepair : .planRepair, layers)
         case RestoreCommand.spec.name where !isCheck:
             return .restore(try RestoreCommand(arguments, configuration: layers.configuration))
+        case RecoverCommand.spec.name where !isCheck:
+            let path = layers.configuration.dataDirectory
+            return .recover(try RecoverCommand(arguments, dataDirectory: path))
         case "standalone": return try standalone(layers)
         case "cluster": return try cluster(layers)
         default: return try layers.namesNodes ? cluster(layers) : standalone(layers)

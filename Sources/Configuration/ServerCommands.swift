@@ -36,7 +36,7 @@ enum ServerCommands {
                 "Run a node of a cluster if the configuration names nodes or peers, else a "
                     + "standalone node."
             ),
-            DirectoryCommand.inspect, DirectoryCommand.repair, RestoreCommand.spec,
+            DirectoryCommand.inspect, DirectoryCommand.repair, RestoreCommand.spec, RecoverCommand.spec,
         ]
     )
 

@@ -60,20 +60,9 @@ package final class DirectoryRepair {
     package func apply(now: Int64) throws -> [String] {
         if let journal { try journal.carryOut() }
         guard case .plan(let plan) = proposal, let inspection else { return [] }
-        let staging = StagedFiles(files)
-        let changes: RepairJournal
-        let entries: [String]
-        do {
-            let removed = try stage(plan, inspection, in: staging, now: now)
-            entries = try preserve((staging.targets + removed).filter(files.exists))
-            changes = RepairJournal(in: path, files, replacing: staging.targets, removing: removed)
-        } catch {
-            staging.discard()
-            throw error
+        return try RepairJournal.apply(in: path, files) {
+            try stage(plan, inspection, in: $0, now: now)
         }
-        try changes.commit()
-        try changes.carryOut()
-        return entries
     }
 
     /// Writes all new files beside their places; returns the files that go without a successor.
@@ -96,9 +85,7 @@ package final class DirectoryRepair {
         if plan.rewritesProperties {
             try newProperties(inspection, keepingWAL: !plan.replacesWAL).write(staging)
         }
-        // An interrupted attempt may have left staged files, which this one has written again.
-        let reused = Set(staging.targets + staging.targets.map(StagedFiles.path(for:)))
-        return removed.filter { !reused.contains($0) }
+        return removed
     }
 
     private func stage(
@@ -109,28 +96,7 @@ package final class DirectoryRepair {
         now: Int64
     ) throws {
         let (survey, wal) = (partition.survey, inspection.wal)
-        let rebuild = try PartitionRebuild(survey, staging: staging, now: now)
-        for state in survey.segments where !survey.isRepairedFromBucket(state) {
-            if partition.needsRewrite(state) {
-                try rebuild.rewrite(state.segment) { append in
-                    try partition.forEachBatch(in: state.segment, wal, append)
-                }
-            } else if survey.needsNewIndexes(state) {
-                try rebuild.rebuildIndexes(of: state.segment)
-            }
-        }
-        for entry in partition.unflushed {
-            if case .change(let change) = entry.content {
-                rebuild.apply(
-                    change,
-                    raftIndex: entry.index,
-                    term: entry.leaderEpoch,
-                    logEnd: partition.endOffset
-                )
-            } else {
-                try rebuild.append(try partition.batch(of: entry, wal))
-            }
-        }
+        let rebuild = try partition.rebuild(from: wal, in: staging, now: now)
         try rebuild.skip(to: RepairPlan.newEnd(of: partition))
         var position = (index: survey.raftIndex, term: UInt64(max(1, rebuild.latestEpoch.rawValue)))
         if let last = partition.log?.last, last.index >= position.index { position = last }
@@ -140,10 +106,11 @@ package final class DirectoryRepair {
         let epoch = LeaderEpoch(Int32(clamping: position.term))
         // The log's start may be lost, and only a snapshot at the start is replayed.
         if partition.id == DirectoryLayout.metadataPartition {
-            let snapshot = inspection.metadata.snapshot(
+            var image = inspection.metadata.image
+            image.replay(.featureLevel(inspection.properties?.featureLevel ?? .initial))
+            let snapshot = image.snapshotBatch(
                 at: partition.endOffset,
                 epoch: max(rebuild.latestEpoch, epoch),
-                level: inspection.properties?.featureLevel ?? .initial,
                 now: now
             )
             try rebuild.append(snapshot)
@@ -175,23 +142,37 @@ package final class DirectoryRepair {
             featureLevel: max(image.featureLevel, old?.featureLevel ?? .initial)
         )
     }
+}
 
-    private func preserve(_ paths: [String]) throws(FileError) -> [String] {
-        guard !paths.isEmpty else { return [] }
-        let quarantine = Quarantine(dataDirectory: path, files: files)
-        do {
-            return [try quarantine.preserve(paths)]
-        } catch {
-            guard case .other = error.reason else { throw error }
+extension PartitionInspection {
+    /// Stages the log with all that its segments and the WAL have; the caller finishes it.
+    func rebuild(
+        from wal: WALContents,
+        in staging: StagedFiles,
+        now: Int64
+    ) throws -> PartitionRebuild {
+        let rebuild = try PartitionRebuild(survey, staging: staging, now: now)
+        for state in survey.segments where !survey.isRepairedFromBucket(state) {
+            if needsRewrite(state) {
+                try rebuild.rewrite(state.segment) { append in
+                    try forEachBatch(in: state.segment, wal, append)
+                }
+            } else if survey.needsNewIndexes(state) {
+                try rebuild.rebuildIndexes(of: state.segment)
+            }
         }
-        // `topics` and `wal` may be volumes of their own, and an entry is on one volume.
-        let volumes = Dictionary(grouping: paths) {
-            String($0.dropFirst(path.count + 1).prefix { $0 != "/" })
+        for entry in unflushed {
+            if case .change(let change) = entry.content {
+                rebuild.apply(
+                    change,
+                    raftIndex: entry.index,
+                    term: entry.leaderEpoch,
+                    logEnd: endOffset
+                )
+            } else {
+                try rebuild.append(try batch(of: entry, wal))
+            }
         }
-        var entries: [String] = []
-        for (_, paths) in volumes.sorted(by: { $0.key < $1.key }) {
-            entries.append(try quarantine.preserve(paths))
-        }
-        return entries
+        return rebuild
     }
 }

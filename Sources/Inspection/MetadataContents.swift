@@ -119,22 +119,17 @@ struct MetadataContents {
         }
         return id
     }
+}
 
+extension MetadataImage {
     /// A batch that stands for the whole log before it.
-    func snapshot(
-        at offset: Offset,
-        epoch: LeaderEpoch,
-        level: FeatureLevel,
-        now: Int64
-    ) -> RecordBatch {
-        var image = image
-        image.replay(.featureLevel(level))
+    func snapshotBatch(at offset: Offset, epoch: LeaderEpoch, now: Int64) -> RecordBatch {
         let position = MetadataSnapshot.Position(
             index: UInt64(offset.rawValue),
             term: UInt64(max(0, epoch.rawValue))
         )
         var builder = RecordBatchBuilder(baseTimestamp: now)
-        for record in MetadataRecord.snapshot(of: image, at: position) {
+        for record in MetadataRecord.snapshot(of: self, at: position) {
             builder.append(key: nil, value: record.encoded())
         }
         let batch = builder.finish()

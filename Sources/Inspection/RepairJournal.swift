@@ -53,6 +53,52 @@ struct RepairJournal {
         return journal
     }
 
+    /// Stages new files by `stage`, which returns those that go without a successor, and commits.
+    ///
+    /// - Returns: The quarantine entries with the original files.
+    static func apply(
+        in path: String,
+        _ files: FileSystem,
+        stage: (StagedFiles) throws -> [String]
+    ) throws -> [String] {
+        let staging = StagedFiles(files)
+        let changes: RepairJournal
+        let entries: [String]
+        do {
+            var removed = try stage(staging)
+            // An interrupted attempt may have left staged files, which this one has written again.
+            let reused = Set(staging.targets + staging.targets.map(StagedFiles.path(for:)))
+            removed.removeAll(where: reused.contains)
+            entries = try preserve((staging.targets + removed).filter(files.exists), in: path, files)
+            changes = RepairJournal(in: path, files, replacing: staging.targets, removing: removed)
+        } catch {
+            staging.discard()
+            throw error
+        }
+        try changes.commit()
+        try changes.carryOut()
+        return entries
+    }
+
+    private static func preserve(_ paths: [String], in path: String, _ files: FileSystem) throws(FileError) -> [String] {
+        guard !paths.isEmpty else { return [] }
+        let quarantine = Quarantine(dataDirectory: path, files: files)
+        do {
+            return [try quarantine.preserve(paths)]
+        } catch {
+            guard case .other = error.reason else { throw error }
+        }
+        // `topics` and `wal` may be volumes of their own, and an entry is on one volume.
+        let volumes = Dictionary(grouping: paths) {
+            String($0.dropFirst(path.count + 1).prefix { $0 != "/" })
+        }
+        var entries: [String] = []
+        for (_, paths) in volumes.sorted(by: { $0.key < $1.key }) {
+            entries.append(try quarantine.preserve(paths))
+        }
+        return entries
+    }
+
     func commit() throws(FileError) {
         try syncParents(of: replaced)
         try files.replaceAtomically(path, with: encoded())

@@ -1,3 +1,4 @@
+import Bytes
 package import KafkaProtocol
 import Platform
 
@@ -94,6 +95,9 @@ package final class PartitionRebuild {
         try writeGap(from: checkpoint.logEndOffset, to: offset, tail)
         checkpoint.logEndOffset = offset
     }
+
+    /// The replica then starts with the voters that the metadata names as its founders.
+    package func forgetMembership() { checkpoint.membership = ByteSlice() }
 
     /// As DeleteRecords does.
     package func moveStart(to offset: Offset) {

@@ -75,6 +75,7 @@ package struct PartitionSurvey {
     package var hasTransactions: Bool { checkpoint.transactions.isUsed }
     /// 0 unless the checkpoint is intact.
     package var raftIndex: UInt64 { checkpoint.raftIndex }
+    package var raftTerm: LeaderEpoch { checkpoint.raftTerm }
 
     /// The directory of the segments.
     package var home: SegmentDirectory { directory.segments(ofSnapshot: checkpoint.snapshotIndex) }

@@ -30,6 +30,9 @@ enum ChronikServer {
             // A repair writes files, and moves some into a new quarantine.
             _ = DataPrivacy(dataDirectory: command.configuration.dataDirectory)
             exit(DirectoryTool.run(command))
+        case .recover(let command):
+            _ = DataPrivacy(dataDirectory: command.dataDirectory)
+            exit(DirectoryTool.run(command))
         case .restore(let command):
             RestoreTool.run(command)
         case .standalone(let configuration, let warnings):

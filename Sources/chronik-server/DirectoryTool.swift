@@ -3,8 +3,32 @@ import Glibc
 import Inspection
 import Platform
 
-/// Runs `inspect` or `repair` on the real disk.
+/// Runs `inspect`, `repair` or `recover` on the real disk.
 enum DirectoryTool {
+    /// Prints the plan or what was done, and returns the exit code.
+    static func run(_ command: RecoverCommand) -> Int32 {
+        let platform = RealPlatform(loopCount: 1)
+        var request = DirectoryRecovery.Request()
+        request.stateFiles = command.stateFiles
+        request.savePath = command.savePath
+        request.resetsLostPartitions = command.resetsLostPartitions
+        request.confirmedPlan = command.confirmedPlan
+        do {
+            let report = try DirectoryRecovery.run(
+                request,
+                in: command.dataDirectory,
+                files: platform.files,
+                now: platform.clock.wallMilliseconds
+            )
+            print(report, terminator: "")
+            fflush(nil)
+            return 0
+        } catch {
+            ChronikServer.printError(Logger.escapingControls("\(error)"))
+            return 1
+        }
+    }
+
     /// Prints the report, and returns the exit code.
     static func run(_ command: DirectoryCommand) -> Int32 {
         let platform = RealPlatform(loopCount: 1)

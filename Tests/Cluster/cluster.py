@@ -65,13 +65,17 @@ class Node:
         # What goes before the server on the command line.
         self.wrapper = []
         self.log_from = 0
+        # The Raft address that it joins by; else it is configured with `peers`, or with all nodes.
+        self.seed = None
+        self.peers = None
 
     def __repr__(self):
         return f"node {self.number}"
 
     def command(self):
         cluster = self.cluster
-        peers = [other for other in cluster.nodes if other is not self]
+        peers = self.peers or [other for other in cluster.nodes if other is not self]
+        listed = ",".join(f"{p.number}@{p.raft_address}" for p in peers)
         return [
             *cluster.prefix(self),
             *self.wrapper,
@@ -79,7 +83,7 @@ class Node:
             "--node-id", str(self.number),
             "--listen-addr", self.address,
             "--raft-addr", self.raft_address,
-            "--peers", ",".join(f"{p.number}@{p.raft_address}" for p in peers),
+            *(["--join", self.seed] if self.seed else ["--peers", listed]),
             "--data-dir", str(self.data_dir),
             "--admin-addr", self.admin_address,
             "--set", f"raft.transport={cluster.transport}",

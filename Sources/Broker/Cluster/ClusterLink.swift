@@ -163,7 +163,8 @@ final class ClusterLink: NodeCalls {
         var missing = founders.count - majority + 2
         var unheard = founders
         // Only a configured node can tell that the cluster is new, and only to another such.
-        var mayFound: Bool { settings.seeds.isEmpty && (missing <= 0 || unheard.isEmpty) }
+        let isMember = peers.table.list.member(nodeID)?.directoryID == directoryID
+        var mayFound: Bool { settings.seeds.isEmpty && !isMember && (missing <= 0 || unheard.isEmpty) }
         var rounds = 0
         var votedUpTo = Term.zero
         while !mayFound {

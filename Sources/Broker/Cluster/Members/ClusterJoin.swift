@@ -90,6 +90,7 @@ struct ClusterJoin {
             }
             if reasons != logged {
                 logged = reasons
+                settings.startup.enter(.joining(reasons.joined(separator: "; ")))
                 let text =
                     "the node waits for a member named in join; " + reasons.joined(separator: "; ")
                 Logger("cluster").warning(text)

@@ -103,7 +103,10 @@ struct PeerTable: Sendable {
                     + " cluster.name and data.dir"
             )
         }
-        if list.hasRemoved(caller.directoryID) { return .removed }
+        // The second: it joined after the metadata that a recovery kept.
+        if list.hasRemoved(caller.directoryID) || isDropped(caller, since: request.list) {
+            return .removed
+        }
         if let refusal = refusal(of: caller, isHost) { return .refused(refusal) }
         if request.clusterID != nil { merge(request.list) }
         guard list.version > 0 else {
@@ -119,6 +122,11 @@ struct PeerTable: Sendable {
             )
         }
         return .cluster(description)
+    }
+
+    private func isDropped(_ caller: MemberList.Member, since earlier: MemberList) -> Bool {
+        earlier.version < list.version && list.member(caller.id) == nil
+            && earlier.member(caller.id)?.directoryID == caller.directoryID
     }
 
     private func refusal(of caller: MemberList.Member, _ isHost: (String) -> Bool) -> String? {

@@ -1,0 +1,75 @@
+package import KafkaMessages
+
+/// What the metadata becomes when the survivors of a lost majority go on by themselves.
+extension MetadataImage {
+    /// More producer ids, broker epochs and Raft groups than lost records can have given out.
+    private static let counterMargin: Int64 = 1 << 32
+
+    /// Without users, ACLs and quotas, for a file that leaves the data directory.
+    package var withoutSecurity: MetadataImage {
+        var image = self
+        image.security = SecurityState()
+        return image
+    }
+
+    /// Keeps only the survivors, each under its new directory id, and removes every old directory.
+    ///
+    /// - Parameters:
+    ///   - survivors: Their new directory ids, by node id.
+    ///   - sources: By Raft group, the node whose log counts; it begins as the only voter, and the
+    ///     other surviving replicas are added anew. A group without one stays offline.
+    ///   - epoch: Above every leader epoch of the old cluster.
+    package mutating func recover(
+        survivors: [Int32: KafkaUUID],
+        sources: [UInt64: Int32],
+        epoch: Int32
+    ) {
+        replay(.featureLevel(.level2))
+        replay(
+            .counters(
+                nextGroupID: nextGroupID &+ UInt64(Self.counterMargin),
+                nextProducerID: nextProducerID &+ Self.counterMargin,
+                nextBrokerEpoch: nextBrokerEpoch &+ Self.counterMargin
+            )
+        )
+        for broker in brokers {
+            var registration = broker.registration
+            replay(.removedNode(RemovedNode(id: broker.id, directoryID: registration.directoryID)))
+            guard let directoryID = survivors[broker.id] else {
+                replay(.removeBroker(id: broker.id, epoch: broker.epoch))
+                continue
+            }
+            registration.directoryID = directoryID
+            let survivor = Broker(registration: registration, epoch: broker.epoch, isFenced: true)
+            replay(.brokerSnapshot(survivor))
+        }
+        for group in allGroups {
+            modifyAssignment(ofGroup: group) {
+                $0 = $0.recovered(from: sources[group], survivors: Set(survivors.keys), epoch: epoch)
+            }
+        }
+    }
+}
+
+extension MetadataImage.Partition {
+    fileprivate func recovered(from source: Int32?, survivors: Set<Int32>, epoch: Int32) -> Self {
+        var new: ReplicaAssignment
+        if let source {
+            let others = assignment.target.filter { $0 != source && survivors.contains($0) }
+            new = ReplicaAssignment(replicas: [source]).retargeted([source] + others)
+        } else {
+            // As after lost disks: no node starts it, not even a new one under one of these ids.
+            new = ReplicaAssignment(replicas: replicas, renewing: replicas)
+        }
+        new.revision = assignment.revision &+ 1
+        let founders = source.map { [$0] } ?? []
+        return Self(
+            index: index,
+            groupID: groupID,
+            firstReplicas: source == nil ? firstReplicas : founders,
+            founders: founders,
+            assignment: new,
+            leadership: PartitionLeadership(leader: source ?? -1, epoch: epoch, inSync: founders)
+        )
+    }
+}

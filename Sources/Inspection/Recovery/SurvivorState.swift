@@ -1,0 +1,124 @@
+import Broker
+package import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+
+/// What one stopped node has of the cluster: enough for every survivor to make the same plan.
+///
+/// Layout, in the fields of `MetadataFields.swift`:
+///
+///     CRC-32C u32 of the rest | version u8 (0) | cluster id | node i32 | directory id
+///     highest term u64 | replicas | the metadata's snapshot records, each a u32 length and bytes
+package struct SurvivorState {
+    /// How far a replica's log goes; the metadata's has the zero topic id.
+    struct Replica {
+        struct Key: Hashable {
+            let topicID: KafkaUUID
+            let index: Int32
+
+            static let metadata = Key(topicID: .zero, index: 0)
+        }
+
+        let key: Key
+        let term: UInt64
+        let index: UInt64
+        let endOffset: Int64
+        let isDamaged: Bool
+    }
+
+    static let maxBytes = 256 << 20
+
+    let clusterID: String
+    let nodeID: Int32
+    let directoryID: KafkaUUID
+    let highestTerm: UInt64
+    /// Those that have at least one entry; the metadata only if no record of it is missing.
+    let replicas: [Replica]
+    /// Without users and ACLs.
+    let image: MetadataImage
+
+    init(_ inspection: DirectoryInspection, _ properties: DirectoryProperties) {
+        clusterID = properties.clusterID
+        nodeID = properties.nodeID
+        directoryID = properties.directoryID
+        image = inspection.metadata.image.withoutSecurity
+        replicas = inspection.partitions.compactMap { partition in
+            let key = Replica.Key(topicID: partition.topicID, index: partition.id.partition)
+            let last = partition.lastEntry
+            guard last.index > GroupLog.foundingIndex || partition.endOffset > .zero,
+                key != .metadata || inspection.metadata.isComplete
+            else { return nil }
+            return Replica(
+                key: key,
+                term: last.term,
+                index: last.index,
+                endOffset: partition.endOffset.rawValue,
+                isDamaged: !partition.lost.isEmpty || !partition.isEndKnown
+            )
+        }
+        highestTerm = replicas.reduce(inspection.wal.highestTerm) { max($0, $1.term) }
+    }
+
+    func encoded() -> ByteSlice {
+        var writer = ByteWriter(capacity: 4096)
+        writer.write(UInt8(0))
+        writer.write(text: clusterID)
+        writer.write(nodeID)
+        writer.write(directoryID)
+        writer.write(highestTerm)
+        writer.write(list: replicas) { writer, replica in
+            writer.write(replica.key.topicID)
+            writer.write(replica.key.index)
+            writer.write(replica.term)
+            writer.write(replica.index)
+            writer.write(replica.endOffset)
+            writer.write(flag: replica.isDamaged)
+        }
+        writer.write(list: MetadataRecord.snapshot(of: image, at: .init(index: 0, term: 0))) {
+            let bytes = $1.encoded()
+            $0.write(UInt32(bytes.count))
+            $0.write(bytes)
+        }
+        let body = writer.finishContiguous()
+        var whole = ByteWriter(capacity: body.count + 4)
+        whole.write(body.withUnsafeBytes { CRC32C.checksum($0) })
+        whole.write(body)
+        return whole.finishContiguous()
+    }
+
+    package init(decoding bytes: ByteSlice) throws {
+        var reader = ByteReader(bytes)
+        let stored: UInt32 = try reader.read()
+        guard stored == bytes.dropFirst(4).withUnsafeBytes({ CRC32C.checksum($0) }),
+            try reader.read(UInt8.self) == 0
+        else { throw InspectionError("its checksum or version does not match") }
+        clusterID = try reader.readText()
+        nodeID = try reader.read()
+        directoryID = try reader.readUUID()
+        highestTerm = try reader.read()
+        replicas = try reader.readList(elementBytes: 45) { (reader) throws(MalformedBytes) in
+            Replica(
+                key: .init(topicID: try reader.readUUID(), index: try reader.read()),
+                term: try reader.read(),
+                index: try reader.read(),
+                endOffset: try reader.read(),
+                isDamaged: try reader.readFlag()
+            )
+        }
+        let records = try reader.readList(elementBytes: 6) { (reader) throws(MalformedBytes) in
+            try MetadataRecord(decoding: try reader.readSlice(Int(try reader.readUInt32())))
+        }
+        image = try MetadataImage(log: records)
+    }
+}
+
+extension PartitionInspection {
+    /// The end of the Raft log, in the WAL or else in the checkpoint.
+    var lastEntry: (index: UInt64, term: UInt64) {
+        if let last = log?.last, last.index > survey.raftIndex { return last }
+        return (survey.raftIndex, UInt64(max(0, survey.raftTerm.rawValue)))
+    }
+}
