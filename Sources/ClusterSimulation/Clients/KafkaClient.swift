@@ -25,7 +25,7 @@ final class KafkaClient: @unchecked Sendable {
         self.world = world
         loop = world.clients.loops[0]
         generator = world.simulation.makeGenerator()
-        addresses = world.nodes.map { ($0.id, $0.address) }
+        addresses = world.reachableNodes.map { ($0.id, $0.address) }
     }
 
     func pause(upTo nanoseconds: Int64) async {
@@ -47,7 +47,7 @@ final class KafkaClient: @unchecked Sendable {
         await loop.sleep(nanoseconds: min(drawn, calm + late))
     }
 
-    var anyNode: Int32 { addresses[generator.below(addresses.count)].id }
+    var anyNode: Int32 { addresses[generator.below(world.nodes.count)].id }
 
     /// Who leads the metadata, as far as is known, or any other: what admin clients ask.
     var controller: Int32 {

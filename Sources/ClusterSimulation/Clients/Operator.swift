@@ -125,13 +125,23 @@ final class Operator: @unchecked Sendable {
         guard !world.faults.damagesWAL || topic.replicas != 2 else { return }
         var ids = world.nodes.map(\.id)
         ids.shuffle(using: &client.generator)
-        var partition = AlterPartitionReassignmentsRequest.ReassignablePartition()
-        partition.partitionIndex = Int32(client.generator.below(Int(topic.partitions)))
+        let place = topic.places[client.generator.below(Int(topic.partitions))]
         let count = topic.keepsReplicas ? Int(topic.replicas) : 1 + client.generator.below(3)
-        partition.replicas =
-            client.generator.chance(1, in: 6) ? nil : Array(ids.prefix(count))
+        let replicas = client.generator.chance(1, in: 6) ? nil : Array(ids.prefix(count))
+        await Self.reassign(place, to: replicas, by: client, in: world)
+    }
+
+    static func reassign(
+        _ place: TopicPartition,
+        to replicas: [Int32]?,
+        by client: KafkaClient,
+        in world: ClusterWorld
+    ) async {
+        var partition = AlterPartitionReassignmentsRequest.ReassignablePartition()
+        partition.partitionIndex = place.partition
+        partition.replicas = replicas
         var entry = AlterPartitionReassignmentsRequest.ReassignableTopic()
-        entry.name = topic.name
+        entry.name = place.topic
         entry.partitions = [partition]
         var request = AlterPartitionReassignmentsRequest()
         request.topics = [entry]
@@ -139,7 +149,7 @@ final class Operator: @unchecked Sendable {
         let answer = await client.ask(client.controller, request, version: 0)
         let code = answer?.responses.first?.partitions.first?.errorCode
         world.tell(
-            "\(topic.name)-\(partition.partitionIndex) is to move to"
+            "\(place) is to move to"
                 + " \(partition.replicas?.description ?? "where it was"): \(Self.word(for: code))"
         )
         if code == 0 { world.counts.moves += 1 }

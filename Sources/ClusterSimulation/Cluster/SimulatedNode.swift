@@ -11,7 +11,7 @@ import Simulator
 import WriteAheadLog
 
 /// One node's machine: its disk, and its life of now.
-final class SimulatedNode: @unchecked Sendable {
+final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     enum State {
         case starting, up, stopping, down
@@ -35,6 +35,8 @@ final class SimulatedNode: @unchecked Sendable {
     /// Why it did not start.
     private(set) var problem: String?
     private(set) var isWiped = false
+    /// It has learned that the cluster removed it.
+    private(set) var isRemoved = false
     /// It serves again, with an empty disk in place of the one it lost.
     private(set) var isReplaced = false
     /// The cluster was asked to give up its disk and has not refused: without an answer that may have
@@ -92,6 +94,7 @@ final class SimulatedNode: @unchecked Sendable {
         self.platform = platform
         var settings = settings
         settings.broker.maxFeatureLevel = maxFeatureLevel
+        settings.cluster?.observer = self
         runningLevel = maxFeatureLevel
         Task(executorPreference: platform.loops[0]) { [self, settings] in
             do {
@@ -109,6 +112,7 @@ final class SimulatedNode: @unchecked Sendable {
                     return
                 }
                 problem = "\(error)"
+                if case NodeProblem.removed = error { isRemoved = true }
                 if case NodeProblem.logGoneOf = error { onLogGone.take()?() }
             }
         }
@@ -122,6 +126,12 @@ final class SimulatedNode: @unchecked Sendable {
         case .notRegistered(_, let problem): return problem.code == .invalidRegistration
         default: return false
         }
+    }
+
+    func nodeWasRemoved() {
+        isRemoved = true
+        let life = incarnation
+        simulation.after(0) { [self] in if incarnation == life { end("was removed") } }
     }
 
     /// As an operator would stop it.
@@ -147,7 +157,7 @@ final class SimulatedNode: @unchecked Sendable {
 
     /// Its process ends and its data is gone.
     func wipe() {
-        (isWiped, mayBeReplaced) = (true, false)
+        (isWiped, mayBeReplaced, isRemoved) = (true, false, false)
         end("wiped")
         disk.replace()
     }
@@ -299,6 +309,11 @@ struct ClusterShape {
             raft: raft
         )
         let secret = security.map { _ in SimulatedPeerSecret(of: host(of: id)) }
+        if id > count {
+            cluster.seeds = cluster.nodes.map(\.raft)
+            cluster.nodes = [.init(id: id, raft: cluster.raftAdvertised)]
+        }
+        cluster.dialer = FramedMemberDialer(secret: secret)
         cluster.makeWire = { [keepAlive] in FramedWire($0, keepAlive: keepAlive, secret: secret) }
         var settings = Node.Settings(broker: broker, wal: wal, groups: groups, cluster: cluster)
         settings.transactions.snapshotRecords = groupSnapshotRecords

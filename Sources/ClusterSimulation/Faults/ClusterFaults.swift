@@ -66,6 +66,8 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let restores = ClusterFaults(rawValue: 1 << 28)
     /// Nodes that end or flush while a segment holds batches that were written directly.
     package static let interruptedWrites = ClusterFaults(rawValue: 1 << 29)
+    /// One more node that joins and is removed, again and again; only where it is named.
+    package static let membership = ClusterFaults(rawValue: 1 << 30)
 
     /// Those that need an object store.
     package static let ofStore: ClusterFaults = [
@@ -95,7 +97,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("newest-wal", .newestWAL), ("torn-flushes", .tornFlushes),
         ("interrupted-writes", .interruptedWrites),
         ("slow-store", .slowStore), ("flaky-store", .flakyStore), ("store-outages", .storeOutages),
-        ("object-damage", .objectDamage), ("restores", .restores),
+        ("object-damage", .objectDamage), ("restores", .restores), ("membership", .membership),
     ]
 
     /// Parses `all`, `none`, or names with commas between them.
@@ -131,7 +133,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     static func draw(_ generator: inout ClusterGenerator) -> ClusterFaults {
         let share = 1 + generator.below(6)
         var drawn: ClusterFaults = []
-        for (_, fault) in names where !ofStore.contains(fault) && generator.chance(share, in: 6) {
+        for (_, fault) in names where all.subtracting(.ofStore).contains(fault) && generator.chance(share, in: 6) {
             drawn.insert(fault)
         }
         // Until the upgrade, which a short run seldom completes, nothing is compacted or repaired.

@@ -29,14 +29,14 @@ final class Troubles {
     init(_ world: ClusterWorld) {
         self.world = world
         generator = world.simulation.makeGenerator()
-        faults = world.faults.subtracting(.ofStore).list
+        faults = world.faults.subtracting([.ofStore, .membership]).list
         pace = .milliseconds([1_000, 3_000, 8_000][generator.below(3)])
         counts = ClusterFaults.names.map { ($0.name, 0) }
     }
 
     private var simulation: Simulation { world.simulation }
     private var network: SimulatedNetwork { simulation.network }
-    private var hosts: [String] { world.nodes.map(\.host) + ["clients"] }
+    private var hosts: [String] { world.reachableNodes.map(\.host) + ["clients"] }
 
     // MARK: The course of things
 
@@ -63,6 +63,9 @@ final class Troubles {
 
     /// A node has come by a mark.
     private func met(_ mark: CoverageMark, _ a: UInt64, _ b: UInt64) {
+        if mark == .electionWon, let guest = world.guest, guest.isInTurn {
+            world.electionWon(by: guest, group: a, term: b)
+        }
         guard let node = world.nodes.first(where: \.isInTurn) else { return }
         if mark == .electionWon { world.electionWon(by: node, group: a, term: b) }
         if mark == .logEndLost { world.logEndLost(by: node, of: a) }

@@ -22,6 +22,7 @@ package final class ClusterRun {
     private let backups: BackupWorkload?
     private let restore: RestoreWorkload?
     private let security: SecurityWorkload?
+    private let membership: MembershipChanges?
     private var generator: ClusterGenerator
     private var outcome = ClusterOutcome()
 
@@ -36,6 +37,7 @@ package final class ClusterRun {
         backups = BackupWorkload(in: world)
         restore = RestoreWorkload(in: world)
         security = SecurityWorkload(in: world)
+        membership = MembershipChanges(in: world)
     }
 
     /// Plays a run to its end; `tell` hears what happens, as it happens.
@@ -92,7 +94,7 @@ package final class ClusterRun {
     }
 
     private func endMachines() {
-        for node in world.nodes { node.platform?.end() }
+        for node in world.reachableNodes { node.platform?.end() }
     }
 
     /// What compaction promises depends on what the run has done to the clocks.
@@ -292,6 +294,7 @@ package final class ClusterRun {
         backups?.begin()
         security?.begin()
         if let restore { Task(executorPreference: loop) { await restore.run() } }
+        if let membership { Task(executorPreference: loop) { await membership.run() } }
         troubles.watchMarks()
     }
 
@@ -311,6 +314,11 @@ package final class ClusterRun {
         let mended = world.simulation.clock.monotonicNanoseconds
         troubles.mend()
         guard bringUp(), waitForNewestLevel() else { return }
+        if let membership {
+            let what = "the node that joined is removed"
+            guard wait(what, seconds: 120, { membership.hasEnded }) else { return }
+            for _ in 0..<membership.removals { troubles.count(.membership) }
+        }
         world.areProducersEnding = true
         guard
             wait(

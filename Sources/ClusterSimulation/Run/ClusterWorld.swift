@@ -91,6 +91,9 @@ final class ClusterWorld: @unchecked Sendable {
     let simulation: Simulation
     let clients: SimulatedPlatform
     private(set) var nodes: [SimulatedNode] = []
+    /// The node that joins and leaves, in a run with that fault.
+    private(set) var guest: SimulatedNode?
+    var reachableNodes: [SimulatedNode] { nodes + [guest].compactMap(\.self) }
     private(set) var topics: [WorkTopic] = []
     /// The partitions that all kinds of clients use.
     private(set) var places: [TopicPartition] = []
@@ -223,6 +226,11 @@ final class ClusterWorld: @unchecked Sendable {
         bucket?.world = self
         nodes = (1...plan.nodes).map {
             SimulatedNode(Int32($0), of: plan.nodes, simulation, shape, bucket: bucket)
+        }
+        if faults.contains(.membership), origin == nil {
+            let id = Int32(plan.nodes + 1)
+            guest = SimulatedNode(id, of: plan.nodes, simulation, shape, bucket: bucket)
+            guest?.tell = { [unowned self] in self.tell($0) }
         }
         for node in nodes {
             node.tell = { [unowned self] in self.tell($0) }
