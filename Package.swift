@@ -353,7 +353,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
             path: "Requests",
             [
                 "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Broker", "Security",
-                "FuzzDriver",
+                "ClusterMetadata", "FuzzDriver",
             ]
         ),
         fuzzer(

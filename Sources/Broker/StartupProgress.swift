@@ -48,7 +48,8 @@ package final class StartupProgress: StartupView {
         return switch stage.withLock({ $0 }) {
         case .starting: "the node is starting"
         case .joining(let reason):
-            "the node waits for a member of the cluster to let it join" + (reason.map { ": \($0)" } ?? "")
+            "the node waits for a member of the cluster to let it join"
+                + (reason.map { ": \($0)" } ?? "")
         case .recoveringWAL: "the node is recovering its write-ahead log"
         case .formingCluster:
             "the node waits for a majority of the cluster's nodes" + Self.naming(unreachable)

@@ -45,7 +45,11 @@ extension MetadataImage {
         }
         for group in allGroups {
             modifyAssignment(ofGroup: group) {
-                $0 = $0.recovered(from: sources[group], survivors: Set(survivors.keys), epoch: epoch)
+                $0 = $0.recovered(
+                    from: sources[group],
+                    survivors: Set(survivors.keys),
+                    epoch: epoch
+                )
             }
         }
     }

@@ -36,7 +36,8 @@ enum ServerCommands {
                 "Run a node of a cluster if the configuration names nodes or peers, else a "
                     + "standalone node."
             ),
-            DirectoryCommand.inspect, DirectoryCommand.repair, RestoreCommand.spec, RecoverCommand.spec,
+            DirectoryCommand.inspect, DirectoryCommand.repair, RestoreCommand.spec,
+            RecoverCommand.spec,
         ]
     )
 

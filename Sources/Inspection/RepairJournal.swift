@@ -69,7 +69,11 @@ struct RepairJournal {
             // An interrupted attempt may have left staged files, which this one has written again.
             let reused = Set(staging.targets + staging.targets.map(StagedFiles.path(for:)))
             removed.removeAll(where: reused.contains)
-            entries = try preserve((staging.targets + removed).filter(files.exists), in: path, files)
+            entries = try preserve(
+                (staging.targets + removed).filter(files.exists),
+                in: path,
+                files
+            )
             changes = RepairJournal(in: path, files, replacing: staging.targets, removing: removed)
         } catch {
             staging.discard()
@@ -80,7 +84,11 @@ struct RepairJournal {
         return entries
     }
 
-    private static func preserve(_ paths: [String], in path: String, _ files: FileSystem) throws(FileError) -> [String] {
+    private static func preserve(
+        _ paths: [String],
+        in path: String,
+        _ files: FileSystem
+    ) throws(FileError) -> [String] {
         guard !paths.isEmpty else { return [] }
         let quarantine = Quarantine(dataDirectory: path, files: files)
         do {

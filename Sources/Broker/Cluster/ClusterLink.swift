@@ -164,7 +164,9 @@ final class ClusterLink: NodeCalls {
         var unheard = founders
         // Only a configured node can tell that the cluster is new, and only to another such.
         let isMember = peers.table.list.member(nodeID)?.directoryID == directoryID
-        var mayFound: Bool { settings.seeds.isEmpty && !isMember && (missing <= 0 || unheard.isEmpty) }
+        var mayFound: Bool {
+            settings.seeds.isEmpty && !isMember && (missing <= 0 || unheard.isEmpty)
+        }
         var rounds = 0
         var votedUpTo = Term.zero
         while !mayFound {

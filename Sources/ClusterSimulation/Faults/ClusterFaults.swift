@@ -133,7 +133,8 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     static func draw(_ generator: inout ClusterGenerator) -> ClusterFaults {
         let share = 1 + generator.below(6)
         var drawn: ClusterFaults = []
-        for (_, fault) in names where all.subtracting(.ofStore).contains(fault) && generator.chance(share, in: 6) {
+        for (_, fault) in names
+        where all.subtracting(.ofStore).contains(fault) && generator.chance(share, in: 6) {
             drawn.insert(fault)
         }
         // Until the upgrade, which a short run seldom completes, nothing is compacted or repaired.

@@ -93,7 +93,10 @@ final class MembershipChanges: @unchecked Sendable {
             guard image.broker(guest.id) == nil, image.loads[guest.id]?.replicas ?? 0 > 0 else {
                 continue
             }
-            world.report(.wrongAnswer, "node \(node.id) has replicas on node \(guest.id), which is gone")
+            world.report(
+                .wrongAnswer,
+                "node \(node.id) has replicas on node \(guest.id), which is gone"
+            )
         }
     }
 

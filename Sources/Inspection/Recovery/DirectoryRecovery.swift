@@ -43,7 +43,8 @@ package final class DirectoryRecovery {
             try journal.carryOut()
         }
         let propertiesPath = path + "/" + DirectoryLayout.propertiesName
-        guard let properties = try DirectoryProperties.readUnlessDamaged(propertiesPath, files) else {
+        guard let properties = try DirectoryProperties.readUnlessDamaged(propertiesPath, files)
+        else {
             throw InspectionError("\(propertiesPath) is missing or damaged; put back a copy of it")
         }
         if let done = properties.recovery?.plan, done == request.confirmedPlan {
@@ -95,7 +96,9 @@ package final class DirectoryRecovery {
                 throw InspectionError("\(path) is damaged, or was not written by recover --save")
             }
             guard state.clusterID == own.clusterID else {
-                throw InspectionError("\(path) is of cluster \(state.clusterID), not \(own.clusterID)")
+                throw InspectionError(
+                    "\(path) is of cluster \(state.clusterID), not \(own.clusterID)"
+                )
             }
             if let known = states[state.nodeID], known.encoded() != state.encoded() {
                 throw InspectionError(

@@ -53,7 +53,9 @@ package struct RecoveryPlan {
         func copies(_ key: SurvivorState.Replica.Key) -> [(node: Int32, log: SurvivorState.Replica)]
         {
             logs.compactMap { log in log.replicas[key].map { (log.node, $0) } }
-                .sorted { ($0.log.term, $0.log.index, $1.node) > ($1.log.term, $1.log.index, $0.node) }
+                .sorted {
+                    ($0.log.term, $0.log.index, $1.node) > ($1.log.term, $1.log.index, $0.node)
+                }
         }
         guard let source = copies(.metadata).first?.node,
             let image = states.first(where: { $0.nodeID == source })?.image
@@ -88,13 +90,16 @@ package struct RecoveryPlan {
             for partition in topic.partitions {
                 term = max(term, UInt64(max(0, partition.leadership.epoch)))
                 let found = copies(.init(topicID: topic.id, index: partition.index))
-                let intact = found.count { !$0.log.isDamaged && partition.replicas.contains($0.node) }
+                let intact = found.count {
+                    !$0.log.isDamaged && partition.replicas.contains($0.node)
+                }
                 let isComplete =
                     intact > partition.replicas.count / 2 && !partition.assignment.isMoving
                     && found.first?.log.isDamaged == false
                 let outcome: Outcome =
                     found.isEmpty
-                    ? (resetsLostPartitions ? .reset : .lost) : (isComplete ? .complete : .mayBeShort)
+                    ? (resetsLostPartitions ? .reset : .lost)
+                    : (isComplete ? .complete : .mayBeShort)
                 let spare = states[partitions.count % states.count].nodeID
                 partitions.append(
                     Partition(
@@ -121,7 +126,9 @@ package struct RecoveryPlan {
         _ image: MetadataImage
     ) throws(InspectionError) {
         guard !image.isRestoring else {
-            throw InspectionError("the cluster was being restored; restore the recovery point again")
+            throw InspectionError(
+                "the cluster was being restored; restore the recovery point again"
+            )
         }
         for state in states
         where image.broker(state.nodeID)?.registration.directoryID != state.directoryID {

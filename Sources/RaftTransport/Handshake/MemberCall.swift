@@ -41,7 +41,11 @@ package enum MemberCall {
         _ configuration: FramedTransportConfiguration,
         on loop: EventLoop
     ) async throws -> ByteSlice {
-        let plain = try await loop.connect(address)
+        let plain = try await connect(
+            to: address,
+            within: configuration.connectNanoseconds,
+            on: loop
+        )
         let timer = loop.schedule(after: configuration.handshakeNanoseconds) { plain.close() }
         var socket = plain
         defer {
@@ -95,6 +99,28 @@ package enum MemberCall {
         }
         guard let response else { throw GreetingError.malformed }
         try await write(.answer, response, to: socket)
+    }
+
+    private static func connect(
+        to address: SocketAddress,
+        within nanoseconds: Int64,
+        on loop: EventLoop
+    ) async throws -> Socket {
+        // Unsafe: the attempt is only touched on `loop`.
+        nonisolated(unsafe) let attempt = DialAttempt()
+        let timer = loop.schedule(after: nanoseconds) {
+            _ = attempt.settle(.failure(.refused(address: "\(address)", reason: "timed out")))
+        }
+        defer { timer.cancel() }
+        Task.immediate(executorPreference: loop) {
+            do throws(NetworkError) {
+                let socket = try await loop.connect(address)
+                if !attempt.settle(.success(socket)) { socket.close() }
+            } catch {
+                _ = attempt.settle(.failure(error))
+            }
+        }
+        return try await attempt.value.get()
     }
 
     private static func write(

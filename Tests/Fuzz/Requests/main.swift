@@ -4,13 +4,14 @@ import KafkaMessages
 require(RequestType.all.map(\.key) == APIKey.allCases, "the APIs are \(APIKey.allCases)")
 
 // A stream and how it is cut into reads; or a message's number, its version and its bytes; or a
-// node call about transactions, statistics or the console.
+// node call about transactions, statistics, members or the console.
 FuzzProgram.run(seeds: RequestSeeds.all) { bytes in
     var input = FuzzInput(bytes)
     let kind = input.byte()
     guard kind != TransactionCalls.kind else { return TransactionCalls.check(input.rest()) }
     guard kind != ConsoleCalls.kind else { return ConsoleCalls.check(input.rest()) }
     guard kind != StatisticsCalls.kind else { return StatisticsCalls.check(input.rest()) }
+    guard kind != MemberCalls.kind else { return MemberCalls.check(input.rest()) }
     switch kind & 1 {
     case 0:
         let pieces = input.byte()
