@@ -143,7 +143,8 @@ def test_a_node_that_cannot_join_says_why_and_founds_nothing(cluster_factory, tr
         assert node.wait_exit() == 1
         assert remedy in node.log()
     for remedy, node in waiting:
-        eventually(lambda: remedy in node.ask("/readyz")[1], f"{node} names {remedy}")
+        eventually(lambda node=node, remedy=remedy: remedy in node.ask("/readyz")[1],
+                   f"{node} names {remedy}")
         assert node.ask("/readyz")[0] == 503
     for node in cluster.others(*founders):
         assert not (node.data_dir / "meta.properties").exists()

@@ -67,7 +67,8 @@ def producer_id(node):
 
 def end_of_epoch(node, topic, epoch):
     """What a consumer asks after a leader change, to find a truncation."""
-    body = struct.pack(">ih", 1, len(topic)) + topic.encode() + struct.pack(">iiii", 1, 0, -1, epoch)
+    body = struct.pack(">ih", 1, len(topic)) + topic.encode()
+    body += struct.pack(">iiii", 1, 0, -1, epoch)
     with node.reader() as reader:
         answer = reader.call(OFFSET_FOR_LEADER_EPOCH, 2, body)
     error, _, _, end = struct.unpack(">hiiq", answer[-18:])

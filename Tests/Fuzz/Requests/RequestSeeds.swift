@@ -33,7 +33,8 @@ enum RequestSeeds {
             ("alone-create", alone(create, 7)), ("alone-quotas", alone(quotas, 1)),
             ("alone-assignments", alone(sync, 5)), ("alone-subscription", alone(subscription, 3)),
         ]
-        return seeds + TransactionCalls.seeds + ConsoleCalls.seeds + StatisticsCalls.seeds + MemberCalls.seeds
+        return seeds + TransactionCalls.seeds + ConsoleCalls.seeds + StatisticsCalls.seeds
+            + MemberCalls.seeds
     }
 
     /// The ways to cut a stream whose first read gets more than `count` bytes.

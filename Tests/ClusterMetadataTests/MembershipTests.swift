@@ -1,0 +1,74 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import Testing
+
+@Suite struct `Draining, removing and recovering brokers` {
+    private func cluster() -> Cluster {
+        var cluster = Cluster(brokers: 1...4)
+        let image = try? MetadataImage(log: cluster.log + [.featureLevel(.level2)])
+        cluster.controller = MetadataController(
+            settings: .init(nodeID: 1, clusterID: Cluster.clusterID, defaultReplicationFactor: 3),
+            committed: image ?? MetadataImage()
+        )
+        return cluster
+    }
+
+    private func set(_ id: Int32, _ status: BrokerStatus, in cluster: inout Cluster) -> Bool {
+        cluster.run(.setBrokerStatus(id: id, status)) == .outcomes([.done])
+    }
+
+    @Test func `nothing is drained below feature level 2`() {
+        var cluster = Cluster()
+        #expect(!set(3, .draining, in: &cluster))
+    }
+
+    @Test func `a draining broker gets no replica, also after it registers again`() {
+        var cluster = cluster()
+        cluster.create("old", assignments: [[1, 2, 3]])
+        #expect(set(4, .draining, in: &cluster))
+        #expect(cluster.create("named", number: 2, assignments: [[4]])?.code != ErrorCode.none)
+        cluster.run(.reassign([.init(topic: "old", partition: 0, replicas: [1, 2, 4])]))
+        cluster.create("new", number: 3, partitions: 8)
+        #expect(cluster.image.partitionCount == 9 && cluster.image.loads[4] == nil)
+        var image = cluster.image
+        image.replay(.brokerRegistration(Cluster.broker(4, run: 1), epoch: 99))
+        #expect(image.broker(4)?.status == .draining)
+    }
+
+    @Test func `a broker leaves only drained, empty, and with a majority of the rest up`() throws {
+        var cluster = cluster()
+        cluster.create("t", assignments: [[3]])
+        #expect(!set(4, .leaving, in: &cluster))
+        #expect(set(3, .draining, in: &cluster) && set(4, .draining, in: &cluster))
+        #expect(!set(3, .leaving, in: &cluster))
+        cluster.silence(1)
+        cluster.silence(2)
+        #expect(!set(4, .leaving, in: &cluster))
+        cluster.hear(2)
+        #expect(set(4, .leaving, in: &cluster) && !set(4, .active, in: &cluster))
+        let joint = GroupMembers(voters: [1, 2, 3], outgoing: [1, 2, 3, 4])
+        #expect(cluster.controller.finishRemovals(members: joint).records.isEmpty)
+        _ = cluster.controller.finishRemovals(members: GroupMembers(voters: [1, 2, 3]))
+
+        let records = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let image = try MetadataImage(log: records)
+        #expect(image.brokers.map(\.status) == [.active, .active, .draining])
+        #expect(image.removedNodes == [.init(id: 4, directoryID: Cluster.broker(4).directoryID)])
+        #expect(image.nextBrokerEpoch == cluster.image.nextBrokerEpoch)
+    }
+
+    @Test func `after a recovery no node begins a partition that has no surviving replica`() {
+        var cluster = cluster()
+        cluster.create("t", assignments: [[3, 1, 2], [3, 4, 1]])
+        var image = cluster.image
+        let new = [Int32(1): Cluster.id(1), 2: Cluster.id(2)]
+        image.recover(survivors: new, sources: [1: 2], epoch: 500)
+        #expect(image.brokers.map(\.id) == [1, 2] && image.removedNodes.count == 4)
+        #expect(image.partition(ofGroup: 1)?.beginning(on: 2) == .founder(voters: [2]))
+        #expect(image.partition(ofGroup: 1)?.beginning(on: 1) == .joiner(after: 500, index: 0))
+        for node in Int32(1)...4 {
+            #expect(image.partition(ofGroup: 2)?.beginning(on: node) == nil)
+        }
+    }
+}
