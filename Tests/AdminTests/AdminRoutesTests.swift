@@ -35,13 +35,14 @@ import Testing
         let response = await get("/admin/cluster/members")
         #expect(response.status == 200 && response.contentType == "application/json")
         #expect(
-            response.body == #"{"cluster_id":"c\"1","node_id":1,"metadata_leader":2,"members":["#
+            response.body == #"{"cluster_id":"c\"1","node_id":1,"metadata_leader":2,"#
+                + #""feature_level":1,"members":["#
                 + #"{"id":1,"kafka_address":"a:1","raft_address":"a:2","rack":"r","#
                 + #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":true,"#
-                + #""listeners":[]},"#
+                + #""draining":false,"version":null,"max_feature_level":null,"listeners":[]},"#
                 + #"{"id":2,"kafka_address":"b:1","raft_address":null,"rack":null,"#
                 + #""registered":true,"fenced":false,"stopping":false,"voter":true,"alive":false,"#
-                + #""listeners":[]}]}"#
+                + #""draining":false,"version":null,"max_feature_level":null,"listeners":[]}]}"#
                 + "\n"
         )
     }
@@ -193,6 +194,8 @@ import Testing
         #expect(await get(path + "x", method: "POST").body.contains("node is 'x'"))
         let removed = await get("/admin/cluster/remove-node/3", method: "POST")
         #expect(removed.status == 200 && removed.body.contains(#""removed":true"#))
+        let drained = await get("/admin/cluster/drain-node/3", method: "POST")
+        #expect(drained.status == 200 && drained.body.contains(#""draining":true"#))
     }
 
     @Test func `web pages give no orders`() async {

@@ -35,6 +35,12 @@ NOT_RUN_COMMANDS = [
     ".build/planted/release/chronik-sim cluster --seed 1 --seconds 12 --endless"
     " --plant fetch-skips",
     "    Sources/KafkaMessages/Generated --samples Tests/KafkaMessagesTests/Generated",
+    # Tests/Cluster/test_recovery.py runs these.
+    "chronik-server recover --data-dir /var/lib/chronik",
+    "chronik-server recover --data-dir /var/lib/chronik --apply PLAN",
+    "chronik-server recover --data-dir /var/lib/chronik --save node1.state",
+    "chronik-server recover --data-dir /var/lib/chronik --with node1.state,node2.state"
+    " --apply PLAN",
 ]
 SHORTER_RUNS = {"--duration 10s": "--duration 1s", "--rate 10000": "--rate 1000"}
 

@@ -35,7 +35,7 @@ struct Parsed {
         case .standalone(let given, let found): (server, warnings) = (given, found)
         case .cluster(let given, let found):
             (server, cluster, warnings) = (given.server, given, found)
-        case .directory, .restore: throw ConfigurationError("no node to run")
+        case .directory, .restore, .recover: throw ConfigurationError("no node to run")
         case .print(let text): throw ConfigurationError("printed \(text)")
         }
     }
