@@ -78,6 +78,15 @@ extension ErrorCode {
             .notEnoughReplicasAfterAppend, .coordinatorNotAvailable, .notController,
             .brokerNotAvailable, .requestTimedOut, .kafkaStorageError:
             "see `chronik cluster health`; --retry-timeout sets how long to wait"
+        case .topicAlreadyExists: "choose another name, or add --if-not-exists"
+        case .unknownTopicId: "the topic was deleted meanwhile; see `chronik topic list`"
+        case .invalidReplicationFactor: "give --replicas no more than there are brokers"
+        case .invalidConfig: "`chronik config get` lists the keys and their values"
+        case .groupIdNotFound: "see `chronik group list`"
+        case .nonEmptyGroup, .unknownMemberId:
+            "stop the group's consumers first; `chronik group describe` lists them"
+        case .transactionalIdNotFound: "see `chronik txn list`"
+        case .securityDisabled: "start every node with authorization.enable=true"
         default: nil
         }
     }

@@ -1,0 +1,168 @@
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// Asks brokers about many items in few requests; an item that fails does not stop the others.
+final class BatchClient {
+    /// What a response says of one item.
+    struct Entry<Key, Value> {
+        let key: Key
+        let result: Result<Value, ClientError>
+
+        /// `subject` names the item in an error.
+        init(
+            _ key: Key,
+            _ value: Value,
+            code: Int16,
+            _ subject: @autoclosure () -> String,
+            message: String? = nil
+        ) {
+            self.key = key
+            result =
+                code == 0
+                ? .success(value) : .failure(.errorCode(code, subject(), message: message))
+        }
+    }
+
+    /// Where the requests about items go.
+    enum Route<Key> {
+        case to(Destination)
+        case leader((Key) -> TopicPartition)
+        case coordinator(CoordinatorKind, (Key) -> String)
+    }
+
+    static let itemsPerRequest = 1_000
+    /// How long a broker may take for a change, within the client's own timeout of a request.
+    static let changeTimeoutMilliseconds: Int32 = 30_000
+
+    let context: CommandContext
+    let cluster: ClusterClient
+    let failures: FailureReport
+
+    private init(_ context: CommandContext, _ cluster: ClusterClient) {
+        self.context = context
+        self.cluster = cluster
+        failures = FailureReport(context.output)
+    }
+
+    /// Connects and runs `body`; the command fails afterwards if any item did.
+    static func run(
+        _ context: CommandContext,
+        _ body: (BatchClient) async throws -> Void
+    ) async throws {
+        let client = BatchClient(context, try await context.connect())
+        try await body(client)
+        try client.failures.check()
+    }
+
+    /// A result for every key; those that fail while a leader or a coordinator moves are retried.
+    ///
+    /// Each broker has one request at a time, with at most `limit` keys.
+    func ask<Key: Hashable, Request: KafkaRequest, Value>(
+        about keys: [Key],
+        _ route: Route<Key>,
+        versions: ClosedRange<Int16> = Request.validVersions,
+        limit: Int = itemsPerRequest,
+        request: ([Key]) -> Request,
+        entries: (Request.Response, [Key]) -> [Entry<Key, Value>]
+    ) async throws(ClientError) -> [Key: Result<Value, ClientError>] {
+        var results: [Key: Result<Value, ClientError>] = [:]
+        var (pending, window, isRetry) = (keys, RetryWindow(), false)
+        repeat {
+            var queues: [Destination: ArraySlice<Key>] = [:]
+            var again: [Key] = []
+            for (key, place) in zip(pending, try await locate(pending, route, afresh: isRetry)) {
+                switch place {
+                case .success(let destination): queues[destination, default: []].append(key)
+                case .failure(let error):
+                    results[key] = .failure(error)
+                    if error.code == .leaderNotAvailable { again.append(key) }
+                }
+            }
+            while !queues.isEmpty {
+                let batches = queues.map { (to: $0.key, keys: Array($0.value.prefix(limit))) }
+                queues = queues.compactMapValues { $0.count > limit ? $0.dropFirst(limit) : nil }
+                let responses = await cluster.concurrently(
+                    batches.map { (request($0.keys), $0.to) }
+                ) { [cluster] item async throws(ClientError) in
+                    try await cluster.sendOnce(item.0, to: item.1, versions: versions)
+                }
+                for (batch, response) in zip(batches, responses) {
+                    let found = response.map {
+                        Dictionary(entries($0, batch.keys).map { ($0.key, $0.result) }) { $1 }
+                    }
+                    let absent = ClientError.malformedResponse("it lacks an item of the request")
+                    for key in batch.keys {
+                        let result = found.flatMap { $0[key] ?? .failure(absent) }
+                        results[key] = result
+                        if result.isTransient { again.append(key) }
+                    }
+                }
+                if !queues.isEmpty {
+                    let (done, total) = (Int64(results.count), Int64(keys.count))
+                    context.output.progress("\(done) of \(total)", done: done, of: total)
+                }
+            }
+            if again.isEmpty { break }
+            (pending, isRetry) = (again, true)
+        } while await cluster.backOff(&window)
+        return results
+    }
+
+    /// The same request to every broker.
+    func askEveryBroker<Request: KafkaRequest>(
+        _ request: Request,
+        errorCode: @escaping @Sendable (Request.Response) -> Int16
+    ) async -> [Result<Request.Response, ClientError>] {
+        let brokers = cluster.routes.brokers.keys.sorted()
+        let responses = await cluster.send(each: brokers.map { (request, .broker($0)) }) {
+            [errorCode($0)]
+        }
+        return zip(brokers, responses).map { broker, response in
+            response.flatMap {
+                errorCode($0) == 0
+                    ? .success($0) : .failure(.errorCode(errorCode($0), "broker \(broker)"))
+            }
+        }
+    }
+
+    private func locate<Key>(
+        _ keys: [Key],
+        _ route: Route<Key>,
+        afresh: Bool
+    ) async throws(ClientError) -> [Result<Destination, ClientError>] {
+        switch route {
+        case .to(let destination):
+            if afresh { _ = try await cluster.metadata() }
+            return keys.map { _ in .success(destination) }
+        case .leader(let partition):
+            let partitions = keys.map(partition)
+            if afresh { _ = try await cluster.metadata(of: partitions.map(\.topic).distinct) }
+            return partitions.map {
+                cluster.routes.node(of: .leader($0)).map { .success(.broker($0)) }
+                    ?? .failure(.refused(.leaderNotAvailable, "partition \($0)"))
+            }
+        case .coordinator(let kind, let id):
+            let ids = keys.map(id)
+            let unknown = ids.distinct.filter {
+                afresh || cluster.routes.node(of: .coordinator(kind, $0)) == nil
+            }
+            let found =
+                unknown.isEmpty ? [:] : try await cluster.coordinators(of: unknown, kind: kind)
+            return ids.map { id in
+                let known = cluster.routes.node(of: .coordinator(kind, id))
+                return found[id]?.map(Destination.broker)
+                    ?? .success(known.map(Destination.broker) ?? .coordinator(kind, id))
+            }
+        }
+    }
+}
+
+extension Result where Failure == ClientError {
+    var error: ClientError? { if case .failure(let error) = self { error } else { nil } }
+
+    fileprivate var isTransient: Bool {
+        error.map { $0.isNetworkFailure || $0.code?.isTransient == true } ?? false
+    }
+}

@@ -1,0 +1,96 @@
+import Arguments
+import KafkaClient
+
+enum ConfigGet: Command {
+    static let keys = Positional(.name("KEY"), count: .any, "Only these keys [all].")
+    static let changed = Flag("--changed", "Leave out the built-in defaults.")
+    static let spec = CommandSpec(
+        "get",
+        "Shows values and where they come from.",
+        parameters: [keys, changed] + ConfigResource.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let resource = try ConfigResource(context.arguments)
+        let keys = context.arguments.all(keys)
+        try await BatchClient.run(context) { client in
+            var entries = try await resource.read(from: client.cluster)
+            let known = entries.map(\.key)
+            for key in keys where !known.contains(key) {
+                client.failures.add(resource.lacks(key, among: known))
+            }
+            if !keys.isEmpty { entries.removeAll { !keys.contains($0.key) } }
+            if context.arguments[changed] { entries.removeAll { !$0.isChanged } }
+            context.output.print(ConfigEntry.table(entries))
+        }
+    }
+}
+
+enum ConfigSet: Command {
+    static let pairs = Positional(.pair, count: .oneOrMore, "The new values.")
+    static let spec = CommandSpec(
+        "set",
+        "Sets values, all or none.",
+        details: ConfigUpdate.details,
+        parameters: [pairs] + ConfigResource.parameters + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        try await ConfigUpdate.run(context.arguments.all(pairs).map { ($0.key, $0.value) }, context)
+    }
+}
+
+enum ConfigUnset: Command {
+    static let keys = Positional(.name("KEY"), count: .oneOrMore, "The keys.")
+    static let spec = CommandSpec(
+        "unset",
+        "Returns keys to their defaults.",
+        details: ConfigUpdate.details,
+        parameters: [keys] + ConfigResource.parameters + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        try await ConfigUpdate.run(context.arguments.all(keys).distinct.map { ($0, nil) }, context)
+    }
+}
+
+/// What `set` and `unset` share.
+enum ConfigUpdate {
+    static let details =
+        "Keys of retention, cleanup and tiering can delete records, so they ask first."
+
+    static func canDeleteRecords(_ key: String) -> Bool {
+        key.split(separator: ".").contains { ["retention", "cleanup", "remote"].contains($0) }
+    }
+
+    static func run(_ changes: [ConfigResource.Change], _ context: CommandContext) async throws {
+        let resource = try ConfigResource(context.arguments)
+        let cluster = try await context.connect()
+        func values() async throws -> [String: String?] {
+            Dictionary(try await resource.read(from: cluster).map { ($0.key, $0.value) }) { $1 }
+        }
+        let old = try await values()
+        // A broker accepts the removal of any key, so a misspelt one would look removed.
+        if let unknown = changes.first(where: { $0.value == nil && !old.keys.contains($0.key) }) {
+            throw resource.lacks(unknown.key, among: old.keys.sorted())
+        }
+        func table(_ new: (ConfigResource.Change) -> Cell) -> Table {
+            Table(
+                ["key", "old_value", "value"],
+                rows: changes.map { [.text($0.key), .name(old[$0.key] ?? nil), new($0)] }
+            )
+        }
+        let isRisky = changes.contains { canDeleteRecords($0.key) }
+        if isRisky || context.arguments[Plan.dryRun] {
+            try await resource.alter(changes, validateOnly: true, in: cluster)
+            let plan = Plan(
+                "Change \(resource)" + (isRisky ? "; this can delete records." : "."),
+                steps: table { $0.value.map(Cell.text) ?? Cell(text: "(default)", json: .null) }
+            )
+            guard try await plan.confirm(context) else { return }
+        }
+        try await resource.alter(changes, validateOnly: false, in: cluster)
+        let new = try await values()
+        context.output.print(table { .name(new[$0.key] ?? nil) })
+    }
+}

@@ -1,0 +1,133 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import Platform
+
+/// A key with its value, and where that comes from.
+struct ConfigEntry {
+    /// By the codes of DescribeConfigs.
+    private static let sources: [Int8: String] = [
+        1: "topic", 2: "broker", 3: "cluster", 4: "static", 5: "default", 6: "logger", 8: "group",
+    ]
+
+    let key: String
+    let value: String?
+    let source: String
+
+    init(_ entry: DescribeConfigsResponse.DescribeConfigsResourceResult) {
+        (key, value) = (entry.name, entry.value)
+        source = Self.sources[entry.configSource] ?? "unknown"
+    }
+
+    var isChanged: Bool { source != "default" }
+
+    static func table(_ entries: [ConfigEntry]) -> Table {
+        Table(
+            ["key", "source", "value"],
+            rows: entries.map { [.name($0.key), .text($0.source), .name($0.value)] }
+        )
+    }
+}
+
+/// Something that has a configuration.
+enum ConfigResource: CustomStringConvertible {
+    case topic(String)
+    case broker(Int32)
+    case cluster
+    case group(String)
+    case loggers(Int32)
+
+    /// A key's new value; `nil` removes it.
+    typealias Change = (key: String, value: String?)
+
+    private static let topicOption = Option("--topic", short: "-t", .wireName("TOPIC"), "A topic.")
+    private static let brokerOption = Option("--broker", nodeID, "One broker.")
+    private static let clusterFlag = Flag("--cluster", "The defaults of all brokers.")
+    private static let groupOption = Option("--group", short: "-g", .wireName("GROUP"), "A group.")
+    private static let loggersOption = Option(
+        "--loggers",
+        nodeID,
+        "The log levels of a broker, until it restarts."
+    )
+    private static let nodeID = ValueKind<Int32>.integer(0...Int32.max, "ID")
+    static let parameters: [any Parameter] = [
+        topicOption, brokerOption, clusterFlag, groupOption, loggersOption,
+    ]
+
+    init(_ arguments: ParsedArguments) throws(CommandError) {
+        try arguments.requireOne(of: Self.parameters)
+        var named = arguments.all(Self.topicOption).map(Self.topic)
+        named += arguments.all(Self.groupOption).map(Self.group)
+        named += arguments.all(Self.brokerOption).map(Self.broker)
+        named += arguments.all(Self.loggersOption).map(Self.loggers)
+        guard named.count <= 1 else { throw .usage("config takes one resource at a time") }
+        self = named.first ?? .cluster
+    }
+
+    var description: String {
+        switch self {
+        case .topic(let name): "topic \(name.wireText)"
+        case .broker(let id): "broker \(id)"
+        case .cluster: "the cluster's defaults"
+        case .group(let id): "group \(id.wireText)"
+        case .loggers(let id): "the loggers of broker \(id)"
+        }
+    }
+
+    func lacks(_ key: String, among known: [String]) -> CommandError {
+        CommandError("there is no \(key) in \(self)" + Spelling.suggestion(for: key, among: known))
+    }
+
+    /// Reads and changes go to the same broker, so that a read sees the change before it.
+    private var address: (type: Int8, name: String, destination: Destination) {
+        switch self {
+        case .topic(let name): (2, name, .controller)
+        case .broker(let id): (4, "\(id)", .broker(id))
+        case .cluster: (4, "", .controller)
+        case .loggers(let id): (8, "\(id)", .broker(id))
+        case .group(let id): (32, id, .controller)
+        }
+    }
+
+    /// All keys, sorted; the cluster's defaults have only those that were set.
+    func read(from cluster: ClusterClient) async throws(ClientError) -> [ConfigEntry] {
+        var resource = DescribeConfigsRequest.DescribeConfigsResource()
+        (resource.resourceType, resource.resourceName) = (address.type, address.name)
+        resource.configurationKeys = nil
+        var request = DescribeConfigsRequest()
+        request.resources = [resource]
+        let response = try await cluster.send(request, to: address.destination, versions: 1...4) {
+            $0.results.map(\.errorCode)
+        }
+        guard let result = response.results.first else {
+            throw .malformedResponse("DescribeConfigs without \(self)")
+        }
+        let subject = "the configuration of \(self)"
+        try ClientError.check(result.errorCode, subject, message: result.errorMessage)
+        return result.configs.map(ConfigEntry.init).sorted { $0.key < $1.key }
+    }
+
+    /// Makes all of the changes or none.
+    func alter(
+        _ changes: [Change],
+        validateOnly: Bool,
+        in cluster: ClusterClient
+    ) async throws(ClientError) {
+        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
+        (resource.resourceType, resource.resourceName) = (address.type, address.name)
+        resource.configs = changes.map { key, value in
+            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
+            (entry.name, entry.value, entry.configOperation) = (key, value, value == nil ? 1 : 0)
+            return entry
+        }
+        var request = IncrementalAlterConfigsRequest()
+        (request.resources, request.validateOnly) = ([resource], validateOnly)
+        let response = try await cluster.send(request, to: address.destination) {
+            $0.responses.map(\.errorCode)
+        }
+        guard let result = response.responses.first else {
+            throw .malformedResponse("IncrementalAlterConfigs without \(self)")
+        }
+        try ClientError.check(result.errorCode, description, message: result.errorMessage)
+    }
+}

@@ -1,0 +1,53 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+
+enum GroupDelete: Command {
+    static let ids = Positional(.wireName("GROUP"), count: .oneOrMore, "The groups.")
+    static let spec = CommandSpec(
+        "delete",
+        "Deletes groups without members, with their offsets.",
+        parameters: [ids] + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        try await BatchClient.run(context) { client in
+            let (idle, steps) = try await idleGroups(context.arguments.all(ids).distinct, client)
+            guard !idle.isEmpty else { return context.output.print(changes: Table([])) }
+            let summary = "Delete \(counted(idle.count, "group")) with all committed offsets."
+            guard try await Plan(summary, steps: steps).confirm(context) else { return }
+            let results = try await client.ask(about: idle, .coordinator(.group, \.self)) {
+                var request = DeleteGroupsRequest()
+                request.groupsNames = $0
+                return request
+            } entries: { response, _ in
+                response.results.map {
+                    .init($0.groupId, (), code: $0.errorCode, "group \($0.groupId)")
+                }
+            }
+            let rows = client.failures.values(of: idle, in: results).map {
+                [Cell.name($0.key), "deleted"]
+            }
+            context.output.print(changes: Table(["group", "status"], rows: rows))
+        }
+    }
+
+    /// The groups that can be deleted, and what each would lose; the others are reported.
+    private static func idleGroups(
+        _ ids: [String],
+        _ client: BatchClient
+    ) async throws -> (ids: [String], steps: Table) {
+        let queries = GroupQueries(client: client)
+        let idle = client.failures.values(of: ids, in: try await queries.describe(ids))
+            .filter { client.failures.passes($0.value.requireInactive) }.map(\.key)
+        let found = client.failures.values(of: idle, in: try await queries.committed(idle))
+        let rows = found.map { id, offsets -> [Cell] in
+            [
+                .name(id), .integer(offsets.count),
+                .list(offsets.keys.byTopic.map { .name($0.name) }),
+            ]
+        }
+        return (found.map(\.key), Table(["group", "offsets", "topics"], rows: rows))
+    }
+}

@@ -1,0 +1,176 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+enum GroupSeek: Command {
+    static let id = Positional(.wireName("GROUP"), "The group; it is created if --topic is given.")
+    static let topics = Option(
+        "--topic",
+        short: "-t",
+        PartitionSelection.kind,
+        "A topic or some of its partitions; repeatable [wherever the group has an offset]."
+    )
+    static let start = Flag("--to-start", "To the oldest record.")
+    static let end = Flag("--to-end", "Past the newest record.")
+    static let offset = Option<Int64>("--to-offset", .integer(0...Int64.max), "To this offset.")
+    static let time = Option(
+        "--to-time",
+        PointInTime.kind,
+        "To the first record at or after this time, or else to the end."
+    )
+    static let shift = Option<Int64>(
+        "--shift",
+        .integer(Int64.min...Int64.max),
+        "Forward by this many offsets, or back if it is negative."
+    )
+    static let spec = CommandSpec(
+        "seek",
+        "Moves the offsets of a group without members.",
+        details: "A target outside a partition's log becomes the nearer end of it.",
+        parameters: [id, topics, start, end, offset, time, shift] + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let id = context.arguments[id]
+        let target = try target(context.arguments, now: context.loop.clock.wallMilliseconds)
+        let selections = context.arguments.all(topics)
+        try await BatchClient.run(context) { client in
+            let groups = GroupQueries(client: client)
+            let described = try await groups.describe([id])[id]
+            let isNew = described?.error?.code == .groupIdNotFound && !selections.isEmpty
+            if !isNew { try described?.get().requireInactive() }
+            let committed = try await groups.committed([id])[id]?.get() ?? [:]
+            let queries = TopicQueries(client: client)
+            var partitions = selections.isEmpty ? Array(committed.keys) : []
+            for selection in selections {
+                let topic = try await queries.topic(selection.topic)
+                partitions += try topic.partitions(numbered: selection.partitions)
+            }
+            guard !partitions.isEmpty else {
+                throw CommandError("group \(id.wireText) has no offsets", remedy: "add --topic")
+            }
+            let logs = try await queries.bounds(of: partitions.distinct, for: target)
+            let seek = try Seek(logs, from: committed, to: target)
+            let summary =
+                "Set \(counted(logs.count, "offset")) of \(isNew ? "the new " : "")group "
+                + "\(id.wireText)."
+            let plan = Plan(summary, steps: Seek.table(seek.steps))
+            guard try await plan.confirm(context) else { return }
+            let done = try await commit(seek, for: id, with: client)
+            context.output.print(
+                changes: Seek.table(seek.steps.filter { done.contains($0.partition) })
+            )
+        }
+    }
+
+    private static func target(_ arguments: ParsedArguments, now: Int64) throws -> OffsetTarget {
+        try arguments.requireOne(of: [start, end, offset, time, shift])
+        if let offset = arguments[offset] { return .offset(offset) }
+        if let distance = arguments[shift] { return .shift(distance) }
+        if let text = arguments[time], let moment = PointInTime.milliseconds(text, now: now) {
+            return .time(moment)
+        }
+        return arguments[start] ? .start : .end
+    }
+
+    /// The partitions that were set; the coordinator refuses them if a member has joined meanwhile.
+    private static func commit(
+        _ seek: Seek,
+        for group: String,
+        with client: BatchClient
+    ) async throws -> Set<TopicPartition> {
+        let partitions = seek.steps.map(\.partition)
+        let offsets = Dictionary(seek.steps.map { ($0.partition, $0.new) }) { $1 }
+        let results = try await client.ask(
+            about: partitions,
+            .coordinator(.group) { _ in group },
+            versions: 2...9,
+            limit: 10 * BatchClient.itemsPerRequest
+        ) { batch in
+            var request = OffsetCommitRequest()
+            request.groupId = group
+            request.topics = batch.byTopic.map { name, indexes in
+                var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+                topic.name = name
+                topic.partitions = indexes.map { index in
+                    var entry = OffsetCommitRequest.OffsetCommitRequestPartition()
+                    entry.partitionIndex = index
+                    entry.committedOffset = offsets[.init(topic: name, partition: index)] ?? -1
+                    return entry
+                }
+                return topic
+            }
+            return request
+        } entries: { response, _ in
+            response.topics.flatMap { topic in
+                topic.partitions.map {
+                    let id = TopicPartition(topic: topic.name, partition: $0.partitionIndex)
+                    return .init(id, (), code: $0.errorCode, "group \(group), partition \(id)")
+                }
+            }
+        }
+        return Set(client.failures.values(of: partitions, in: results).map(\.key))
+    }
+}
+
+/// `orders`, or `orders:0,2` for two of its partitions.
+struct PartitionSelection: Equatable {
+    static let kind = ValueKind<Self>(
+        "TOPIC[:N,...]",
+        expected: "a topic, as in orders or orders:0,2"
+    ) {
+        let parts = $0.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let topic = parts.first, !topic.isEmpty else { return nil }
+        guard parts.count == 2 else { return Self(topic: String(topic), partitions: nil) }
+        return ValueKind<Int32>.integer(0...Int32.max).list.parse(String(parts[1])).map {
+            Self(topic: String(topic), partitions: $0)
+        }
+    }
+
+    let topic: String
+    /// `nil` for all.
+    let partitions: [Int32]?
+}
+
+/// The new offsets of a group.
+struct Seek {
+    struct Step: Equatable {
+        let partition: TopicPartition
+        let old: Int64?
+        let new: Int64
+        let lag: Int64
+    }
+
+    let steps: [Step]
+
+    init(
+        _ logs: [(partition: TopicPartition, bounds: LogBounds)],
+        from committed: GroupQueries.Offsets,
+        to target: OffsetTarget
+    ) throws(CommandError) {
+        steps = try logs.map { partition, bounds throws(CommandError) in
+            let old = committed[partition]
+            guard let new = target.offset(in: bounds, committed: old) else {
+                throw CommandError(
+                    "the group has no offset to shift in partition \(partition)",
+                    remedy: "leave it out with --topic TOPIC:N,..., or use another target"
+                )
+            }
+            return Step(partition: partition, old: old, new: new, lag: bounds.end - new)
+        }
+    }
+
+    static func table(_ steps: [Step]) -> Table {
+        Table(
+            ["topic", "partition", "old_offset", "offset", "lag"],
+            rows: steps.map {
+                [
+                    .name($0.partition.topic), .integer($0.partition.partition), .integer($0.old),
+                    .integer($0.new), .integer($0.lag),
+                ]
+            }
+        )
+    }
+}

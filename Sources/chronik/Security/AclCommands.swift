@@ -1,0 +1,153 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import Security
+
+enum AclList: Command {
+    static let spec = CommandSpec(
+        "list",
+        "Lists ACLs.",
+        details: "The options keep the ACLs that affect them, also through * or a prefix.",
+        parameters: AclOptions.filters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let selection = AclOptions.selection(context.arguments)
+        let acls = try await all(in: context.connect())
+        context.output.print(table(acls.filter(selection.isAffected)))
+    }
+
+    static func all(in cluster: ClusterClient) async throws(ClientError) -> [AclBinding] {
+        var request = DescribeAclsRequest()
+        // 1 is "any" in each of these fields.
+        (request.resourceTypeFilter, request.patternTypeFilter) = (1, 1)
+        (request.operation, request.permissionType) = (1, 1)
+        (request.resourceNameFilter, request.principalFilter, request.hostFilter) = (nil, nil, nil)
+        let response = try await cluster.send(request, to: .controller) { [$0.errorCode] }
+        try ClientError.check(response.errorCode, "ACLs", message: response.errorMessage)
+        var acls: [AclBinding] = []
+        for resource in response.resources {
+            for acl in resource.acls {
+                guard let type = ResourceType(rawValue: resource.resourceType),
+                    let pattern = AclBinding.Pattern(rawValue: resource.patternType),
+                    let principal = Principal(acl.principal),
+                    let operation = AclOperation(rawValue: acl.operation),
+                    let permission = AclBinding.Permission(rawValue: acl.permissionType)
+                else { throw .malformedResponse("an ACL of an unknown kind") }
+                acls.append(
+                    AclBinding(
+                        permission,
+                        principal,
+                        host: acl.host,
+                        operation,
+                        on: type,
+                        resource.resourceName,
+                        pattern: pattern
+                    )
+                )
+            }
+        }
+        return acls
+    }
+
+    static func table(_ acls: [AclBinding]) -> Table {
+        let rows = acls.map { acl -> [String] in
+            [
+                "\(acl.principal)", acl.resourceType.word, acl.resourceName, "\(acl.pattern)",
+                acl.operation.word, "\(acl.permission)", acl.host,
+            ]
+        }
+        return Table(
+            ["principal", "resource", "name", "pattern", "operation", "permission", "host"],
+            rows: rows.sorted { $0.lexicographicallyPrecedes($1) }.map { $0.map(Cell.name) }
+        )
+    }
+}
+
+enum AclGrant: Command {
+    static let spec = CommandSpec("grant", "Creates ACLs.", parameters: AclOptions.all)
+
+    static func run(_ context: CommandContext) async throws {
+        let acls = try AclOptions.change(context.arguments).bindings()
+        try await BatchClient.run(context) { client in
+            let results = try await client.ask(about: acls, .to(.controller)) { batch in
+                var request = CreateAclsRequest()
+                request.creations = batch.map(creation)
+                return request
+            } entries: { response, batch in
+                zip(batch, response.results).map {
+                    .init($0, (), code: $1.errorCode, $0.subject, message: $1.errorMessage)
+                }
+            }
+            let created = client.failures.values(of: acls, in: results).map(\.key)
+            context.output.print(changes: AclList.table(created))
+        }
+    }
+
+    private static func creation(_ acl: AclBinding) -> CreateAclsRequest.AclCreation {
+        var entry = CreateAclsRequest.AclCreation()
+        (entry.resourceType, entry.resourceName) = (acl.resourceType.rawValue, acl.resourceName)
+        entry.resourcePatternType = acl.pattern.rawValue
+        (entry.principal, entry.host) = ("\(acl.principal)", acl.host)
+        (entry.operation, entry.permissionType) = (acl.operation.rawValue, acl.permission.rawValue)
+        return entry
+    }
+}
+
+enum AclRevoke: Command {
+    static let spec = CommandSpec(
+        "revoke",
+        "Deletes ACLs.",
+        details: "Without a resource, an operation or a host it deletes those with any.",
+        parameters: AclOptions.all + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let selection = try AclOptions.change(context.arguments)
+        try await BatchClient.run(context) { client in
+            let acls = try await AclList.all(in: client.cluster).filter(selection.names)
+            guard !acls.isEmpty else {
+                throw CommandError(
+                    "no ACL matches",
+                    remedy:
+                        "see `chronik acl list`; prefixed ones need --prefix, and denials --deny"
+                )
+            }
+            let plan = Plan("Delete \(counted(acls.count, "ACL")).", steps: AclList.table(acls))
+            guard try await plan.confirm(context) else { return }
+            // One exact filter each, so that only what the plan shows is deleted.
+            let results = try await client.ask(about: acls, .to(.controller)) { batch in
+                var request = DeleteAclsRequest()
+                request.filters = batch.map(filter)
+                return request
+            } entries: { response, batch in
+                zip(batch, response.filterResults).map { acl, result in
+                    let failed = result.matchingAcls.first { $0.errorCode != 0 }
+                    let code = failed?.errorCode ?? result.errorCode
+                    let message = failed?.errorMessage ?? result.errorMessage
+                    return .init(acl, (), code: code, acl.subject, message: message)
+                }
+            }
+            let deleted = client.failures.values(of: acls, in: results).map(\.key)
+            context.output.print(changes: AclList.table(deleted))
+        }
+    }
+
+    private static func filter(_ acl: AclBinding) -> DeleteAclsRequest.DeleteAclsFilter {
+        var filter = DeleteAclsRequest.DeleteAclsFilter()
+        filter.resourceTypeFilter = acl.resourceType.rawValue
+        filter.resourceNameFilter = acl.resourceName
+        filter.patternTypeFilter = acl.pattern.rawValue
+        (filter.principalFilter, filter.hostFilter) = ("\(acl.principal)", acl.host)
+        (filter.operation, filter.permissionType) = (
+            acl.operation.rawValue, acl.permission.rawValue
+        )
+        return filter
+    }
+}
+
+extension AclBinding {
+    fileprivate var subject: String {
+        "\(operation.word) of \(resourceType.word) \(resourceName) for \(principal)"
+    }
+}

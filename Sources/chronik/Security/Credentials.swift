@@ -1,0 +1,98 @@
+import Authentication
+import Bytes
+import KafkaClient
+import KafkaMessages
+import Platform
+import Security
+
+/// Reads and changes SCRAM credentials; a request can change only one mechanism of a user.
+struct Credentials {
+    let client: BatchClient
+
+    static func cell(_ mechanisms: [ScramMechanism]) -> Cell {
+        .list(mechanisms.map { .text(name(of: $0)) })
+    }
+
+    static func unknown(_ user: String) -> CommandError {
+        CommandError("there is no user \(user.wireText)", remedy: "see `chronik user list`")
+    }
+
+    private static func name(of mechanism: ScramMechanism) -> String {
+        (mechanism == .sha256 ? SaslMechanism.scramSHA256 : .scramSHA512).rawValue
+    }
+
+    /// Every user with the mechanisms that it has a password for.
+    func all() async throws(ClientError) -> [String: [ScramMechanism]] {
+        var request = DescribeUserScramCredentialsRequest()
+        request.users = nil
+        let response = try await client.cluster.send(request, to: .controller) { [$0.errorCode] }
+        try ClientError.check(response.errorCode, "users", message: response.errorMessage)
+        var users: [String: [ScramMechanism]] = [:]
+        for result in response.results {
+            try ClientError.check(result.errorCode, "users", message: result.errorMessage)
+            users[result.user] = result.credentialInfos.compactMap { .init(rawValue: $0.mechanism) }
+        }
+        return users
+    }
+
+    /// Prints the mechanisms that took the password, and the password if it was generated.
+    func set(
+        _ password: NewPassword,
+        of user: String,
+        for mechanisms: [ScramMechanism]
+    ) async throws {
+        let random = SecureRandom(client.context.platform)
+        var changed: [ScramMechanism] = []
+        for mechanism in mechanisms {
+            let salt = random.bytes(Scram.saltBytes)
+            var entry = AlterUserScramCredentialsRequest.ScramCredentialUpsertion()
+            (entry.name, entry.mechanism, entry.salt) = (user, mechanism.rawValue, ByteSlice(salt))
+            entry.iterations = ScramCredential.allowedIterations.lowerBound
+            entry.saltedPassword = ByteSlice(
+                mechanism.saltedPassword(password.bytes, salt: salt, iterations: entry.iterations)
+            )
+            let done = try await alter([user], mechanism) { request, _ in
+                request.upsertions = [entry]
+            }
+            if done.isEmpty { break }
+            changed.append(mechanism)
+        }
+        guard !changed.isEmpty else { return }
+        var details = Details(["user": .name(user), "mechanisms": Self.cell(changed)])
+        if password.isGenerated {
+            details.fields.append(
+                ("password", .text(String(decoding: password.bytes, as: UTF8.self)))
+            )
+        }
+        client.context.output.print(details)
+    }
+
+    /// The users whose credential is gone; the others are reported.
+    func delete(_ mechanism: ScramMechanism, of users: [String]) async throws -> [String] {
+        try await alter(users, mechanism) { request, batch in
+            request.deletions = batch.map { user in
+                var entry = AlterUserScramCredentialsRequest.ScramCredentialDeletion()
+                (entry.name, entry.mechanism) = (user, mechanism.rawValue)
+                return entry
+            }
+        }
+    }
+
+    private func alter(
+        _ users: [String],
+        _ mechanism: ScramMechanism,
+        _ fill: (inout AlterUserScramCredentialsRequest, [String]) -> Void
+    ) async throws -> [String] {
+        let results = try await client.ask(about: users, .to(.controller)) { batch in
+            var request = AlterUserScramCredentialsRequest()
+            fill(&request, batch)
+            return request
+        } entries: { response, _ in
+            response.results.map {
+                let subject = "\(Self.name(of: mechanism)) of user \($0.user)"
+                return .init($0.user, (), code: $0.errorCode, subject, message: $0.errorMessage)
+            }
+        }
+        return client.failures.values(of: users, in: results).map(\.key)
+    }
+}

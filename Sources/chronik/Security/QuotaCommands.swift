@@ -1,0 +1,189 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import Platform
+
+enum QuotaKey: String, CaseIterable {
+    case producerByteRate = "producer_byte_rate"
+    case consumerByteRate = "consumer_byte_rate"
+    case requestPercentage = "request_percentage"
+
+    /// Rates take units, as in `10MiB`.
+    func value(of text: String) -> Double? {
+        let value =
+            self == .requestPercentage ? Double(text) : ByteSize.parse(text).map { Double($0) }
+        return value.flatMap { $0.isFinite && $0 > 0 ? $0 : nil }
+    }
+
+    func cell(_ value: Double?) -> Cell {
+        guard let value else { return .none }
+        guard let whole = Int64(exactly: value) else {
+            return Cell(text: "\(value)", json: .number(value))
+        }
+        return self == .requestPercentage ? .integer(whole) : .size(whole)
+    }
+}
+
+/// Whom a quota binds: a user, a client id or both, each by name or as the default.
+struct QuotaEntity: Hashable {
+    private static let types = ["user", "client-id"]
+    private static let options = types.map { type in
+        (
+            type: type, named: Option("--\(type)", .wireName("NAME"), "This \(type)."),
+            fallback: Flag("--default-\(type)", "Each \(type) without a quota of its own.")
+        )
+    }
+    static let parameters = options.flatMap { [$0.named, $0.fallback] as [any Parameter] }
+
+    /// By entity type; `nil` is the default.
+    private var names: [String: String?] = [:]
+
+    init(_ arguments: ParsedArguments) throws(CommandError) {
+        for (type, named, fallback) in Self.options {
+            var given: [String?] = arguments.all(named)
+            if arguments[fallback] { given.append(nil) }
+            guard given.count <= 1 else { throw .usage("a quota has only one \(type)") }
+            if let name = given.first { names.updateValue(name, forKey: type) }
+        }
+        guard !names.isEmpty else {
+            let all = Self.parameters.map(\.spec.name).joined(separator: ", ")
+            throw .usage("a quota needs a user or a client id", remedy: "add one or two of \(all)")
+        }
+    }
+
+    private init(_ parts: [DescribeClientQuotasResponse.EntityData]) {
+        names = Dictionary(parts.map { ($0.entityType, $0.entityName) }) { $1 }
+    }
+
+    static func all(
+        in cluster: ClusterClient
+    ) async throws(ClientError) -> [Self: [QuotaKey: Double]] {
+        let response = try await cluster.send(DescribeClientQuotasRequest(), to: .controller) {
+            [$0.errorCode]
+        }
+        try ClientError.check(response.errorCode, "quotas", message: response.errorMessage)
+        var quotas: [Self: [QuotaKey: Double]] = [:]
+        for entry in response.entries ?? [] {
+            for value in entry.values {
+                guard let key = QuotaKey(rawValue: value.key) else { continue }
+                quotas[Self(entry.entity), default: [:]][key] = value.value
+            }
+        }
+        return quotas
+    }
+
+    static func table(_ quotas: [Self: [QuotaKey: Double]]) -> Table {
+        let rows = quotas.map { entity, values in
+            types.map(entity.cell) + QuotaKey.allCases.map { $0.cell(values[$0]) }
+        }
+        return Table(
+            ["user", "client_id"] + QuotaKey.allCases.map(\.rawValue),
+            rows: rows.sorted { ($0[0].text, $0[1].text) < ($1[0].text, $1[1].text) }
+        )
+    }
+
+    /// Sets the values, or removes those that are `nil`, and prints the entity's quotas.
+    func alter(
+        _ changes: [(key: QuotaKey, value: Double?)],
+        in cluster: ClusterClient,
+        _ output: Output
+    ) async throws(ClientError) {
+        var entry = AlterClientQuotasRequest.EntryData()
+        entry.entity = names.sorted { $0.key < $1.key }.map { type, name in
+            var part = AlterClientQuotasRequest.EntityData()
+            (part.entityType, part.entityName) = (type, name)
+            return part
+        }
+        entry.ops = changes.map { key, value in
+            var operation = AlterClientQuotasRequest.OpData()
+            (operation.key, operation.value, operation.remove) = (
+                key.rawValue, value ?? 0, value == nil
+            )
+            return operation
+        }
+        var request = AlterClientQuotasRequest()
+        request.entries = [entry]
+        let response = try await cluster.send(request, to: .controller) {
+            $0.entries.map(\.errorCode)
+        }
+        guard let result = response.entries.first else {
+            throw .malformedResponse("AlterClientQuotas without the entity")
+        }
+        try ClientError.check(result.errorCode, "the quota", message: result.errorMessage)
+        output.print(Self.table([self: try await Self.all(in: cluster)[self] ?? [:]]))
+    }
+
+    /// In JSON the default is no string, since any string can be a name.
+    private func cell(_ type: String) -> Cell {
+        guard let name = names[type] else { return .none }
+        return name.map(Cell.name)
+            ?? Cell(text: "(default)", json: .object(["default": .bool(true)]))
+    }
+}
+
+enum QuotaList: Command {
+    static let spec = CommandSpec("list", "Lists quotas; rates are per second and node.")
+
+    static func run(_ context: CommandContext) async throws {
+        context.output.print(QuotaEntity.table(try await QuotaEntity.all(in: context.connect())))
+    }
+}
+
+enum QuotaSet: Command {
+    static let values = Positional(
+        ValueKind<(key: QuotaKey, value: Double?)>(
+            "KEY=VALUE",
+            expected:
+                "producer_byte_rate=SIZE, consumer_byte_rate=SIZE or request_percentage=N, above 0"
+        ) { text in
+            guard let pair = ValueKind.pair.parse(text), let key = QuotaKey(rawValue: pair.key)
+            else {
+                return nil
+            }
+            return key.value(of: pair.value).map { (key, $0) }
+        },
+        count: .oneOrMore,
+        "producer_byte_rate or consumer_byte_rate, such as 10MiB, or request_percentage."
+    )
+    static let spec = CommandSpec(
+        "set",
+        "Sets quotas.",
+        parameters: [values] + QuotaEntity.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let entity = try QuotaEntity(context.arguments)
+        try await entity.alter(context.arguments.all(values), in: context.connect(), context.output)
+    }
+}
+
+enum QuotaUnset: Command {
+    static let keys = Positional(
+        ValueKind<QuotaKey>(
+            "KEY",
+            expected: ValueKind<QuotaKey>.cases.expected,
+            completion: ValueKind<QuotaKey>.cases.completion
+        ) { QuotaKey(rawValue: $0) },
+        count: .any,
+        "The quotas to remove [all of the entity's]."
+    )
+    static let spec = CommandSpec(
+        "unset",
+        "Removes quotas.",
+        parameters: [keys] + QuotaEntity.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let entity = try QuotaEntity(context.arguments)
+        let cluster = try await context.connect()
+        let current = try await QuotaEntity.all(in: cluster)[entity] ?? [:]
+        let asked = context.arguments.all(keys)
+        let keys = (asked.isEmpty ? QuotaKey.allCases : asked.distinct).filter {
+            current[$0] != nil
+        }
+        guard !keys.isEmpty else {
+            throw CommandError("there is no such quota", remedy: "see `chronik quota list`")
+        }
+        try await entity.alter(keys.map { ($0, nil) }, in: cluster, context.output)
+    }
+}

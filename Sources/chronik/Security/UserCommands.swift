@@ -1,0 +1,94 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import Security
+
+enum UserList: Command {
+    static let spec = CommandSpec("list", "Lists users with their SCRAM mechanisms.")
+
+    static func run(_ context: CommandContext) async throws {
+        try await BatchClient.run(context) { client in
+            let users = try await Credentials(client: client).all().sorted { $0.key < $1.key }
+            let rows = users.map { [Cell.name($0.key), Credentials.cell($0.value)] }
+            context.output.print(Table(["user", "mechanisms"], rows: rows))
+        }
+    }
+}
+
+enum UserCreate: Command {
+    static let name = Positional(.wireName("USER"), "The user.")
+    static let spec = CommandSpec(
+        "create",
+        "Creates a user with a password for both SCRAM mechanisms.",
+        parameters: [name] + NewPassword.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let (name, password) = (context.arguments[name], try await NewPassword(context))
+        try await BatchClient.run(context) { client in
+            let credentials = Credentials(client: client)
+            guard try await credentials.all()[name] == nil else {
+                throw CommandError(
+                    "user \(name.wireText) exists",
+                    remedy: "change the password with `chronik user set-password`"
+                )
+            }
+            try await credentials.set(password, of: name, for: ScramMechanism.allCases)
+        }
+    }
+}
+
+enum UserSetPassword: Command {
+    static let spec = CommandSpec(
+        "set-password",
+        "Changes the password of every mechanism that a user has.",
+        parameters: [UserCreate.name] + NewPassword.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let (name, password) = (context.arguments[UserCreate.name], try await NewPassword(context))
+        try await BatchClient.run(context) { client in
+            let credentials = Credentials(client: client)
+            guard let mechanisms = try await credentials.all()[name] else {
+                throw Credentials.unknown(name)
+            }
+            try await credentials.set(password, of: name, for: mechanisms)
+        }
+    }
+}
+
+enum UserDelete: Command {
+    static let names = Positional(.wireName("USER"), count: .oneOrMore, "The users.")
+    static let spec = CommandSpec(
+        "delete",
+        "Deletes users' credentials; their ACLs and quotas stay.",
+        parameters: [names] + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        try await BatchClient.run(context) { client in
+            let credentials = Credentials(client: client)
+            let all = try await credentials.all()
+            let names = context.arguments.all(names).distinct
+            for name in names where all[name] == nil {
+                client.failures.add(Credentials.unknown(name))
+            }
+            let known = names.filter { all[$0] != nil }
+            guard !known.isEmpty else { return context.output.print(changes: Table([])) }
+            let steps = known.map { [Cell.name($0), Credentials.cell(all[$0] ?? [])] }
+            let plan = Plan(
+                "Delete \(counted(known.count, "user")); ACLs and quotas stay.",
+                steps: Table(["user", "mechanisms"], rows: steps)
+            )
+            guard try await plan.confirm(context) else { return }
+            var failed: Set<String> = []
+            for mechanism in ScramMechanism.allCases {
+                let holders = known.filter { all[$0]?.contains(mechanism) == true }
+                let deleted = try await credentials.delete(mechanism, of: holders)
+                failed.formUnion(Set(holders).subtracting(deleted))
+            }
+            let rows = known.filter { !failed.contains($0) }.map { [Cell.name($0), "deleted"] }
+            context.output.print(changes: Table(["user", "status"], rows: rows))
+        }
+    }
+}

@@ -1,0 +1,191 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+
+enum TopicCreate: Command {
+    static let names = Positional(.wireName("TOPIC"), count: .oneOrMore, "The new topics.")
+    static let partitions = Option<Int32>(
+        "--partitions",
+        short: "-p",
+        .integer(1...100_000),
+        "Partitions of each topic [the broker's num.partitions]."
+    )
+    static let replicas = Option<Int16>(
+        "--replicas",
+        short: "-r",
+        .integer(1...Int16.max),
+        "Replicas of each partition [the broker's default.replication.factor]."
+    )
+    static let config = Option("--config", short: "-c", .pair, "A topic configuration; repeatable.")
+    static let ifNotExists = Flag("--if-not-exists", "Leave an existing topic as it is.")
+    static let spec = CommandSpec(
+        "create",
+        "Creates topics.",
+        parameters: [names, partitions, replicas, config, ifNotExists]
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let arguments = context.arguments
+        let names = arguments.all(names).distinct
+        var template = CreateTopicsRequest.CreatableTopic()
+        template.numPartitions = arguments[partitions] ?? -1
+        template.replicationFactor = arguments[replicas] ?? -1
+        template.configs = arguments.all(config).map { pair in
+            var entry = CreateTopicsRequest.CreatableTopicConfig()
+            (entry.name, entry.value) = (pair.key, pair.value)
+            return entry
+        }
+        let limit = max(1, BatchClient.itemsPerRequest / Int(arguments[partitions] ?? 1))
+        try await BatchClient.run(context) { client in
+            let results = try await client.ask(about: names, .to(.controller), limit: limit) {
+                var request = CreateTopicsRequest()
+                request.timeoutMs = BatchClient.changeTimeoutMilliseconds
+                request.topics = $0.map { name in
+                    var topic = template
+                    topic.name = name
+                    return topic
+                }
+                return request
+            } entries: { response, _ in
+                response.topics.map {
+                    .init(
+                        $0.name,
+                        $0,
+                        code: $0.errorCode,
+                        "topic \($0.name)",
+                        message: $0.errorMessage
+                    )
+                }
+            }
+            var table = Table(["topic", "partitions", "replicas", "status"])
+            for name in names {
+                if arguments[ifNotExists], results[name]?.error?.code == .topicAlreadyExists {
+                    table.append([.name(name), .none, .none, "exists"])
+                } else if let topic = client.failures.value(of: results[name]) {
+                    table.append([
+                        .name(name), .known(topic.numPartitions), .known(topic.replicationFactor),
+                        "created",
+                    ])
+                }
+            }
+            context.output.print(changes: table)
+        }
+    }
+}
+
+enum TopicDelete: Command {
+    static let names = Positional(.wireName("TOPIC"), count: .oneOrMore, "The topics.")
+    static let spec = CommandSpec(
+        "delete",
+        "Deletes topics with all their records.",
+        parameters: [names] + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        try await BatchClient.run(context) { client in
+            let queries = TopicQueries(client: client)
+            let topics = try await queries.topics(context.arguments.all(names))
+                .filter { client.failures.passes($0.requireUserTopic) }
+            guard !topics.isEmpty else { return context.output.print(changes: Table([])) }
+            let sizes = await queries.sizes(of: topics)
+            let steps = topics.map { topic -> [Cell] in
+                [
+                    .name(topic.name), .integer(topic.replicaSets.count),
+                    .size(topic.size(in: sizes)),
+                ]
+            }
+            let plan = Plan(
+                "Delete \(counted(topics.count, "topic")) with all records.",
+                steps: Table(["topic", "partitions", "size"], rows: steps)
+            )
+            guard try await plan.confirm(context) else { return }
+            // By id: a topic that took the name while the plan was shown is not the one confirmed.
+            let names = Dictionary(topics.map { ($0.id, $0.name) }) { $1 }
+            let ids = topics.map(\.id)
+            let results = try await client.ask(about: ids, .to(.controller), versions: 6...6) {
+                var request = DeleteTopicsRequest()
+                request.timeoutMs = BatchClient.changeTimeoutMilliseconds
+                request.topics = $0.map { id in
+                    var topic = DeleteTopicsRequest.DeleteTopicState()
+                    topic.topicId = id
+                    return topic
+                }
+                return request
+            } entries: { response, _ in
+                response.responses.map {
+                    let name = names[$0.topicId] ?? ""
+                    return .init(
+                        $0.topicId,
+                        name,
+                        code: $0.errorCode,
+                        "topic \(name)",
+                        message: $0.errorMessage
+                    )
+                }
+            }
+            let rows = client.failures.values(of: ids, in: results).map {
+                [Cell.name($1), "deleted"]
+            }
+            context.output.print(changes: Table(["topic", "status"], rows: rows))
+        }
+    }
+}
+
+enum TopicAddPartitions: Command {
+    static let name = Positional(.wireName("TOPIC"), "The topic.")
+    static let total = Option<Int32>("--total", .integer(1...100_000), "Partitions afterwards.")
+    static let spec = CommandSpec(
+        "add-partitions",
+        "Raises a topic's number of partitions.",
+        parameters: [name, total] + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        guard let total = context.arguments[total] else {
+            throw CommandError.usage(
+                "--total is missing",
+                remedy: "give the new number of partitions"
+            )
+        }
+        try await BatchClient.run(context) { client in
+            let topic = try await TopicQueries(client: client).topic(context.arguments[name])
+            try topic.requireUserTopic()
+            let count = topic.replicaSets.count
+            guard total > count else {
+                throw CommandError(
+                    "topic \(topic.name) has \(counted(count, "partition")) already",
+                    remedy: "give a larger --total; partitions cannot be removed"
+                )
+            }
+            let change = Table(
+                ["topic", "old_partitions", "partitions"],
+                rows: [[.name(topic.name), .integer(count), .integer(total)]]
+            )
+            let summary =
+                "Add \(counted(Int(total) - count, "partition")) for good; producers will send "
+                + "existing keys to other partitions."
+            guard try await Plan(summary, steps: change).confirm(context) else { return }
+            let results = try await client.ask(about: [topic.name], .to(.controller)) { _ in
+                var entry = CreatePartitionsRequest.CreatePartitionsTopic()
+                (entry.name, entry.count, entry.assignments) = (topic.name, total, nil)
+                var request = CreatePartitionsRequest()
+                request.topics = [entry]
+                request.timeoutMs = BatchClient.changeTimeoutMilliseconds
+                return request
+            } entries: { response, _ in
+                response.results.map {
+                    .init(
+                        $0.name,
+                        (),
+                        code: $0.errorCode,
+                        "topic \($0.name)",
+                        message: $0.errorMessage
+                    )
+                }
+            }
+            try results[topic.name]?.get()
+            context.output.print(changes: change)
+        }
+    }
+}

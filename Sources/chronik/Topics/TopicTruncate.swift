@@ -1,0 +1,123 @@
+import Arguments
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+enum TopicTruncate: Command {
+    static let name = Positional(.wireName("TOPIC"), "The topic.")
+    static let partitions = Option(
+        "--partitions",
+        short: "-p",
+        ValueKind<Int32>.integer(0...Int32.max).list,
+        "Only these partitions [all]."
+    )
+    static let offset = Option<Int64>(
+        "--before-offset",
+        .integer(0...Int64.max),
+        "Delete the records before this offset."
+    )
+    static let time = Option(
+        "--before-time",
+        PointInTime.kind,
+        "Delete up to the first record at or after this time."
+    )
+    static let everything = Flag("--all", "Delete every record that the plan counts.")
+    static let spec = CommandSpec(
+        "truncate",
+        "Deletes a topic's oldest records.",
+        parameters: [name, partitions, offset, time, everything] + Plan.parameters
+    )
+
+    static func run(_ context: CommandContext) async throws {
+        let arguments = context.arguments
+        try arguments.requireOne(of: [offset, time, everything])
+        let now = context.loop.clock.wallMilliseconds
+        let moment = arguments[time].flatMap { PointInTime.milliseconds($0, now: now) }
+        let target = arguments[offset].map(OffsetTarget.offset) ?? moment.map { .time($0) } ?? .end
+        let numbers = arguments.all(partitions).flatMap(\.self)
+        try await BatchClient.run(context) { client in
+            let queries = TopicQueries(client: client)
+            let topic = try await queries.topic(arguments[name])
+            try topic.requireUserTopic()
+            let chosen = try topic.partitions(numbered: numbers.isEmpty ? nil : numbers)
+            let logs = try await queries.bounds(of: chosen, for: target)
+            let truncation = try Truncation(logs, before: target)
+            guard try await truncation.plan.confirm(context) else { return }
+            try await delete(before: truncation.newStarts, with: client)
+        }
+    }
+
+    private static func delete(
+        before starts: [TopicPartition: Int64],
+        with client: BatchClient
+    ) async throws {
+        let partitions = starts.keys.sorted()
+        let results = try await client.ask(about: partitions, .leader(\.self)) { batch in
+            var request = DeleteRecordsRequest()
+            request.timeoutMs = BatchClient.changeTimeoutMilliseconds
+            request.topics = batch.byTopic.map { name, indexes in
+                var topic = DeleteRecordsRequest.DeleteRecordsTopic()
+                topic.name = name
+                topic.partitions = indexes.map { index in
+                    var entry = DeleteRecordsRequest.DeleteRecordsPartition()
+                    entry.partitionIndex = index
+                    entry.offset = starts[TopicPartition(topic: name, partition: index)] ?? 0
+                    return entry
+                }
+                return topic
+            }
+            return request
+        } entries: { response, _ in
+            response.topics.flatMap { topic in
+                topic.partitions.map {
+                    let id = TopicPartition(topic: topic.name, partition: $0.partitionIndex)
+                    // The response has no messages.
+                    let isPolicy = $0.errorCode == ErrorCode.policyViolation.rawValue
+                    let message = isPolicy ? "the topic's cleanup.policy must include delete" : nil
+                    return .init(
+                        id,
+                        $0.lowWatermark,
+                        code: $0.errorCode,
+                        "partition \(id)",
+                        message: message
+                    )
+                }
+            }
+        }
+        let rows = client.failures.values(of: partitions, in: results).map { id, start -> [Cell] in
+            [.name(id.topic), .integer(id.partition), .integer(start)]
+        }
+        client.context.output.print(changes: Table(["topic", "partition", "start"], rows: rows))
+    }
+}
+
+/// Where partitions will start once their oldest records are deleted.
+struct Truncation {
+    private(set) var newStarts: [TopicPartition: Int64] = [:]
+    let plan: Plan
+
+    /// An offset beyond a partition's end is refused: it was probably meant for another one.
+    init(
+        _ logs: [(partition: TopicPartition, bounds: LogBounds)],
+        before target: OffsetTarget
+    ) throws(CommandError) {
+        var steps = Table(["topic", "partition", "start", "new_start", "end", "deleted"])
+        for (partition, bounds) in logs {
+            if case .offset(let offset) = target, offset > bounds.end {
+                throw CommandError(
+                    "partition \(partition) ends at offset \(bounds.end), before \(offset)",
+                    remedy: "choose partitions with --partitions, or empty them with --all"
+                )
+            }
+            let start = target.offset(in: bounds) ?? bounds.start
+            newStarts[partition] = start
+            steps.append([
+                .name(partition.topic), .integer(partition.partition), .integer(bounds.start),
+                .integer(start), .integer(bounds.end), .integer(start - bounds.start),
+            ])
+        }
+        let summary = "Delete the oldest records of \(counted(logs.count, "partition")) for good."
+        plan = Plan(summary, steps: steps)
+    }
+}

@@ -1,0 +1,102 @@
+import Arguments
+import KafkaProtocol
+import Security
+import Testing
+
+@testable import chronik
+
+@Suite struct OffsetPlanTests {
+    private let bounds = LogBounds(start: 10, end: 20)
+    private let first = TopicPartition(topic: "t", partition: 0)
+    private let second = TopicPartition(topic: "t", partition: 1)
+
+    @Test func `a target stays within the log`() {
+        let cases: [(OffsetTarget, Int64)] = [
+            (.start, 10), (.end, 20), (.offset(3), 10), (.offset(12), 12), (.offset(99), 20),
+            (.shift(-2), 13), (.shift(-9), 10), (.shift(9), 20), (.shift(.max), 20),
+            (.shift(.min), 10),
+        ]
+        for (target, offset) in cases {
+            #expect(target.offset(in: bounds, committed: 15) == offset)
+        }
+    }
+
+    @Test func `a time after the last record is the end`() {
+        #expect(OffsetTarget.time(5).offset(in: bounds) == 20)
+        #expect(OffsetTarget.time(5).offset(in: LogBounds(start: 10, end: 20, atTime: 14)) == 14)
+    }
+
+    @Test func `a shift needs an offset in every partition`() throws {
+        let seek = try Seek([(first, bounds)], from: [first: 15], to: .shift(-1))
+        #expect(seek.steps == [.init(partition: first, old: 15, new: 14, lag: 6)])
+        #expect(throws: CommandError.self) {
+            try Seek([(first, bounds), (second, bounds)], from: [first: 15], to: .shift(-1))
+        }
+    }
+
+    @Test func `a truncation neither moves a start back nor passes an end`() throws {
+        let logs = [(first, bounds), (second, LogBounds(start: 0, end: 8))]
+        let truncation = try Truncation(logs, before: .offset(8))
+        #expect(truncation.newStarts == [first: 10, second: 8])
+        #expect(truncation.plan.steps.rows.map { $0[5].text } == ["0", "8"])
+        #expect(throws: CommandError.self) { try Truncation(logs, before: .offset(9)) }
+    }
+
+    @Test func `a selection is a topic or some of its partitions`() {
+        let parse = PartitionSelection.kind.parse
+        #expect(parse("t") == .init(topic: "t", partitions: nil))
+        #expect(parse("t:0,2") == .init(topic: "t", partitions: [0, 2]))
+        for text in ["", ":0", "t:", "t:-1", "t:0,", "t:0:1"] { #expect(parse(text) == nil) }
+    }
+
+    @Test func `a total is unknown if a term is`() {
+        #expect([Int64?]([1, 2]).total == 3)
+        #expect([Int64?]([1, nil]).total == nil)
+        #expect([Int64?]([1, .max]).total == nil)
+    }
+
+    @Test func `only keys that can delete records ask first`() {
+        let risky = [
+            "retention.ms", "log.retention.bytes", "cleanup.policy", "remote.storage.enable",
+        ]
+        #expect(risky.allSatisfy(ConfigUpdate.canDeleteRecords))
+        #expect(!["max.message.bytes", "root"].contains(where: ConfigUpdate.canDeleteRecords))
+    }
+}
+
+@Suite struct AclSelectionTests {
+    private let alice = Principal(user: "alice")
+    private let topic = AclSelection.Resource(type: .topic, name: "orders")
+
+    @Test func `a shorthand needs its resources and no others`() throws {
+        let group = AclSelection.Resource(type: .group, name: "billing")
+        var selection = AclSelection(principals: [alice], resources: [topic], roles: [.consumer])
+        #expect(throws: CommandError.self) { try selection.bindings() }
+        selection.resources.append(group)
+        #expect(try selection.bindings().map(\.operation) == [.read, .describe, .read])
+        selection.roles = [.producer]
+        #expect(throws: CommandError.self) { try selection.bindings() }
+    }
+
+    @Test func `a wildcard is listed for a name but not revoked with it`() {
+        let selection = AclSelection(principals: [alice], resources: [topic])
+        let wider = [
+            AclBinding(.allow, Principal(user: "*"), .read, on: .topic, "orders"),
+            AclBinding(.allow, alice, .read, on: .topic, "*"),
+            AclBinding(.allow, alice, .read, on: .topic, "orders", pattern: .prefixed),
+            AclBinding(.deny, alice, .read, on: .topic, "orders"),
+        ]
+        #expect(wider.allSatisfy(selection.isAffected))
+        #expect(!wider.contains(where: selection.names))
+        #expect(selection.names(AclBinding(.allow, alice, host: "::1", .all, on: .topic, "orders")))
+        #expect(!selection.isAffected(by: AclBinding(.allow, alice, .read, on: .group, "orders")))
+    }
+
+    @Test func `a password is one line of text`() throws {
+        #expect(try NewPassword.line(Array(" a b \r\n".utf8)) == Array(" a b ".utf8))
+        let long = [UInt8](repeating: 0x61, count: 1_025)
+        for bytes in [[], [0x0a], [0x61, 0x0a, 0x62], [0xff], [0x61, 0], long] {
+            #expect(throws: CommandError.self) { try NewPassword.line(bytes) }
+        }
+    }
+}
