@@ -1,5 +1,6 @@
 import Arguments
 import KafkaClient
+import Platform
 
 enum ConfigGet: Command {
     static let keys = Positional(.name("KEY"), count: .any, "Only these keys [all].")
