@@ -224,7 +224,14 @@ let package = Package(
             "CommandTests",
             [
                 "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Arguments", "Simulator",
-                "chronik", "KafkaClient",
+                "chronik", "KafkaClient", "Security",
+            ]
+        ),
+        tests(
+            "KafkaClientTests",
+            [
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Security",
+                "Authentication", "KafkaClient", "Simulator",
             ]
         ),
         tests("KafkaMessagesTests", ["Bytes", "KafkaMessages"]),
@@ -333,7 +340,7 @@ let package = Package(
             "BenchTests",
             [
                 "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "Simulator",
-                "Arguments", "chronik-bench",
+                "Arguments", "chronik-bench", "KafkaClient",
             ]
         ),
     ],
@@ -359,7 +366,10 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
         fuzzer(
             "fuzz-batches",
             path: "Batches",
-            ["Bytes", "Platform", "Compression", "KafkaProtocol", "FuzzDriver"]
+            [
+                "Bytes", "Platform", "Compression", "KafkaMessages", "KafkaProtocol", "KafkaClient",
+                "FuzzDriver",
+            ]
         ),
         fuzzer(
             "fuzz-groups",

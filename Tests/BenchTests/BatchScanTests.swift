@@ -1,4 +1,5 @@
 import Bytes
+import KafkaClient
 import KafkaProtocol
 import Testing
 
@@ -61,6 +62,6 @@ import Testing
     @Test func `what is no batch is refused`() throws {
         let bytes = try log()
         bytes.patchBigEndian(Int32(-1), at: 8)
-        #expect(throws: BenchError.self) { _ = try read(bytes, from: 0) }
+        #expect(throws: ClientError.self) { _ = try read(bytes, from: 0) }
     }
 }

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -120,7 +121,7 @@ final class FakeCluster: @unchecked Sendable {
     }
 
     private func serve(_ socket: Socket, _ node: Int32, _ loop: EventLoop) async throws {
-        var frames = FrameReader(capacity: 4096)
+        var frames = ResponseReader(capacity: 4096, limit: 1 << 30)
         while try await frames.receive(from: socket) {
             while let frame = try frames.next() {
                 let api = try #require(APIKey(rawValue: frame.loadBigEndian(at: 0)))
@@ -281,6 +282,7 @@ final class FakeCluster: @unchecked Sendable {
     ) -> ListOffsetsResponse {
         var response = ListOffsetsResponse()
         response.topics = [.init()]
+        response.topics[0].name = request.topics[0].name
         for wanted in request.topics.flatMap(\.partitions) {
             let (partition, code) = lookUp(wanted.partitionIndex, node, error)
             var result = ListOffsetsResponse.ListOffsetsPartitionResponse()

@@ -1,5 +1,6 @@
 import Bytes
 import Compression
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -209,7 +210,7 @@ private let small = "--partitions 4 --records 120 --records-per-request 2 --reco
         let report = try cluster.load("round-trip \(small)")
         #expect(report.isComplete)
         #expect(
-            report.topics.kept == 1 && report.topics.failure?.has(.topicDeletionDisabled) == true
+            report.topics.kept == 1 && report.topics.failure?.code == .topicDeletionDisabled
         )
     }
 

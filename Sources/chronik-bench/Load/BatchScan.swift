@@ -1,5 +1,6 @@
 import Bytes
 import Compression
+import KafkaClient
 import KafkaProtocol
 
 /// Walks the batches of a fetch response by their headers; records are counted, not read.
@@ -23,11 +24,11 @@ struct BatchScan {
     }
 
     /// The next batch; one that the answer's size has cut is left to the next fetch.
-    mutating func next() throws(BenchError) -> Batch? {
+    mutating func next() throws(ClientError) -> Batch? {
         while rest.count >= RecordBatch.lengthPrefixBytes {
             let length: Int32 = rest.loadBigEndian(at: 8)
             guard length >= RecordBatch.headerBytes - RecordBatch.lengthPrefixBytes else {
-                throw .protocolViolation("a batch of \(length) bytes")
+                throw .malformedResponse("a batch of \(length) bytes")
             }
             let end = RecordBatch.lengthPrefixBytes + Int(length)
             guard end <= rest.count else { return nil }
@@ -35,7 +36,7 @@ struct BatchScan {
             do {
                 batch = try RecordBatch.framed(rest)
             } catch {
-                throw .protocolViolation("\(error)")
+                throw .malformedResponse("\(error)")
             }
             rest = rest.dropFirst(end)
             // A fetch begins with the whole batch that holds its offset.
@@ -54,12 +55,12 @@ struct BatchScan {
         return nil
     }
 
-    private func decompressed(_ batch: RecordBatch) throws(BenchError) -> RecordBatch {
+    private func decompressed(_ batch: RecordBatch) throws(ClientError) -> RecordBatch {
         guard batch.codec != 0, let decoder else { return batch }
         do {
             return batch.replacingPayload(with: try decoder.recordBytes(of: batch), codec: .none)
         } catch {
-            throw .protocolViolation("\(error)")
+            throw .malformedResponse("\(error)")
         }
     }
 

@@ -1,3 +1,4 @@
+import KafkaClient
 import Platform
 
 /// The consumers of one event loop.
@@ -22,7 +23,7 @@ actor ConsumeWorker: LoopActor {
     }
 
     /// Connects the consumer with this number.
-    func add(_ number: Int) async throws(BenchError) {
+    func add(_ number: Int) async throws(ClientError) {
         let consumer = Consumer(number: number, plan, context)
         try await consumer.prepare()
         consumers.append(consumer)

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -16,7 +17,7 @@ final class Consumer: @unchecked Sendable {
         let end: Int64
         var retry = RetryWindow()
         /// Why its last fetch failed.
-        var failure: BenchError?
+        var failure: ClientError?
     }
 
     private final class Fetcher: @unchecked Sendable {
@@ -52,7 +53,7 @@ final class Consumer: @unchecked Sendable {
     }
 
     /// Connects to the leaders, so that the run's time does not include that.
-    func prepare() async throws(BenchError) {
+    func prepare() async throws(ClientError) {
         for fetcher in assign() {
             do {
                 _ = try await connection(of: fetcher)
@@ -112,10 +113,10 @@ final class Consumer: @unchecked Sendable {
         return Array(fetchers[known...])
     }
 
-    private func failed(_ slot: Int, _ error: BenchError) {
+    private func failed(_ slot: Int, _ error: ClientError) {
         guard !isStopped else { return }
         positions[slot].failure = error
-        if positions[slot].retry.allows(error, at: context.now, timeout: plan.retryTimeout) {
+        if error.isRetriable, positions[slot].retry.allowsRetry(at: context.now, timeout: plan.retryTimeout) {
             context.tally.retried(error.reason)
             unassigned.append(slot)
             wakeup.signal()
@@ -124,10 +125,11 @@ final class Consumer: @unchecked Sendable {
         }
     }
 
-    private func connection(of fetcher: Fetcher) async throws(BenchError) -> BrokerConnection {
+    private func connection(of fetcher: Fetcher) async throws(ClientError) -> BrokerConnection {
         if let connection = fetcher.connection { return connection }
         let connection = try await BrokerConnection.connect(
             to: fetcher.address,
+            .bench,
             on: context.loop,
             bufferBytes: min(plan.maxBytes, 1 << 20) + 4096
         )
@@ -142,7 +144,7 @@ final class Consumer: @unchecked Sendable {
     }
 
     private func run(_ fetcher: Fetcher) async {
-        do throws(BenchError) {
+        do throws(ClientError) {
             let connection = try await connection(of: fetcher)
             while !isStopped, !fetcher.slots.isEmpty, plan.progress.isUnfinished {
                 try await fetch(fetcher, through: connection)
@@ -158,12 +160,12 @@ final class Consumer: @unchecked Sendable {
     private func fetch(
         _ fetcher: Fetcher,
         through connection: BrokerConnection
-    ) async throws(BenchError) {
+    ) async throws(ClientError) {
         let sent = context.now
         // Topic ids would take the place of names from version 13 on.
-        let response = try await connection.call(request(for: fetcher), limit: 12)
+        let response = try await connection.call(request(for: fetcher), versions: 4...12)
         let now = context.now
-        try BrokerConnection.check(response.errorCode, "Fetch")
+        try ClientError.check(response.errorCode, "Fetch")
         var records = 0
         var released: Set<Int> = []
         let owned = Set(fetcher.slots)
@@ -172,7 +174,7 @@ final class Consumer: @unchecked Sendable {
             guard let slot = slotOfPartition[partition.partitionIndex], owned.contains(slot),
                 !released.contains(slot)
             else {
-                throw .protocolViolation("partition \(partition.partitionIndex) was not fetched")
+                throw .malformedResponse("partition \(partition.partitionIndex) was not fetched")
             }
             if partition.errorCode == 0 {
                 records += try take(partition, into: &positions[slot], at: now)
@@ -194,7 +196,7 @@ final class Consumer: @unchecked Sendable {
         _ partition: FetchResponse.PartitionData,
         into position: inout Position,
         at now: Int64
-    ) throws(BenchError) -> Int {
+    ) throws(ClientError) -> Int {
         (position.retry, position.failure) = (RetryWindow(), nil)
         guard let bytes = partition.records?.joined() else { return 0 }
         let decoder = plan.measuresEndToEnd ? context.decoder : nil

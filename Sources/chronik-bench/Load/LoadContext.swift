@@ -1,3 +1,4 @@
+import KafkaClient
 import KafkaProtocol
 import Platform
 
@@ -11,7 +12,7 @@ final class LoadContext: @unchecked Sendable {
 
     init(_ layout: TopicLayout, brokers: [SocketAddress], on loop: EventLoop) {
         self.loop = loop
-        leaders = LeaderCache(layout, ClusterClient(brokers: brokers, on: loop))
+        leaders = LeaderCache(layout, ClusterClient(bootstrap: brokers, .bench, on: loop))
     }
 
     var now: Int64 { loop.clock.monotonicNanoseconds }

@@ -1,4 +1,5 @@
 import Compression
+import KafkaClient
 
 /// What all producers together are to send.
 struct ProducePlan: Sendable {
@@ -49,7 +50,7 @@ struct ProducePlan: Sendable {
             .flatMap { leaders[$0].partitions }.sorted()
     }
 
-    func template(of producer: Int, version: Int16) throws(BenchError) -> ProduceTemplate {
+    func template(of producer: Int, version: Int16) throws(ClientError) -> ProduceTemplate {
         try ProduceTemplate(
             topic: layout.topic,
             acks: acks,

@@ -1,5 +1,6 @@
 import Bytes
 import Compression
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -66,7 +67,7 @@ struct ProduceTemplate: @unchecked Sendable {
         seed: UInt64,
         codec: Codec = .none,
         compressesEachRequest: Bool = false
-    ) throws(BenchError) {
+    ) throws(ClientError) {
         precondition(records > 0, "a request of \(records) records")
         let isCompressed = codec != .none
         let plain = Self.batch(records, of: recordBytes, seed: seed, compressible: isCompressed)
@@ -104,7 +105,7 @@ struct ProduceTemplate: @unchecked Sendable {
     }
 
     /// The request to write next.
-    func request(_ variables: Variables) throws(BenchError) -> ByteRope {
+    func request(_ variables: Variables) throws(ClientError) -> ByteRope {
         prepare(variables)
         guard let compressor else { return rope }
         return ByteRope(
@@ -219,7 +220,7 @@ struct ProduceTemplate: @unchecked Sendable {
         in envelope: Envelope,
         partition index: Int32,
         correlationID: Int32
-    ) throws(BenchError) -> ByteSlice {
+    ) throws(ClientError) -> ByteSlice {
         var partition = ProduceRequest.PartitionProduceData()
         partition.index = index
         partition.records = ByteRope(batch)
@@ -230,14 +231,17 @@ struct ProduceTemplate: @unchecked Sendable {
         request.acks = envelope.acks
         request.timeoutMs = 30_000
         request.topicData = [data]
+        let rope: ByteRope
         do {
-            return try BrokerConnection.frame(
-                request,
+            rope = try request.frame(
                 version: envelope.version,
-                correlationID: correlationID
+                correlationID: correlationID,
+                clientID: ClientSettings.bench.clientID
             )
         } catch {
-            throw .usage("no such produce request can be made: \(error)")
+            throw .unsupported("no such produce request can be made: \(error)")
         }
+        guard let frame = rope.joined() else { preconditionFailure("a request with a file in it") }
+        return frame
     }
 }

@@ -1,3 +1,4 @@
+import KafkaClient
 import Platform
 
 /// The producers of one event loop.
@@ -19,7 +20,7 @@ actor ProduceWorker: LoopActor {
     func snapshot() -> Tally { context.tally }
 
     /// Connects the producer with this number and makes its request.
-    func add(_ number: Int) async throws(BenchError) {
+    func add(_ number: Int) async throws(ClientError) {
         let producer = Producer(number: number, plan, context)
         try await producer.prepare()
         producers.append(producer)

@@ -1,4 +1,5 @@
 import Bytes
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -43,12 +44,13 @@ final class Producer: @unchecked Sendable {
     private var identity: (id: Int64, epoch: Int16) = (-1, -1)
 
     /// Per partition, its leader's link or the reason why there is none.
-    private var routes: [Result<Link, BenchError>] = []
+    private var routes: [Result<Link, ClientError>] = []
     private var links: [Link] = []
     private var templates: [Int16: ProduceTemplate] = [:]
     private var inFlight = 0
     private var awaitingRetry: [Batch] = []
     private let wakeup = Wakeup()
+    private let requestTimeout = ClientSettings.bench.requestTimeout
 
     /// Batches sent for the first time.
     private(set) var sentBatches = 0
@@ -64,9 +66,9 @@ final class Producer: @unchecked Sendable {
     }
 
     /// Connects to the leaders and gets a producer id, so that no latency includes either.
-    func prepare() async throws(BenchError) {
+    func prepare() async throws(ClientError) {
         try await context.leaders.cluster.retrying(for: ClusterClient.setupTimeout) {
-            () async throws(BenchError) in
+            () async throws(ClientError) in
             if !routes.isEmpty { await context.leaders.refresh() }
             await route()
             for route in routes { _ = try route.get() }
@@ -74,14 +76,14 @@ final class Producer: @unchecked Sendable {
         guard plan.isIdempotent else { return }
         let cluster = context.leaders.cluster
         identity = try await cluster.retrying(for: ClusterClient.setupTimeout) {
-            () async throws(BenchError) in
+            () async throws(ClientError) in
             let connection = try await cluster.connectToController()
             defer { connection.close() }
             var request = InitProducerIdRequest()
             request.transactionalId = nil
             request.transactionTimeoutMs = 60_000
             let response = try await connection.call(request)
-            try BrokerConnection.check(response.errorCode, "InitProducerId")
+            try ClientError.check(response.errorCode, "InitProducerId")
             return (response.producerId, response.producerEpoch)
         }
     }
@@ -100,7 +102,7 @@ final class Producer: @unchecked Sendable {
     /// Retries what fails until shortly before `departure`, which the caller's pacer then meets.
     func retryFailures(until departure: Int64) async {
         while inFlight > 0 || !awaitingRetry.isEmpty {
-            let spare = departure - context.now - ClusterClient.retryBackoff
+            let spare = departure - context.now - RetryWindow.backoff
             guard spare > 0 else { return }
             guard inFlight > 0 else {
                 await retry()
@@ -160,13 +162,13 @@ final class Producer: @unchecked Sendable {
         var batch = batch
         let link: Link
         let request: ByteRope
-        do throws(BenchError) {
+        do throws(ClientError) {
             link = try routes[batch.slot].get()
-            guard link.connection.isOpen else { throw link.connection.closedError }
+            guard link.connection.isOpen else { throw link.connection.closedError() }
             batch.variables.correlationID = link.connection.nextCorrelationID()
             request = try link.template.request(batch.variables)
             context.tally.batchBytes = link.template.batchBytes
-            if link.inFlight.isEmpty { link.connection.setTimeout(BrokerConnection.requestTimeout) }
+            if link.inFlight.isEmpty { link.connection.setTimeout(requestTimeout) }
         } catch {
             return failed(batch, error)
         }
@@ -191,7 +193,7 @@ final class Producer: @unchecked Sendable {
 
     /// Follows the cached leaders; only while nothing is in flight.
     private func route() async {
-        var found: [SocketAddress: Result<Link, BenchError>] = [:]
+        var found: [SocketAddress: Result<Link, ClientError>] = [:]
         var used: [Link] = []
         routes = []
         for partition in partitions {
@@ -214,13 +216,13 @@ final class Producer: @unchecked Sendable {
         links = used
     }
 
-    private func link(to address: SocketAddress) async throws(BenchError) -> Link {
+    private func link(to address: SocketAddress) async throws(ClientError) -> Link {
         let open = links.first { $0.connection.address == address && $0.connection.isOpen }
         if let open { return open }
-        let connection = try await BrokerConnection.connect(to: address, on: context.loop)
+        let connection = try await BrokerConnection.connect(to: address, .bench, on: context.loop)
         do {
             // Later versions name topics by id.
-            let version = try connection.version(of: ProduceRequest.self, limit: 12)
+            let version = try connection.version(of: ProduceRequest.self, in: 3...12)
             let link = Link(connection, version: version, template: try template(version))
             _ = Task(executorPreference: context.loop) { await self.receive(on: link) }
             return link
@@ -230,7 +232,7 @@ final class Producer: @unchecked Sendable {
         }
     }
 
-    private func template(_ version: Int16) throws(BenchError) -> ProduceTemplate {
+    private func template(_ version: Int16) throws(ClientError) -> ProduceTemplate {
         if let template = templates[version] { return template }
         let template = try plan.template(of: number, version: version)
         templates[version] = template
@@ -240,13 +242,13 @@ final class Producer: @unchecked Sendable {
     // MARK: Responses
 
     private func receive(on link: Link) async {
-        let failure: BenchError
+        let failure: ClientError
         do {
             while let frame = try await link.connection.receive() {
                 if plan.acks != 0 { try take(frame, on: link) }
                 wakeup.signal()
             }
-            failure = link.connection.closedError
+            failure = link.connection.closedError()
         } catch {
             failure = error
         }
@@ -258,27 +260,26 @@ final class Producer: @unchecked Sendable {
         wakeup.signal()
     }
 
-    private func take(_ frame: ByteSlice, on link: Link) throws(BenchError) {
+    private func take(_ frame: ByteSlice, on link: Link) throws(ClientError) {
         guard let batch = link.inFlight.first else {
-            throw .protocolViolation("a response to no request")
+            throw .malformedResponse("a response to no request")
         }
-        let response = try BrokerConnection.decode(
-            ProduceRequest.self,
-            frame,
+        let response = try ProduceRequest.response(
+            in: frame,
             version: link.version,
             correlationID: batch.variables.correlationID
         )
         guard let code = response.responses.first?.partitionResponses.first?.errorCode else {
-            throw .protocolViolation("a produce response without the partition")
+            throw .malformedResponse("a produce response without the partition")
         }
         link.inFlight.popFirst()
         inFlight -= 1
-        link.connection.setTimeout(link.inFlight.isEmpty ? nil : BrokerConnection.requestTimeout)
+        link.connection.setTimeout(link.inFlight.isEmpty ? nil : requestTimeout)
         switch ErrorCode(rawValue: code) ?? .unknownServerError {
         case .none, .duplicateSequenceNumber: succeeded(batch)
         case .outOfOrderSequenceNumber where followsRetry(batch),
             .unknownProducerId where followsRetry(batch):
-            context.tally.retried(BrokerConnection.errorName(code))
+            context.tally.retried(ClientError.name(of: code))
             awaitingRetry.append(batch)
         default: failed(batch, .errorCode(code, "Produce"))
         }
@@ -296,9 +297,9 @@ final class Producer: @unchecked Sendable {
         context.tally.requests += 1
     }
 
-    private func failed(_ batch: Batch, _ error: BenchError) {
+    private func failed(_ batch: Batch, _ error: ClientError) {
         var batch = batch
-        if !hasGivenUp, batch.retry.allows(error, at: context.now, timeout: plan.retryTimeout) {
+        if !hasGivenUp, error.isRetriable, batch.retry.allowsRetry(at: context.now, timeout: plan.retryTimeout) {
             context.tally.retried(error.reason)
             awaitingRetry.append(batch)
             return

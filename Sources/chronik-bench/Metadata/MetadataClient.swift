@@ -1,3 +1,4 @@
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -32,22 +33,24 @@ final class MetadataClient {
 
     /// Connects to the controller, unless it is connected.
     @discardableResult
-    func connect() async throws(BenchError) -> BrokerConnection {
+    func connect() async throws(ClientError) -> BrokerConnection {
         if let connection { return connection }
         let opened = try await cluster.connectToController()
         connection = opened
+        // A run with many clients is to have one connection for each.
+        cluster.close()
         return opened
     }
 
     /// Does it once, with retries; `onRetry` is given the error that each one follows.
-    func perform(_ operation: Operation, onRetry: (BenchError) -> Void) async throws(BenchError) {
+    func perform(_ operation: Operation, onRetry: (ClientError) -> Void) async throws(ClientError) {
         let number = made
         made += 1
-        var previous: BenchError?
+        var previous: ClientError?
         var mayHaveSucceeded = false
-        try await cluster.retrying(for: settings.retryTimeout) { () async throws(BenchError) in
+        try await cluster.retrying(for: settings.retryTimeout) { () async throws(ClientError) in
             if let previous { onRetry(previous) }
-            do throws(BenchError) {
+            do throws(ClientError) {
                 let connection = try await connect()
                 switch operation {
                 case .createTopic:
@@ -66,13 +69,13 @@ final class MetadataClient {
         _ number: Int,
         _ mayHaveSucceeded: inout Bool,
         through connection: BrokerConnection
-    ) async throws(BenchError) {
+    ) async throws(ClientError) {
         let name = "\(prefix)-\(number)"
         do {
             try await created.create(name, settings, through: connection)
         } catch {
             // The name is this run's own, so the earlier attempt created the topic.
-            if mayHaveSucceeded, error.has(.topicAlreadyExists) { return created.adopt(name) }
+            if mayHaveSucceeded, error.code == .topicAlreadyExists { return created.adopt(name) }
             if error.isRetriable { mayHaveSucceeded = true }
             throw error
         }
@@ -81,7 +84,7 @@ final class MetadataClient {
     private func alterConfigs(
         _ number: Int,
         through connection: BrokerConnection
-    ) async throws(BenchError) {
+    ) async throws(ClientError) {
         var change = IncrementalAlterConfigsRequest.AlterableConfig()
         change.name = "retention.ms"
         change.value = "\(86_400_000 + number)"
@@ -93,8 +96,8 @@ final class MetadataClient {
         request.resources = [resource]
         let answer = try await connection.call(request)
         guard let outcome = answer.responses.first else {
-            throw .protocolViolation("IncrementalAlterConfigs without the topic asked for")
+            throw .malformedResponse("IncrementalAlterConfigs without the topic asked for")
         }
-        try BrokerConnection.check(outcome.errorCode, "IncrementalAlterConfigs")
+        try ClientError.check(outcome.errorCode, "IncrementalAlterConfigs")
     }
 }

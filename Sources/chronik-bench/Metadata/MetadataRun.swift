@@ -1,3 +1,4 @@
+import KafkaClient
 import Platform
 
 /// Writes metadata through Kafka's protocol: topics made one after another, then configurations
@@ -13,12 +14,15 @@ struct MetadataRun {
 
     /// Must be called on the first loop.
     func run() async throws(BenchError) -> MetadataReport {
-        let cluster = try await ClusterClient.bootstrap(from: settings.bootstrap, on: loop)
+        try await ClusterClient.with(bootstrap: settings.bootstrap, on: loop, run(in:))
+    }
+
+    private func run(in cluster: ClusterClient) async throws(ClientError) -> MetadataReport {
         let single = makeWorkers(for: 1)
         let workers = makeWorkers(for: settings.clients)
-        let result: Result<MetadataReport, BenchError>
+        let result: Result<MetadataReport, ClientError>
         do {
-            result = .success(try await measure(single, workers, brokers: cluster.brokers))
+            result = .success(try await measure(single, workers, brokers: cluster.addresses))
         } catch {
             result = .failure(error)
         }
@@ -38,7 +42,7 @@ struct MetadataRun {
         _ single: [MetadataWorker],
         _ workers: [MetadataWorker],
         brokers: [SocketAddress]
-    ) async throws(BenchError) -> MetadataReport {
+    ) async throws(ClientError) -> MetadataReport {
         // Another run may have been here before.
         let prefix = "\(settings.topic)-\(platform.clock.wallMilliseconds)"
         var report = MetadataReport(settings: settings)
@@ -91,7 +95,7 @@ struct MetadataRun {
         of workers: [MetadataWorker],
         to brokers: [SocketAddress],
         prefix: String
-    ) async throws(BenchError) {
+    ) async throws(ClientError) {
         for number in 0..<count {
             try await workers[number % workers.count].connect(number, to: brokers, prefix: prefix)
         }
@@ -104,15 +108,15 @@ struct MetadataRun {
         _ workers: [MetadataWorker],
         _ duration: Int64,
         limit: Int = .max
-    ) async throws(BenchError) -> MetadataReport.Phase {
+    ) async throws(ClientError) -> MetadataReport.Phase {
         if !settings.isQuiet { StandardError.write("\(title)\n") }
         let processor = ProcessorTime.now()
         let start = now()
         let deadline = duration == .max ? .max : start + duration
-        let failure = await withTaskGroup(of: BenchError?.self) { group in
+        let failure = await withTaskGroup(of: ClientError?.self) { group in
             for worker in workers {
                 group.addTask {
-                    do throws(BenchError) {
+                    do throws(ClientError) {
                         try await worker.run(operation, until: deadline, limit: limit)
                         return nil
                     } catch {
@@ -120,7 +124,7 @@ struct MetadataRun {
                     }
                 }
             }
-            var first: BenchError?
+            var first: ClientError?
             for await failure in group where first == nil { first = failure }
             return first
         }

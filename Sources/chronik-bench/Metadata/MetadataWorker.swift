@@ -1,3 +1,4 @@
+import KafkaClient
 import Platform
 
 /// Clients on one event loop, each with one request under way.
@@ -21,10 +22,10 @@ actor MetadataWorker: LoopActor {
         _ number: Int,
         to brokers: [SocketAddress],
         prefix: String
-    ) async throws(BenchError) {
-        let cluster = ClusterClient(brokers: brokers, on: loop)
+    ) async throws(ClientError) {
+        let cluster = ClusterClient(bootstrap: brokers, .bench, on: loop)
         let client = MetadataClient(cluster, settings, prefix: "\(prefix)-\(number)")
-        _ = try await cluster.retrying(for: settings.retryTimeout) { () async throws(BenchError) in
+        _ = try await cluster.retrying(for: settings.retryTimeout) { () async throws(ClientError) in
             try await client.connect()
         }
         clients.append(client)
@@ -36,15 +37,15 @@ actor MetadataWorker: LoopActor {
         _ operation: MetadataClient.Operation,
         until deadline: Int64,
         limit: Int
-    ) async throws(BenchError) {
+    ) async throws(ClientError) {
         tally = MetadataTally()
-        let failure = await withTaskGroup(of: BenchError?.self) { group in
+        let failure = await withTaskGroup(of: ClientError?.self) { group in
             for place in clients.indices {
                 group.addTask(executorPreference: loop) {
                     await self.drive(place, operation, until: deadline, limit: limit)
                 }
             }
-            var first: BenchError?
+            var first: ClientError?
             for await failure in group where first == nil { first = failure }
             return first
         }
@@ -56,13 +57,13 @@ actor MetadataWorker: LoopActor {
         _ operation: MetadataClient.Operation,
         until deadline: Int64,
         limit: Int
-    ) async -> BenchError? {
+    ) async -> ClientError? {
         let client = clients[place]
         var count = 0
         while count < limit {
             let departure = clock.monotonicNanoseconds
             guard departure < deadline else { break }
-            do throws(BenchError) {
+            do throws(ClientError) {
                 try await client.perform(operation) { tally.retries[$0.reason, default: 0] += 1 }
                 tally.count(clock.monotonicNanoseconds - departure, nil)
             } catch {

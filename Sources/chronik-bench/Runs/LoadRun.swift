@@ -1,3 +1,4 @@
+import KafkaClient
 import KafkaProtocol
 import Platform
 
@@ -13,7 +14,10 @@ struct LoadRun {
 
     /// Must be called on the first loop.
     func run() async throws(BenchError) -> RunReport {
-        let cluster = try await ClusterClient.bootstrap(from: settings.bootstrap, on: loop)
+        try await ClusterClient.with(bootstrap: settings.bootstrap, on: loop, run(in:))
+    }
+
+    private func run(in cluster: ClusterClient) async throws(ClientError) -> RunReport {
         var created = CreatedTopics()
         do {
             try await createTopicIfMissing(in: cluster, &created)
@@ -27,9 +31,9 @@ struct LoadRun {
         }
     }
 
-    private func measure(in cluster: ClusterClient) async throws(BenchError) -> RunReport {
+    private func measure(in cluster: ClusterClient) async throws(ClientError) -> RunReport {
         let (layout, starts, ends) = try await waitForLeaders(in: cluster)
-        let brokers = cluster.brokers
+        let brokers = cluster.addresses
         let consumers =
             settings.mode == .produce
             ? nil : try await makeConsumers(layout, brokers, from: starts, to: ends)
@@ -80,20 +84,20 @@ struct LoadRun {
     private func createTopicIfMissing(
         in cluster: ClusterClient,
         _ created: inout CreatedTopics
-    ) async throws(BenchError) {
-        try await cluster.retrying(for: ClusterClient.setupTimeout) { () async throws(BenchError) in
-            do throws(BenchError) {
+    ) async throws(ClientError) {
+        try await cluster.retrying(for: ClusterClient.setupTimeout) { () async throws(ClientError) in
+            do throws(ClientError) {
                 _ = try await TopicLayout.read(settings.topic, from: cluster)
                 return
             } catch {
-                guard error.has(.unknownTopicOrPartition) else { throw error }
+                guard error.code == .unknownTopicOrPartition else { throw error }
             }
             let connection = try await cluster.connectToController()
             defer { connection.close() }
-            do throws(BenchError) {
+            do throws(ClientError) {
                 try await created.create(settings.topic, settings, through: connection)
             } catch {
-                guard error.has(.topicAlreadyExists) else { throw error }
+                guard error.code == .topicAlreadyExists else { throw error }
             }
         }
     }
@@ -101,15 +105,15 @@ struct LoadRun {
     /// Returns once every partition is served, with the offsets between which consumers read.
     private func waitForLeaders(
         in cluster: ClusterClient
-    ) async throws(BenchError) -> (TopicLayout, starts: [Int32: Int64], ends: [Int32: Int64]) {
+    ) async throws(ClientError) -> (TopicLayout, starts: [Int32: Int64], ends: [Int32: Int64]) {
         let isConsume = settings.mode == .consume
         let stopsAtEnd = isConsume && settings.records == nil && settings.effectiveDuration == nil
         let timeout = max(ClusterClient.setupTimeout, settings.retryTimeout)
-        return try await cluster.retrying(for: timeout) { () async throws(BenchError) in
+        return try await cluster.retrying(for: timeout) { () async throws(ClientError) in
             let layout = try await TopicLayout.read(settings.topic, from: cluster)
-            let starts = try await layout.offsets(at: isConsume ? settings.from : .latest, on: loop)
+            let starts = try await layout.offsets(at: isConsume ? settings.from : .latest, in: cluster)
             return (
-                layout, starts, stopsAtEnd ? try await layout.offsets(at: .latest, on: loop) : [:]
+                layout, starts, stopsAtEnd ? try await layout.offsets(at: .latest, in: cluster) : [:]
             )
         }
     }
@@ -119,7 +123,7 @@ struct LoadRun {
     private func makeProducers(
         _ layout: TopicLayout,
         _ brokers: [SocketAddress]
-    ) async throws(BenchError) -> [ProduceWorker] {
+    ) async throws(ClientError) -> [ProduceWorker] {
         let plan = ProducePlan(settings, layout)
         let workers = platform.loops.map {
             ProduceWorker(
@@ -139,7 +143,7 @@ struct LoadRun {
         _ brokers: [SocketAddress],
         from starts: [Int32: Int64],
         to ends: [Int32: Int64]
-    ) async throws(BenchError) -> [ConsumeWorker] {
+    ) async throws(ClientError) -> [ConsumeWorker] {
         let isRoundTrip = settings.mode == .roundTrip
         let plan = ConsumePlan(
             layout: layout,

@@ -1,3 +1,4 @@
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -9,7 +10,7 @@ struct CreatedTopics: Sendable {
         var deleted = 0
         var kept = 0
         /// Why a topic that should have been deleted was not.
-        var failure: BenchError?
+        var failure: ClientError?
 
         var json: [(name: String, value: JSONValue)] {
             [("deleted_topics", .integer(deleted)), ("kept_topics", .integer(kept))]
@@ -36,7 +37,7 @@ struct CreatedTopics: Sendable {
         _ name: String,
         _ settings: BenchSettings,
         through connection: BrokerConnection
-    ) async throws(BenchError) {
+    ) async throws(ClientError) {
         let version = try connection.version(of: CreateTopicsRequest.self)
         var wanted = CreateTopicsRequest.CreatableTopic()
         wanted.name = name
@@ -48,9 +49,9 @@ struct CreatedTopics: Sendable {
         request.topics = [wanted]
         request.timeoutMs = 30_000
         guard let result = try await connection.call(request, version: version).topics.first else {
-            throw .protocolViolation("CreateTopics without the topic asked for")
+            throw .malformedResponse("CreateTopics without the topic asked for")
         }
-        try BrokerConnection.check(result.errorCode, "topic \(name) cannot be created")
+        try ClientError.check(result.errorCode, "topic \(name) cannot be created")
         topics.append(Topic(name: name, id: result.topicId))
     }
 
@@ -61,9 +62,9 @@ struct CreatedTopics: Sendable {
         for start in stride(from: 0, to: topics.count, by: Self.topicsPerRequest) {
             var rest = Array(topics[start...].prefix(Self.topicsPerRequest))
             let count = rest.count
-            do throws(BenchError) {
+            do throws(ClientError) {
                 try await cluster.retrying(for: ClusterClient.setupTimeout) {
-                    () async throws(BenchError) in try await Self.delete(&rest, in: cluster)
+                    () async throws(ClientError) in try await Self.delete(&rest, in: cluster)
                 }
             } catch {
                 outcome.failure = error
@@ -84,7 +85,7 @@ struct CreatedTopics: Sendable {
     private static func delete(
         _ topics: inout [Topic],
         in cluster: ClusterClient
-    ) async throws(BenchError) {
+    ) async throws(ClientError) {
         let connection = try await cluster.connectToController()
         defer { connection.close() }
         let version = try connection.version(of: DeleteTopicsRequest.self)
@@ -97,10 +98,10 @@ struct CreatedTopics: Sendable {
         }
         guard let left = topics.first else { return }
         guard let failed = response.responses.first(where: { !gone.contains($0.errorCode) }) else {
-            throw .protocolViolation("DeleteTopics without topic \(left.name)")
+            throw .malformedResponse("DeleteTopics without topic \(left.name)")
         }
         let name = failed.name ?? left.name
-        try BrokerConnection.check(failed.errorCode, "topic \(name) cannot be deleted")
+        try ClientError.check(failed.errorCode, "topic \(name) cannot be deleted")
     }
 
     /// Names topics by id where it can: the name may belong to somebody else's topic by now.

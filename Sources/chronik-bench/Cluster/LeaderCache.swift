@@ -1,3 +1,4 @@
+import KafkaClient
 import Platform
 
 /// The leaders of a topic's partitions, shared by the producers or consumers of one event loop.
@@ -21,7 +22,7 @@ final class LeaderCache: @unchecked Sendable {
     func refresh() async {
         guard waiters == nil else { return await withUnsafeContinuation { waiters?.append($0) } }
         waiters = []
-        await cluster.loop.sleep(nanoseconds: ClusterClient.retryBackoff)
+        await cluster.backOff()
         // After a failure the callers try the old leaders, and their retry timeout bounds that.
         if let layout = try? await TopicLayout.read(topic, from: cluster) { update(layout) }
         for waiter in waiters.take() ?? [] { waiter.resume() }

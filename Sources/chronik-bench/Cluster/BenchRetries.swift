@@ -1,0 +1,63 @@
+import KafkaClient
+import KafkaMessages
+import Platform
+
+extension ClientSettings {
+    /// The client itself retries nothing: a run counts its retries, and has its own time for them.
+    static let bench: ClientSettings = {
+        var settings = ClientSettings(clientID: "chronik-bench")
+        settings.retryTimeout = 0
+        settings.maxResponseBytes = 1 << 30
+        return settings
+    }()
+}
+
+extension ClusterClient {
+    /// The least time for preparing a run: new partitions need it to elect their leaders.
+    static let setupTimeout = Int64.seconds(30)
+
+    /// Runs `body` with the cluster of `address`, without a retry: a wrong address fails at once.
+    static func with<Value>(
+        bootstrap address: SocketAddress,
+        on loop: EventLoop,
+        _ body: (ClusterClient) async throws(ClientError) -> Value
+    ) async throws(BenchError) -> Value {
+        let cluster = ClusterClient(bootstrap: [address], .bench, on: loop)
+        defer { cluster.close() }
+        do {
+            _ = try await cluster.refresh([])
+            return try await body(cluster)
+        } catch {
+            throw .client(error)
+        }
+    }
+
+    /// A connection of the caller's own, to the controller as the cluster names it now.
+    func connectToController() async throws(ClientError) -> BrokerConnection {
+        _ = try await refresh([])
+        return try await BrokerConnection.connect(to: address(of: .controller), settings, on: loop)
+    }
+
+    /// Repeats `operation` while its error is retriable, for `timeout` from its first failure.
+    func retrying<Value>(
+        for timeout: Int64,
+        _ operation: () async throws(ClientError) -> Value
+    ) async throws(ClientError) -> Value {
+        var window = RetryWindow()
+        while true {
+            do {
+                return try await operation()
+            } catch {
+                guard error.isRetriable, await backOff(&window, timeout: timeout) else { throw error }
+            }
+        }
+    }
+}
+
+extension ClientError {
+    /// The key under which a report counts it.
+    var reason: String {
+        if case .errorCode(let code, _, _) = self { return Self.name(of: code) }
+        return isNetworkFailure ? "CONNECTION_CLOSED" : description
+    }
+}

@@ -1,0 +1,181 @@
+import Bytes
+import Compression
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Testing
+
+struct RecordTests {
+    let brokers = MockBrokers()
+
+    /// The values of Kafka's `UtilsTest`.
+    @Test(arguments: [
+        ("21", Int32(-973_932_308)), ("foobar", -790_332_482), ("abc", 479_470_107),
+        ("a-little-bit-long-string", -985_981_536), ("a-little-bit-longer-string", -1_486_304_829),
+    ])
+    func `keys hash as in Kafka`(key: String, hash: Int32) {
+        #expect(Partitioner.murmur2(ByteSlice(key)) == hash)
+    }
+
+    // MARK: Producing
+
+    private func produced(_ code: ErrorCode) -> MockBrokers.Reply {
+        var response = ProduceResponse()
+        response.responses = [.init()]
+        response.responses[0].partitionResponses = [.init()]
+        response.responses[0].partitionResponses[0].errorCode = code.rawValue
+        return .message(response)
+    }
+
+    private func batch(in call: MockBrokers.Call) throws -> RecordBatch {
+        let data = try call.request(ProduceRequest.self).topicData[0].partitionData[0]
+        return try RecordBatch.validated(#require(data.records?.joined()))
+    }
+
+    private func produce(_ rounds: [Int]) throws -> Int {
+        try brokers.run { cluster in
+            let producer = try await TopicProducer(topic: "t", codec: .none, in: cluster)
+            for count in rounds {
+                let message = TopicProducer.Message(key: nil, value: ByteSlice("v"))
+                try await producer.send(Array(repeating: message, count: count))
+            }
+            return producer.acknowledged
+        }
+    }
+
+    @Test func `a batch whose response was lost goes unchanged to the next leader`() throws {
+        brokers.script = { call in
+            guard call.api == .produce else { return nil }
+            brokers.leader = 1
+            return call.node == 0 ? .raw([]) : produced(.none)
+        }
+        #expect(try produce([3, 2]) == 5)
+        let batches = try brokers.calls(of: .produce).map(batch)
+        #expect(batches.map(\.baseSequence) == [0, 0, 3])
+        #expect(batches[0] == batches[1] && batches[0].producerID == 7)
+    }
+
+    @Test func `a batch that is too large is split`() throws {
+        var sequences: [Int32] = []
+        brokers.script = { call in
+            guard call.api == .produce else { return nil }
+            guard try batch(in: call).recordCount <= 2 else { return produced(.messageTooLarge) }
+            sequences.append(try batch(in: call).baseSequence)
+            return produced(.none)
+        }
+        #expect(try produce([5]) == 5)
+        #expect(sequences == [0, 2, 4])
+    }
+
+    @Test(arguments: [ErrorCode.notEnoughReplicas, .messageTooLarge])
+    func `an error that lasts ends the producer`(code: ErrorCode) {
+        brokers.settings.retryTimeout = .seconds(1)
+        brokers.script = { $0.api == .produce ? produced(code) : nil }
+        #expect(#expect(throws: ClientError.self) { try produce([4]) }?.code == code)
+    }
+
+    // MARK: Fetching
+
+    private func data(_ producer: Int64, count: Int = 1) -> RecordBatch {
+        var builder = RecordBatchBuilder(baseTimestamp: 0)
+        (builder.producerID, builder.kind) = (producer, producer < 0 ? .plain : .transactional)
+        for _ in 0..<count { builder.append(key: nil, value: ByteSlice("v")) }
+        return builder.finish()
+    }
+
+    private func marker(_ producer: Int64, _ outcome: TransactionMarker.Outcome) -> RecordBatch {
+        let identity = ProducerIdentity(id: producer, epoch: 0)
+        return TransactionMarker(producer: identity, outcome: outcome, coordinatorEpoch: 0)
+            .batch(timestamp: 0)
+    }
+
+    private func log(_ batches: [RecordBatch]) -> [UInt8] {
+        var next = Offset.zero
+        return batches.flatMap {
+            $0.assign(baseOffset: next, leaderEpoch: LeaderEpoch(0))
+            next = $0.nextOffset
+            return $0.bytes.array
+        }
+    }
+
+    private func offsets(
+        _ log: [UInt8],
+        in range: Range<Int64> = 0..<99,
+        aborted: [(producer: Int64, first: Int64)] = []
+    ) throws -> [Int64] {
+        var data = FetchResponse.PartitionData()
+        data.records = ByteRope(ByteSlice(log))
+        data.abortedTransactions = aborted.map {
+            var entry = FetchResponse.AbortedTransaction()
+            (entry.producerId, entry.firstOffset) = $0
+            return entry
+        }
+        var fetched = FetchedRecords(data, of: TopicPartition(topic: "t", partition: 0), in: range)
+        var offsets: [Int64] = []
+        while let records = try fetched.next() { offsets += records.map(\.offset.rawValue) }
+        return offsets
+    }
+
+    @Test func `markers and aborted transactions are hidden`() throws {
+        let bytes = log([
+            data(1), marker(1, .commit), data(1), data(2), data(-1), marker(1, .abort), data(1),
+            marker(2, .abort), marker(1, .commit),
+        ])
+        #expect(try offsets(bytes, aborted: [(2, 3), (1, 2)]) == [0, 4, 6])
+        #expect(try offsets(bytes) == [0, 2, 3, 4, 6])
+    }
+
+    @Test func `a range may begin and end inside batches, and a cut batch waits`() throws {
+        let bytes = log([data(-1, count: 3), data(-1, count: 3)])
+        #expect(try offsets(bytes, in: 2..<4) == [2, 3])
+        #expect(try offsets(bytes.dropLast()) == [0, 1, 2])
+    }
+
+    @Test func `a damaged record is an error`() {
+        var bytes = log([data(-1)])
+        bytes[bytes.count - 2] ^= 1
+        #expect("\(#expect(throws: ClientError.self) { try offsets(bytes) } as Any)".contains("CRC"))
+    }
+
+    @Test func `a reader follows the leader and reports what retention has deleted`() throws {
+        let records = ByteRope(ByteSlice(log([data(-1, count: 5)])))
+        brokers.script = { call in
+            if call.api == .listOffsets {
+                var response = ListOffsetsResponse()
+                response.topics = [.init()]
+                (response.topics[0].name, response.topics[0].partitions) = ("t", [.init()])
+                response.topics[0].partitions[0].offset = 2
+                return .message(response)
+            }
+            guard call.api == .fetch else { return nil }
+            brokers.leader = 2
+            var data = FetchResponse.PartitionData()
+            if call.node != 2 {
+                data.errorCode = ErrorCode.notLeaderOrFollower.rawValue
+            } else if try call.request(FetchRequest.self).topics[0].partitions[0].fetchOffset < 2 {
+                data.errorCode = ErrorCode.offsetOutOfRange.rawValue
+            } else {
+                data.records = records
+            }
+            var response = FetchResponse()
+            response.responses = [.init()]
+            response.responses[0].partitions = [data]
+            return .message(response)
+        }
+        let events = try brokers.run { cluster in
+            _ = try await cluster.metadata(of: ["t"])
+            var events: [String] = []
+            let reader = TopicReader(topic: "t", ranges: [0: 0..<4], readCommitted: true, in: cluster)
+            try await reader.read {
+                switch $0 {
+                case .skipped(let range, _): events.append("\(range)")
+                case .records(let records, _): events += records.map(\.offset.description)
+                }
+                return true
+            }
+            return events
+        }
+        #expect(events == ["0..<2", "2", "3"])
+    }
+}
