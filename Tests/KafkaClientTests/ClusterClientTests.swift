@@ -24,7 +24,9 @@ struct ClusterClientTests {
     }
 
     @Test func `a bootstrap address that refuses is passed over`() throws {
-        #expect(try brokers.run(bootstrap: [1, 9092]) { try await $0.metadata() }.brokers.count == 3)
+        #expect(
+            try brokers.run(bootstrap: [1, 9092]) { try await $0.metadata() }.brokers.count == 3
+        )
     }
 
     @Test func `a request follows the controller`() throws {
@@ -42,7 +44,9 @@ struct ClusterClientTests {
         #expect(brokers.calls(of: .listGroups).map(\.node) == [0, 2])
     }
 
-    @Test(arguments: [Int16(3), 4]) func `a coordinator is found in either form`(version: Int16) throws {
+    @Test(arguments: [Int16(3), 4]) func `a coordinator is found in either form`(
+        version: Int16
+    ) throws {
         brokers.maxVersions[.findCoordinator] = version
         brokers.script = { call in
             guard call.api == .findCoordinator else { return nil }
@@ -63,9 +67,14 @@ struct ClusterClientTests {
     @Test func `a silent broker times out without holding back the others' results`() throws {
         brokers.script = { $0.api == .listGroups && $0.node == 1 ? .silence : nil }
         let results = try brokers.run { cluster in
-            await cluster.send(each: (0..<40).map { (ListGroupsRequest(), .broker($0 == 5 ? 1 : 2)) })
+            await cluster.send(
+                each: (0..<40).map { (ListGroupsRequest(), .broker($0 == 5 ? 1 : 2)) }
+            )
         }
-        let silent = ClientError.timedOut(SocketAddress(host: "n1", port: 9092), request: .listGroups)
+        let silent = ClientError.timedOut(
+            SocketAddress(host: "n1", port: 9092),
+            request: .listGroups
+        )
         #expect(results == (0..<40).map { $0 == 5 ? .failure(silent) : .success(.init()) })
     }
 
@@ -134,7 +143,9 @@ struct ClusterClientTests {
         brokers.script = { call in
             guard call.api == .saslAuthenticate else { return nil }
             let message = try call.request(SaslAuthenticateRequest.self).authBytes.array
-            let nonce = (try? ScramClientFirst(message)).map { String(decoding: $0.nonce, as: UTF8.self) }
+            let nonce = (try? ScramClientFirst(message)).map {
+                String(decoding: $0.nonce, as: UTF8.self)
+            }
             var response = SaslAuthenticateResponse()
             let forged = "v=" + String(repeating: "A", count: 43) + "="
             response.authBytes = ByteSlice(nonce.map { "r=\($0)x,s=c2FsdA==,i=4096" } ?? forged)

@@ -83,7 +83,10 @@ final class MockBrokers: @unchecked Sendable {
                 var reader = ByteReader(frame)
                 var header = ResponseHeader()
                 header.correlationId =
-                    try RequestHeader(from: &reader, version: api.requestHeaderVersion(for: version))
+                    try RequestHeader(
+                        from: &reader,
+                        version: api.requestHeaderVersion(for: version)
+                    )
                     .correlationId
                 let body = try reader.readSlice(reader.remaining)
                 let call = Call(node: node, api: api, version: version, body: body)

@@ -135,7 +135,9 @@ struct RecordTests {
     @Test func `a damaged record is an error`() {
         var bytes = log([data(-1)])
         bytes[bytes.count - 2] ^= 1
-        #expect("\(#expect(throws: ClientError.self) { try offsets(bytes) } as Any)".contains("CRC"))
+        #expect(
+            "\(#expect(throws: ClientError.self) { try offsets(bytes) } as Any)".contains("CRC")
+        )
     }
 
     @Test func `a reader follows the leader and reports what retention has deleted`() throws {
@@ -166,7 +168,12 @@ struct RecordTests {
         let events = try brokers.run { cluster in
             _ = try await cluster.metadata(of: ["t"])
             var events: [String] = []
-            let reader = TopicReader(topic: "t", ranges: [0: 0..<4], readCommitted: true, in: cluster)
+            let reader = TopicReader(
+                topic: "t",
+                ranges: [0: 0..<4],
+                readCommitted: true,
+                in: cluster
+            )
             try await reader.read {
                 switch $0 {
                 case .skipped(let range, _): events.append("\(range)")

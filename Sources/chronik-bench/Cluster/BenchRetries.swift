@@ -48,7 +48,9 @@ extension ClusterClient {
             do {
                 return try await operation()
             } catch {
-                guard error.isRetriable, await backOff(&window, timeout: timeout) else { throw error }
+                guard error.isRetriable, await backOff(&window, timeout: timeout) else {
+                    throw error
+                }
             }
         }
     }

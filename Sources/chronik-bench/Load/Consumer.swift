@@ -116,7 +116,9 @@ final class Consumer: @unchecked Sendable {
     private func failed(_ slot: Int, _ error: ClientError) {
         guard !isStopped else { return }
         positions[slot].failure = error
-        if error.isRetriable, positions[slot].retry.allowsRetry(at: context.now, timeout: plan.retryTimeout) {
+        if error.isRetriable,
+            positions[slot].retry.allowsRetry(at: context.now, timeout: plan.retryTimeout)
+        {
             context.tally.retried(error.reason)
             unassigned.append(slot)
             wakeup.signal()

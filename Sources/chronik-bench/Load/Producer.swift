@@ -299,7 +299,9 @@ final class Producer: @unchecked Sendable {
 
     private func failed(_ batch: Batch, _ error: ClientError) {
         var batch = batch
-        if !hasGivenUp, error.isRetriable, batch.retry.allowsRetry(at: context.now, timeout: plan.retryTimeout) {
+        if !hasGivenUp, error.isRetriable,
+            batch.retry.allowsRetry(at: context.now, timeout: plan.retryTimeout)
+        {
             context.tally.retried(error.reason)
             awaitingRetry.append(batch)
             return

@@ -85,7 +85,8 @@ struct LoadRun {
         in cluster: ClusterClient,
         _ created: inout CreatedTopics
     ) async throws(ClientError) {
-        try await cluster.retrying(for: ClusterClient.setupTimeout) { () async throws(ClientError) in
+        try await cluster.retrying(for: ClusterClient.setupTimeout) {
+            () async throws(ClientError) in
             do throws(ClientError) {
                 _ = try await TopicLayout.read(settings.topic, from: cluster)
                 return
@@ -111,9 +112,13 @@ struct LoadRun {
         let timeout = max(ClusterClient.setupTimeout, settings.retryTimeout)
         return try await cluster.retrying(for: timeout) { () async throws(ClientError) in
             let layout = try await TopicLayout.read(settings.topic, from: cluster)
-            let starts = try await layout.offsets(at: isConsume ? settings.from : .latest, in: cluster)
+            let starts = try await layout.offsets(
+                at: isConsume ? settings.from : .latest,
+                in: cluster
+            )
             return (
-                layout, starts, stopsAtEnd ? try await layout.offsets(at: .latest, in: cluster) : [:]
+                layout, starts,
+                stopsAtEnd ? try await layout.offsets(at: .latest, in: cluster) : [:]
             )
         }
     }
