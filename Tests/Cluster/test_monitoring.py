@@ -13,7 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import group_offsets
 import record_batches
-from cluster import SECONDS, Cluster, eventually
+from cluster import SECONDS, Cluster, eventually, stand_alone
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MONITORING = ROOT / "deploy/monitoring"
@@ -217,7 +217,9 @@ def test_lag_is_absent_while_a_leader_is_away_and_read_from_segments_after(busy)
 
 
 def test_the_limit_drops_details_first_and_none_of_the_other_metrics(cluster_factory):
-    cluster = cluster_factory(count=1, options=("--set", "metrics.max.series=20")).start()
+    cluster = cluster_factory(count=1, options=("--set", "metrics.max.series=20"))
+    stand_alone(cluster)
+    cluster.start()
     create(cluster, NewTopic("wide", 10, 1))
     (node,) = cluster.nodes
     # Per partition: two offsets, a size, and five series about replicas.
@@ -261,7 +263,7 @@ def test_an_outage_is_logged_once_and_its_end_once(cluster):
 
 def test_readyz_says_what_the_node_waits_for(cluster_factory):
     cluster = cluster_factory()
-    one, two, _ = cluster.nodes
+    one, two, three = cluster.nodes
 
     def says(text):
         def found():
@@ -273,8 +275,10 @@ def test_readyz_says_what_the_node_waits_for(cluster_factory):
     one.start()
     says("the node waits for a majority of the cluster's nodes; unreachable nodes: 2, 3")
     two.start()
-    cluster.wait_ready([one, two])
+    three.start()
+    cluster.wait_ready()
     two.kill()
+    three.kill()
     leaderless = "the metadata has no leader that this node knows of; unreachable nodes: 2, 3"
     says(leaderless)
     one.kill()
@@ -284,7 +288,9 @@ def test_readyz_says_what_the_node_waits_for(cluster_factory):
 
 @pytest.mark.timing
 def test_a_scrape_with_1000_partitions_takes_50_ms(cluster_factory):
-    cluster = cluster_factory(count=1).start()
+    cluster = cluster_factory(count=1)
+    stand_alone(cluster)
+    cluster.start()
     (node,) = cluster.nodes
     create(cluster, NewTopic("wide", 1000, 1))
     cluster.wait_healthy()
