@@ -18,11 +18,16 @@ package protocol AdminAccess: Sendable {
     /// Whether no topic of the cluster is hidden from the client.
     func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool
 
+    /// Whether no ACL applies to the client, as to a super user.
+    func isUnrestricted(_ client: ClientIdentity) -> Bool
+
     /// Whether the client may describe the group that a metric's `consumergroup` label names.
     func mayDescribeGroup(_ client: ClientIdentity, labelled label: String) -> Bool
 }
 
 extension AdminAccess {
+    package func isUnrestricted(_ client: ClientIdentity) -> Bool { false }
+
     package func mayDescribeGroup(_ client: ClientIdentity, labelled label: String) -> Bool {
         allows(client, .describe, on: .group, label)
     }

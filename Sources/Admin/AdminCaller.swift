@@ -16,7 +16,7 @@ struct AdminCaller: Sendable {
 
     /// The metrics without the samples of topics and groups that the caller may not describe.
     func visible(metrics text: String) -> String {
-        guard let acls else { return text }
+        guard let acls, !acls.isUnrestricted(identity) else { return text }
         let seesEveryTopic = acls.mayDescribeEveryTopic(identity)
         return SampleFilter.filter(text) { label, value in
             switch label {

@@ -52,7 +52,7 @@ package final class StartupProgress: StartupView {
                 + (reason.map { ": \($0)" } ?? "")
         case .recoveringWAL: "the node is recovering its write-ahead log"
         case .formingCluster:
-            "the node waits for a majority of the cluster's nodes" + Self.naming(unreachable)
+            "the node is new and waits for the other nodes" + Self.naming(unreachable)
         case .startingReplicas(let started, let all):
             "the node has started \(started) of \(all) replicas"
         case .registering: unlessLeaderless("the node is not registered in the cluster")

@@ -273,7 +273,7 @@ def test_readyz_says_what_the_node_waits_for(cluster_factory):
         eventually(found, f"/readyz says: {text}")
 
     one.start()
-    says("the node waits for a majority of the cluster's nodes; unreachable nodes: 2, 3")
+    says("the node is new and waits for the other nodes; unreachable nodes: 2, 3")
     two.start()
     three.start()
     cluster.wait_ready()

@@ -57,6 +57,10 @@ package final class NodeAdminAccess: AdminAccess {
         authorizer.permissions(of: client).operations(on: type, name).contains(operation)
     }
 
+    package func isUnrestricted(_ client: ClientIdentity) -> Bool {
+        if case .everything = authorizer.permissions(of: client) { true } else { false }
+    }
+
     package func mayDescribeGroup(_ client: ClientIdentity, labelled label: String) -> Bool {
         allows(client, .describe, on: .group, GroupLabel.id(of: label))
     }
