@@ -56,12 +56,17 @@ enum GroupSeek: Command {
             let summary =
                 "Set \(counted(logs.count, "offset")) of \(isNew ? "the new " : "")group "
                 + "\(id.wireText)."
-            let plan = Plan(summary, steps: Seek.table(seek.steps))
+            let plan = Plan(summary, steps: seek.table)
             guard try await plan.confirm(context) else { return }
             let done = try await commit(seek, for: id, with: client)
-            context.output.print(
-                changes: Seek.table(seek.steps.filter { done.contains($0.partition) })
-            )
+            let rows = seek.steps.filter { done.contains($0.partition) }.map { step -> [Cell] in
+                [
+                    .name(step.partition.topic), .integer(step.partition.partition),
+                    .integer(step.new), .integer(step.lag), "set",
+                ]
+            }
+            let columns = ["topic", "partition", "offset", "lag", "status"]
+            context.output.print(changes: Table(columns, rows: rows))
         }
     }
 
@@ -162,7 +167,7 @@ struct Seek {
         }
     }
 
-    static func table(_ steps: [Step]) -> Table {
+    var table: Table {
         Table(
             ["topic", "partition", "old_offset", "offset", "lag"],
             rows: steps.map {

@@ -59,8 +59,9 @@ enum TopicCreate: Command {
                 }
             }
             var table = Table(["topic", "partitions", "replicas", "status"])
+            let mayExist = arguments[ifNotExists]
             for name in names {
-                if arguments[ifNotExists], results[name]?.error?.code == .topicAlreadyExists {
+                if mayExist, results[name]?.error?.code == .topicAlreadyExists {
                     table.append([.name(name), .none, .none, "exists"])
                 } else if let topic = client.failures.value(of: results[name]) {
                     table.append([
@@ -103,7 +104,13 @@ enum TopicDelete: Command {
             // By id: a topic that took the name while the plan was shown is not the one confirmed.
             let names = Dictionary(topics.map { ($0.id, $0.name) }) { $1 }
             let ids = topics.map(\.id)
-            let results = try await client.ask(about: ids, .to(.controller), versions: 6...6) {
+            // Few per request: the broker commits each deletion on its own.
+            let results = try await client.ask(
+                about: ids,
+                .to(.controller),
+                versions: 6...6,
+                limit: 100
+            ) {
                 var request = DeleteTopicsRequest()
                 request.timeoutMs = BatchClient.changeTimeoutMilliseconds
                 request.topics = $0.map { id in
@@ -185,7 +192,8 @@ enum TopicAddPartitions: Command {
                 }
             }
             try results[topic.name]?.get()
-            context.output.print(changes: change)
+            let row: [Cell] = [.name(topic.name), .integer(total), "added"]
+            context.output.print(Table(["topic", "partitions", "status"], rows: [row]))
         }
     }
 }
