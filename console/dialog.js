@@ -35,6 +35,8 @@ export function redrawDialog() {
     ]);
 }
 
+// A hexadecimal dump has as many bytes to a line as fit.
+window.addEventListener("resize", redrawDialog);
 element.addEventListener("close", () => element.open || closeDialog());
 
 // The browser keeps the focus off the page behind, but would move it on to its own toolbar.

@@ -50,7 +50,7 @@ function offsets(details, listing) {
         (one) => `${one.topic} ${one.partition}`, [
             { title: "Partition", cell: (one) => [topicLink(one.topic), ` / ${one.partition}`] },
             {
-                title: "Client",
+                title: "Client", isWide: true,
                 cell: ({ member }) =>
                     (member === null ? muted(unknown) : name(clients.get(member) || member)),
             },
@@ -70,7 +70,7 @@ function members(list) {
     if (list.length === 0) return placeholder("empty", "No members", "No consumer is running.");
     return table("Members", list, (member) => member.id, [
         { title: "Client", cell: (member) => name(member.client_id) },
-        { title: "Host", cell: (member) => h("code", {}, member.host) },
+        { title: "Host", cell: (member) => member.host },
         { title: "Assignment", cell: (member) => partitionLines(member.assignment) },
         {
             title: "Member id", isWide: true,

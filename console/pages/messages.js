@@ -178,8 +178,8 @@ export class MessageViewer {
                 ["newest", "Newest"], ["start", "Oldest"], ["offset", "Offset"], ["time", "Time"],
             ]))),
             positionField(this.from),
-            field("Transactions", h("select", { name: "isolation", value: query.isolation },
-                options([["read_committed", "Committed"], ["read_uncommitted", "All"]]))),
+            field("Isolation", h("select", { name: "isolation", value: query.isolation },
+                options([["read_committed", "Committed"], ["read_uncommitted", "Uncommitted"]]))),
             h("div.actions", {},
                 h("button.primary", {}, "Search"),
                 h("button.tail", {

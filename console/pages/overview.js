@@ -55,7 +55,7 @@ function health({ healthy, counts, reasons }) {
         reasons.length > 0 && h("ul", { tabindex: 0, "aria-label": "Reasons" },
             reasons.map((reason) => h("li", {},
                 h("b", {}, format.words(reason.kind)),
-                h("span", {}, name(reason.message), " ", reason.topic && topicLink(reason.topic)))),
+                h("span", {}, name(reason.message)))),
             total > reasons.length && h("li", {}, `and ${total - reasons.length} more`)));
 }
 

@@ -61,7 +61,7 @@ const ACL_COLUMNS = [
     { title: "Operation", cell: (acl) => format.words(acl.operation) },
     { title: "Resource", cell: (acl) => format.words(acl.resource_type) },
     {
-        title: "Name",
+        title: "Name", isWide: true,
         cell: (acl) => [h("code", {}, name(acl.resource_name)),
             acl.pattern_type === "prefixed" && badge("Prefix")],
     },
