@@ -13,7 +13,7 @@ struct CompletionScript {
 
     private var function: String { "_" + name.escaping(["-": "_"]) }
 
-    private var commandPatterns: [String] { paths.map { Self.quoted($0.fullName) } }
+    private var commandPatterns: [String] { paths.dropFirst().map { Self.quoted($0.fullName) } }
 
     var bash: String {
         let cases = shellCases(
@@ -124,8 +124,8 @@ struct CompletionScript {
         let quoted = { (text: String) in "'\(text.escaping(["'": "\\'", "\\": "\\\\"]))'" }
         let values = { (completion: Completion) in
             switch completion {
-            case .none: ""
-            case .words(let words): " -a \(quoted(words.joined(separator: " ")))"
+            case .none: " -f"
+            case .words(let words): " -f -a \(quoted(words.joined(separator: " ")))"
             case .path: " -F"
             }
         }

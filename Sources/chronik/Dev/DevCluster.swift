@@ -137,9 +137,10 @@ final class DevCluster {
 
     /// The one beside this program, else the one on the `PATH`.
     private var server: String {
-        let files = context.platform.files
-        let beside = (try? files.absolutePath("/proc/self/exe"))
-            .map { FileSystem.parent(of: $0) + "/chronik-server" }
-        return beside.flatMap { files.exists($0) ? $0 : nil } ?? "chronik-server"
+        let name = "chronik-server"
+        guard let own = realpath("/proc/self/exe", nil) else { return name }
+        defer { free(own) }
+        let beside = "\(FileSystem.parent(of: String(cString: own)))/\(name)"
+        return context.platform.files.exists(beside) ? beside : name
     }
 }

@@ -32,7 +32,7 @@ enum DevCommand: Command {
 
     static let spec = CommandSpec(
         "dev",
-        "Run a broker or a cluster on this machine until Ctrl-C.",
+        "Runs a broker or a cluster on this machine until Ctrl-C.",
         details: "The nodes listen on 127.0.0.1, without TLS or authentication.",
         parameters: [nodes, directory, kafkaPort, adminPort, raftPort]
     )

@@ -12,7 +12,7 @@ enum DoctorCommand: Command {
 
     static let spec = CommandSpec(
         "doctor",
-        "Check the listeners as a client sees them, the clocks, the disk and the limits.",
+        "Checks the listeners as a client sees them, the clocks, the disk and the limits.",
         details:
             "Every finding comes with its remedy. Exits with 1 if a check failed; warnings leave it at 0.",
         parameters: [directory]
