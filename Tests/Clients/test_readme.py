@@ -91,6 +91,8 @@ def test_the_reference_is_the_server_s_own():
 
 # Settings of consumers.
 CLIENT_PROPERTIES |= {"group.instance.id", "group.protocol", "group.remote.assignor", "max.poll.interval.ms"}
+# Settings of producers.
+CLIENT_PROPERTIES |= {"connections.max.idle.ms", "metadata.max.age.ms"}
 # The reference names these to say that they are no settings here.
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
 # The feature's name in ApiVersions, and a topic key that is described only where it is set.
@@ -135,15 +137,20 @@ def test_the_limits_are_the_defaults():
     assert checked > 8
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_make_targets_and_variables_that_are_named_exist(page):
-    text = page.read_text()
-    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.M))
-    assert set(re.findall(r"(?:`|^)make ([a-z-]+)", text, re.M)) <= targets
+@pytest.fixture(scope="module")
+def variables():
     variables = {f"CHRONIK_{key.upper().replace('.', '_')}" for key in reference()[1]}
     for source in [*(ROOT / "Tests").rglob("*"), *(ROOT / "Sources").rglob("*")]:
         if source.suffix in (".py", ".swift") and source != pathlib.Path(__file__).resolve():
             variables |= set(re.findall(r"CHRONIK_[A-Z_]+", source.read_text()))
+    return variables
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_make_targets_and_variables_that_are_named_exist(page, variables):
+    text = page.read_text()
+    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.M))
+    assert set(re.findall(r"(?:`|^)make ([a-z-]+)", text, re.M)) <= targets
     assert set(re.findall(r"`(CHRONIK_[A-Z_]+)`", text)) <= variables
 
 
