@@ -118,3 +118,19 @@ def test_each_mistake_has_its_remedy(site):
     assert "SASL" in consume(site, "PLAIN", code=77, **login)
     lost = consume(site, "LOST", "--retry-timeout", "100ms", code=69)
     assert site.at["NOTHING"] in lost and "advertised.listeners" in lost
+
+
+def test_the_doctor_tries_every_listener_and_logs_in_only_at_the_given_one(site):
+    chronik = Chronik(
+        CHRONIK_BROKERS=site.at["SECURE"],
+        CHRONIK_ADMIN=site.broker.admin_address,
+        CHRONIK_ADMIN_TOKEN="t" * 32,
+        CHRONIK_TLS_CA=site.authority.certificate,
+    )
+    [refused, *_] = chronik.json("doctor", code=1)
+    assert refused["status"] == "failed" and "--sasl-user" in refused["remedy"]
+    chronik.environment |= {"CHRONIK_SASL_USER": "admin", "CHRONIK_SASL_PASSWORD": PASSWORD}
+    found = {finding["check"]: finding for finding in chronik.json("doctor")}
+    assert found["node 1"]["detail"].endswith("responds (TLS, SCRAM-SHA-256)")
+    assert found["node 1 SASL"]["detail"].endswith("(SASL_PLAINTEXT, without a login)")
+    assert [found[f"node 1 {name}"]["status"] for name in ("LOST", "MUTUAL")] == ["warning"] * 2
