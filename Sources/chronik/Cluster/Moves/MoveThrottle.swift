@@ -27,8 +27,10 @@ struct MoveThrottle {
         configs = ConfigValues(client: client)
         self.context = context
         let home = context.environment["HOME"].map { $0 + "/.local/state" }
+        // The id alone would not do: it is `cluster.name`, whose default many clusters keep.
+        let cluster = "\(clusterID)-\(client.bootstrap[0])".percentEncoded()
         path = (context.environment["XDG_STATE_HOME"] ?? home).map {
-            "\($0)/chronik/throttle-\(clusterID.percentEncoded()).json"
+            "\($0)/chronik/throttle-\(cluster).json"
         }
         guard let path, context.platform.files.exists(path) else { return }
         let bytes = try context.platform.files.readAll(path, limit: Self.maxFileBytes)
