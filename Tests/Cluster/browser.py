@@ -24,6 +24,10 @@ CONTROLS = "a, button, input, select, [tabindex='0']"
 # A control's name, as a screen reader would say it.
 LABEL = """const label = (one) => one.getAttribute("aria-label")
     || (one.labels && one.labels.length ? one.labels[0].firstChild : one).textContent.trim();"""
+NEXT_CHANGE = """const [done] = arguments;
+const observer = new MutationObserver(() => done(observer.disconnect()));
+observer.observe(document, {subtree: true, childList: true, characterData: true});
+setTimeout(() => done(observer.disconnect()), 200);"""
 
 
 def program(name):
@@ -90,6 +94,19 @@ class Browser:
 
     # What it shows
 
+    def until(self, condition, what):
+        """As `eventually`, but it looks again only when the page changes, or after 200 ms."""
+
+        def look():
+            found = None
+            try:
+                return (found := condition())
+            finally:
+                if not found:
+                    self.driver.execute_async_script(NEXT_CHANGE)
+
+        return eventually(look, what)
+
     def texts(self, selector):
         return self.run("return [...document.querySelectorAll(arguments[0])]"
                         ".map((one) => one.textContent)", selector)
@@ -103,7 +120,7 @@ class Browser:
                 raise NotServed(f"it shows {text or self.texts('body')!r}")
             return True
 
-        eventually(shown, f"{within} shows {texts}")
+        self.until(shown, f"{within} shows {texts}")
 
     def rows(self, table):
         """The rows of the table with this label, each as its cells by column."""
@@ -117,7 +134,7 @@ class Browser:
                 raise NotServed(f"it is {found}")
             return True
 
-        eventually(shown, f"{column} of {table} is {expected}")
+        self.until(shown, f"{column} of {table} is {expected}")
 
     def overflowing(self):
         """What would have to be scrolled sideways."""
@@ -136,7 +153,7 @@ class Browser:
     # The pointer
 
     def control(self, label):
-        return eventually(lambda: self.run(f"""{LABEL}
+        return self.until(lambda: self.run(f"""{LABEL}
             return [...(document.querySelector("dialog[open]") || document)
                 .querySelectorAll(arguments[0])].find((one) => label(one) === arguments[1])""",
             CONTROLS, label), f"there is a control {label!r}")
