@@ -57,6 +57,12 @@ def wait_end(node, topic, end):
     eventually(reached, f"{node} has {topic} up to {end}")
 
 
+def values(node, topic):
+    with node.reader() as reader:
+        batches = map(record_batches.parse, reader.read_all(topic, 0)[2])
+    return [value for batch in batches for _, _, value in record_batches.read_records(batch)]
+
+
 def producer_id(node):
     with node.reader() as reader:
         answer = reader.call(INIT_PRODUCER_ID, 0, struct.pack(">hi", -1, 0))
@@ -128,6 +134,7 @@ def test_one_survivor_of_three_leads_and_new_nodes_join(cluster_factory):
     survivor.kill()
     survivor.start().wait_ready()
     wait_end(survivor, "orders", 4)
+    assert values(survivor, "orders") == [b"a", b"b", b"d", b"e"]
     assert all(node.partitions()["elsewhere", 0]["leader"] is None for node in [survivor, *new])
 
 
@@ -139,7 +146,9 @@ def test_two_survivors_of_five_keep_the_longest_log_of_each_partition(cluster_fa
         produce(cluster, topic, b"a")
     wait_end(first, "own", 1)
     assert first.terminate() == 0
-    produce(cluster, "shared", b"b")
+    # Written directly: only a segment has it, beyond the checkpoint.
+    large = b"b" * 900_000
+    produce(cluster, "shared", large)
     cluster.kill_all()
 
     for node in survivors:
@@ -157,5 +166,6 @@ def test_two_survivors_of_five_keep_the_longest_log_of_each_partition(cluster_fa
     wait_voters(survivors)
     assert produce(cluster, "shared", b"c") == 2
     wait_end(first, "shared", 3)
+    assert values(first, "shared") == [b"a", large, b"c"]
     assert produce(cluster, "own", b"b") == 1
     assert produce(cluster, "elsewhere", b"anew") == 0
