@@ -83,6 +83,8 @@ def test_the_node_is_the_only_member(broker):
     assert status == 200
     assert answer["node_id"] == answer["metadata_leader"] == 1
     assert re.fullmatch(r"[\w-]{22}", answer["cluster_id"])
+    assert answer["feature_level"] == 2
+    assert re.fullmatch(r"\d+\.\d+\.\d+", answer["members"][0].pop("version"))
     assert answer["members"] == [
         {
             "id": 1,
@@ -94,6 +96,8 @@ def test_the_node_is_the_only_member(broker):
             "stopping": False,
             "voter": True,
             "alive": True,
+            "draining": False,
+            "max_feature_level": 2,
             "listeners": [
                 {"name": "PLAINTEXT", "protocol": "PLAINTEXT", "address": broker.address}
             ],

@@ -188,8 +188,12 @@ def test_every_node_names_all_members_and_one_metadata_leader(cluster):
     leaders = set()
     for node in cluster.nodes:
         answer = eventually(
-            lambda: (a := node.members())["metadata_leader"] and a, "the metadata has a leader"
+            lambda: (a := node.members())["metadata_leader"]
+            and all(member["version"] for member in a["members"])
+            and a,
+            "the metadata has a leader, and every node has named its release",
         )
+        assert len({member.pop("version") for member in answer["members"]}) == 1
         leaders.add(answer["metadata_leader"])
         assert answer["node_id"] == node.number
         assert answer["members"] == [
@@ -203,6 +207,8 @@ def test_every_node_names_all_members_and_one_metadata_leader(cluster):
                 "stopping": False,
                 "voter": True,
                 "alive": True,
+                "draining": False,
+                "max_feature_level": 2,
                 "listeners": [
                     {"name": "PLAINTEXT", "protocol": "PLAINTEXT", "address": one.address}
                 ],
