@@ -4,6 +4,7 @@ import json
 import pathlib
 import re
 import subprocess
+import sys
 import time
 
 import pytest
@@ -17,6 +18,7 @@ from cluster import SECONDS, Cluster, eventually, stand_alone
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MONITORING = ROOT / "deploy/monitoring"
+PROMTOOL = pathlib.Path(sys.executable).parent / "promtool"
 METRIC = re.compile(r"\b(?:chronik|kafka|raft|process)_[a-z_]+")
 # A node has these only with TLS or an object store; the tests of those features scrape them.
 OPTIONAL = {
@@ -40,7 +42,7 @@ class RawText(bytes):
 
 def promtool(*arguments, text=None):
     result = subprocess.run(
-        ["promtool", *arguments], cwd=MONITORING, input=text, capture_output=True, text=True
+        [PROMTOOL, *arguments], cwd=MONITORING, input=text, capture_output=True, text=True
     )
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
