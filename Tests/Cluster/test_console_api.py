@@ -24,6 +24,8 @@ GROUP = "shop/../<b>é"
 EPOCH = 1_700_000_000_000
 SHA_256 = ScramMechanism.SCRAM_SHA_256
 
+pytestmark = pytest.mark.xdist_group("console-api")
+
 
 def wait(results):
     for result in results.values():
@@ -44,7 +46,7 @@ class Shop(Cluster):
             f"raft.secret.file={directory}/raft.secret",
             f"object.store.url=file://{directory}/bucket",
             f"object.store.encryption.key.file={directory}/store.key",
-            "object.store.upload.interval.ms=200",
+            "object.store.upload.interval.ms=200", "log.retention.check.interval.ms=200",
             "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
         ]
         super().__init__(directory, transport=transport,
@@ -63,7 +65,8 @@ class Shop(Cluster):
                 ("TOPIC", "shop.", "PREFIXED", "READ"), ("TOPIC", "prices", "LITERAL", "DESCRIBE"),
                 ("GROUP", "shop", "PREFIXED", "READ"), ("GROUP", "audit", "LITERAL", "DESCRIBE")]]))
         wait(self.admin.create_topics([
-            NewTopic("shop.orders", 3, replica_assignment=[[1], [2], [3]]),
+            NewTopic("shop.orders", 3, replica_assignment=[[1], [2], [3]],
+                     config={"retention.ms": "-1"}),
             NewTopic("prices", 1, 3, config={"remote.storage.enable": "true"}),
             NewTopic("secrets", 1, 3)]))
         producer = Producer(self.kafka | {"compression.type": "zstd", "acks": "all"})
@@ -148,8 +151,8 @@ def test_the_document_describes_the_server(tmp_path):
         assert caller.get("nodes")["nodes"][2]["status"] is None
         assert not caller.get("overview")["health"]["healthy"]
         assert caller.reset(group=GROUP, topic="shop.orders", to="start")[0] == 503
-        eventually(lambda: caller.request("POST", "/admin/cluster/replace-node/3")[0] in (200, 409),
-                   "a metadata leader")
+        eventually(lambda: caller.request("POST", "/admin/cluster/replace-node/3")[0] == 200,
+                   "node 3 is fenced")
         assert caller.request("POST", "/admin/cluster/remove-node/9")[0] == 404
         assert caller.get("session")["caller"]["principal"] == "User:admin"
         assert caller.request("DELETE", "/api/v1/session")[0] == 200
@@ -316,3 +319,34 @@ def test_a_session_needs_both_secrets_and_ends_with_its_password(shop):
     assert (kind(second), kind(third)) == ("anonymous", "user")
     wait(shop.admin.alter_user_scram_credentials([UserScramCredentialDeletion("temp", SHA_256)]))
     eventually(lambda: kind(third) == "anonymous", "the session has ended")
+
+
+def test_below_feature_level_2_no_other_node_is_asked(cluster_factory):
+    cluster = cluster_factory(options=["--set", "feature.level.max=1"]).start()
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    wait(admin.create_topics([NewTopic("t", 2, replica_assignment=[[1], [2]])]))
+    caller = Caller(cluster.node(1).admin_address)
+    eventually(lambda: caller.status("topics/t") == 200 and [
+        (problem["partition"], "finish the upgrade" in problem["message"])
+        for problem in caller.get("topics/t/records")["problems"]] == [(1, True)], "the leaders")
+    assert caller.get("topics")["missing_nodes"] == [2, 3]
+    assert [n["status"] is not None for n in caller.get("nodes")["nodes"]] == [True, False, False]
+
+
+def test_records_that_are_only_in_the_object_store_are_read(shop):
+    limits = {"remote.storage.enable": "true", "local.retention.bytes": "1",
+              "segment.bytes": "1048576"}
+    wait(shop.admin.create_topics([NewTopic("old", 1, replica_assignment=[[2]], config=limits)]))
+    producer = Producer(shop.kafka)
+    for n in range(30):
+        producer.produce("old", os.urandom(400_000), str(n))
+    assert producer.flush(SECONDS) == 0
+    eventually(lambda: shop.node(2).partitions()["old", 0]["local_start_offset"], "a local start")
+    caller = shop.caller("admin")
+    page = caller.get("topics/old/records", max_bytes=4, **{"from": "start"})
+    found = keys(page)
+    while not page["at_end"]:
+        page = caller.get("topics/old/records", max_bytes=4, cursor=page["cursor"])
+        found += keys(page)
+    assert found == list(range(30))
+    wait(shop.admin.delete_topics(["old"]))
