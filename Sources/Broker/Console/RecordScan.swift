@@ -53,7 +53,8 @@ struct RecordScan: Sendable {
     }
 
     private func wantsMore(_ partition: Partition) -> Bool {
-        !isExhausted && partition.position < partition.end ?? 0 && partition.matches.count < limit
+        !isExhausted && partition.position < partition.end ?? .min
+            && partition.matches.count < limit
     }
 
     var unfinished: [Partition] { partitions.filter(wantsMore) }
