@@ -91,7 +91,7 @@ def test_a_client_certificate(site):
 def test_the_brokers_certificate_is_verified(site):
     assert "not trusted" in consume(site, "SECURE", "--tls", code=69)
     by_name = site.at["SECURE"].replace("127.0.0.1", "localhost")
-    refusal = consume(site, by_name, "--tls-ca", site.authority.certificate, code=69)
+    refusal = consume(site, by_name, CHRONIK_TLS_CA=site.authority.certificate, code=69)
     assert "the certificate is for 127.0.0.1, not for localhost" in refusal
     # OpenSSL's variable for the system's authorities.
     login = {"CHRONIK_SASL_USER": "admin", "CHRONIK_SASL_PASSWORD": PASSWORD}
