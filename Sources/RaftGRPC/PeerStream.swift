@@ -154,6 +154,7 @@ final class PeerStream: Sendable {
         call.send(batch) { [self] succeeded in
             if succeeded {
                 state.withLock { $0.isFailing = false }
+                if kind == .liveness { configuration.onHeartbeat(peer, nil) }
             } else {
                 lost(call, nil)
             }
@@ -198,6 +199,9 @@ final class PeerStream: Sendable {
             return (true, dropped)
         }
         if let failure, isRefused || failure.isUnreachable { events.failed(peer, failure) }
+        if kind == .liveness, let failure, failure.isUnreachable {
+            configuration.onHeartbeat(peer, failure)
+        }
         guard isFirst else { return }
         events.dropped.add(dropped, ordering: .relaxed)
         events.peerIsUnreachable(peer)

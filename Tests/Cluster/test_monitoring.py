@@ -20,7 +20,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 MONITORING = ROOT / "deploy/monitoring"
 PROMTOOL = pathlib.Path(sys.executable).parent / "promtool"
 METRIC = re.compile(r"\b(?:chronik|kafka|raft|process)_[a-z_]+")
-# A node has these only with TLS or an object store; the tests of those features scrape them.
+# A node has these only with TLS or an object store, so they are looked up in the sources.
 OPTIONAL = {
     "chronik_tls_certificate_expiry_timestamp_seconds",
     "chronik_admin_tls_certificate_expiry_timestamp_seconds",

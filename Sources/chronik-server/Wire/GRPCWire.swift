@@ -25,7 +25,6 @@ final class GRPCWire: ClusterWire {
     private let streams: GRPCTransport
     private let answers: CallAnswers
     private let running = Mutex<Running?>(nil)
-    private let outages: PeerOutages
 
     init(_ settings: WireSettings, security: CallSecurity? = nil) {
         self.settings = settings
@@ -33,8 +32,11 @@ final class GRPCWire: ClusterWire {
         let loop = settings.platform.loops[0]
         let failures = LogLimiter(every: .seconds(10), clock: settings.platform.clock)
         let outages = PeerOutages(log: Self.log, clock: settings.platform.clock)
-        self.outages = outages
         var configuration = GRPCTransport.Configuration()
+        // Only heartbeats go out all the time, so only they show when an outage ends.
+        configuration.onHeartbeat = { peer, error in
+            if let error { outages.failed(peer, at: nil, error) } else { outages.connected(peer) }
+        }
         configuration.credentials = security?.files
         configuration.token = security?.token
         streams = GRPCTransport(
@@ -42,7 +44,7 @@ final class GRPCWire: ClusterWire {
             loop: loop,
             configuration: configuration
         ) { peer, error in
-            guard !error.isUnreachable else { return outages.failed(peer, at: nil, error) }
+            guard !error.isUnreachable else { return }
             failures.limited { suppressed in
                 Self.log.error(
                     "another node refuses this one",
@@ -69,10 +71,7 @@ final class GRPCWire: ClusterWire {
             node: node,
             delegate: delegate,
             security: security,
-            onArrival: { [streams, outages] in
-                streams.peerIsAlive($0)
-                outages.connected($0)
-            }
+            onArrival: { [streams] in streams.peerIsAlive($0) }
         )
         let listener = security?.files == nil ? try loop.listen(settings.listen) : nil
         if listener == nil { try door.listen(on: settings.listen) }
