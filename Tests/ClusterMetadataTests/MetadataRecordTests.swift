@@ -26,6 +26,8 @@ import Testing
         .brokerState(id: 2, epoch: 9, isFenced: true, isStopping: false),
         .brokerReplacement(id: 2, directoryID: id),
         .removeBroker(id: 2, epoch: 9),
+        .brokerStatus(id: 2, .draining),
+        .removedNode(RemovedNode(id: 2, directoryID: KafkaUUID(high: 1, low: 2))),
         .leaderships([
             GroupLeadership(groupID: 7, .init(leader: 1, epoch: 3, inSync: [1, 2])),
             GroupLeadership(groupID: 8, .unknown),
@@ -90,7 +92,7 @@ import Testing
     }
 
     @Test func `a type or version this broker does not know is refused`() {
-        for head: [UInt8] in [[0, 0], [25, 0], [255, 0], [1, 1]] {
+        for head: [UInt8] in [[0, 0], [27, 0], [255, 0], [1, 1]] {
             let bytes = ByteSlice(head + [UInt8](repeating: 0, count: 40))
             #expect(
                 throws: MalformedBytes.unsupportedVersion(
