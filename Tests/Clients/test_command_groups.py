@@ -149,15 +149,15 @@ def create_groups(broker, chronik, count, topics, partitions):
 
 def test_requests_do_not_grow_with_topics_and_groups(own_broker):
     chronik = Chronik(CHRONIK_BROKERS=own_broker.address)
-    topics = [f"topic-{number}" for number in range(110)]
+    topics = [f"topic-{number}" for number in range(430)]
 
     def cost(*words):
         before = requests(own_broker)
         assert len(chronik.json(*words)) == len(topics)
         return requests(own_broker) - before
 
-    assert cost("topic", "create", "-p", 10, *topics)["createtopics"] == 2
-    create_groups(own_broker, chronik, len(topics), topics, 10)
+    assert cost("topic", "create", "-p", 1, *topics)["createtopics"] == 9
+    create_groups(own_broker, chronik, len(topics), topics, 1)
     # Each partition has elected its leader, so that nothing below is retried.
     chronik.run("txn", "hanging")
     assert cost("topic", "list") == {"apiversions": 1, "metadata": 2, "describelogdirs": 1}

@@ -58,12 +58,13 @@ final class BatchClient {
 
     /// A result for every key; those that fail while a leader or a coordinator moves are retried.
     ///
-    /// Each broker has one request at a time, with at most `limit` keys.
+    /// Each broker has `inFlight` requests at a time, with at most `limit` keys each.
     func ask<Key: Hashable, Request: KafkaRequest, Value>(
         about keys: [Key],
         _ route: Route<Key>,
         versions: ClosedRange<Int16> = Request.validVersions,
         limit: Int = itemsPerRequest,
+        inFlight: Int = 1,
         request: ([Key]) -> Request,
         entries: (Request.Response, [Key]) -> [Entry<Key, Value>]
     ) async throws(ClientError) -> [Key: Result<Value, ClientError>] {
@@ -81,8 +82,13 @@ final class BatchClient {
                 }
             }
             while !queues.isEmpty {
-                let batches = queues.map { (to: $0.key, keys: Array($0.value.prefix(limit))) }
-                queues = queues.compactMapValues { $0.count > limit ? $0.dropFirst(limit) : nil }
+                let round = limit * inFlight
+                let batches = queues.flatMap { destination, queue in
+                    stride(from: 0, to: min(queue.count, round), by: limit).map {
+                        (to: destination, keys: Array(queue.dropFirst($0).prefix(limit)))
+                    }
+                }
+                queues = queues.compactMapValues { $0.count > round ? $0.dropFirst(round) : nil }
                 let responses = await cluster.concurrently(
                     batches.map { (request($0.keys), $0.to) }
                 ) { [cluster] item async throws(ClientError) in

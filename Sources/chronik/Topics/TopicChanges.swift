@@ -3,6 +3,14 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 
+/// A broker commits the topics of a request one by one, so a long request would time out.
+///
+/// Concurrent requests share their commits.
+private enum TopicBatch {
+    static let topics = 50
+    static let inFlight = 8
+}
+
 enum TopicCreate: Command {
     static let names = Positional(.wireName("TOPIC"), count: .oneOrMore, "The new topics.")
     static let partitions = Option<Int32>(
@@ -36,9 +44,15 @@ enum TopicCreate: Command {
             (entry.name, entry.value) = (pair.key, pair.value)
             return entry
         }
-        let limit = max(1, BatchClient.itemsPerRequest / Int(arguments[partitions] ?? 1))
+        let fitting = BatchClient.itemsPerRequest / Int(arguments[partitions] ?? 1)
+        let limit = max(1, min(TopicBatch.topics, fitting))
         try await BatchClient.run(context) { client in
-            let results = try await client.ask(about: names, .to(.controller), limit: limit) {
+            let results = try await client.ask(
+                about: names,
+                .to(.controller),
+                limit: limit,
+                inFlight: TopicBatch.inFlight
+            ) {
                 var request = CreateTopicsRequest()
                 request.timeoutMs = BatchClient.changeTimeoutMilliseconds
                 request.topics = $0.map { name in
@@ -104,12 +118,12 @@ enum TopicDelete: Command {
             // By id: a topic that took the name while the plan was shown is not the one confirmed.
             let names = Dictionary(topics.map { ($0.id, $0.name) }) { $1 }
             let ids = topics.map(\.id)
-            // Few per request: the broker commits each deletion on its own.
             let results = try await client.ask(
                 about: ids,
                 .to(.controller),
                 versions: 6...6,
-                limit: 100
+                limit: TopicBatch.topics,
+                inFlight: TopicBatch.inFlight
             ) {
                 var request = DeleteTopicsRequest()
                 request.timeoutMs = BatchClient.changeTimeoutMilliseconds
