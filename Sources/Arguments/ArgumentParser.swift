@@ -1,20 +1,21 @@
 /// Reads a command line against a program's declarations, and collects every problem.
 ///
 /// Options may stand anywhere, also before the command, so the command is found in a first pass.
-/// A word that begins with `--` is never the value of the option before it; after `--` no word is
-/// an option.
+/// After `--` no word is an option.
 struct ArgumentParser {
     private(set) var path: CommandPath
     private(set) var parsed = ParsedArguments()
     private(set) var problems: [UsageProblem] = []
     private let root: CommandPath
     private let words: [String]
+    private let values: Program.Values
     /// Where the command's own words are.
     private var commandIndices: Set<Int> = []
     /// The first word that should have been a command and is none.
     private var unknownCommandIndex: Int?
 
-    init(_ program: CommandSpec, _ words: [String]) {
+    init(_ program: CommandSpec, _ words: [String], values: Program.Values) {
+        self.values = values
         root = CommandPath(commands: [program])
         path = root
         self.words = words
@@ -45,8 +46,8 @@ struct ArgumentParser {
         guard option.form != .flag, index + 1 < words.count, !commandIndices.contains(index + 1)
         else { return nil }
         let next = words[index + 1]
-        let isValue = option.form == .optionalValue ? option.accepts(next) : !next.hasPrefix("--")
-        return isValue ? next : nil
+        if option.form == .optionalValue { return option.accepts(next) ? next : nil }
+        return values == .anyWord || !next.hasPrefix("--") ? next : nil
     }
 
     private mutating func findCommand() {

@@ -7,6 +7,13 @@ package struct Program: Sendable {
         case print(String)
     }
 
+    /// Which word after an option counts as its value.
+    package enum Values: Sendable {
+        /// One that begins with `--` is an option, so that a forgotten value is noticed.
+        case exceptOptions
+        case anyWord
+    }
+
     private enum Document: String, CaseIterable {
         case man, bash, zsh, fish, markdown
     }
@@ -24,8 +31,14 @@ package struct Program: Sendable {
 
     let root: CommandSpec
     let version: String
+    private let values: Values
 
-    package init(_ spec: CommandSpec, version: String = Self.release) {
+    package init(
+        _ spec: CommandSpec,
+        version: String = Self.release,
+        values: Values = .exceptOptions
+    ) {
+        self.values = values
         var root = spec
         root.sections.append(.init("General options", [Self.help, Self.version, Self.generate]))
         self.root = root
@@ -43,7 +56,7 @@ package struct Program: Sendable {
     package func read(
         _ words: [String]
     ) -> (request: Request, problems: [UsageProblem], command: String) {
-        let parser = ArgumentParser(root, words)
+        let parser = ArgumentParser(root, words, values: values)
         let name = parser.path.fullName
         if parser.parsed[Self.help] { return (.print(HelpPage(parser.path).text), [], name) }
         if parser.parsed[Self.version] { return (.print("\(root.name) \(version)\n"), [], name) }

@@ -57,7 +57,7 @@ enum SimCommandLine {
     static func parse(_ words: [String]) throws(SimError) -> Command {
         let arguments: ParsedArguments
         do {
-            switch try Program(program).parse(words) {
+            switch try Program(program, values: .anyWord).parse(words) {
             case .print(let text): return .help(text)
             case .run(let parsed): arguments = parsed
             }

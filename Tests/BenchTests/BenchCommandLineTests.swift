@@ -22,6 +22,10 @@ import Testing
         }
     }
 
+    @Test func `a value may begin with two dashes`() throws {
+        #expect(try settings("produce", "--topic", "--odd").topic == "--odd")
+    }
+
     @Test func `options are read with a space or an equals sign`() throws {
         let read = try settings(
             "produce",

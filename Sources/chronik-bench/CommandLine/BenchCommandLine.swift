@@ -30,7 +30,7 @@ enum BenchCommandLine {
     static func parse(_ words: [String]) throws(BenchError) -> Result {
         let arguments: ParsedArguments
         do {
-            switch try Program(program).parse(words) {
+            switch try Program(program, values: .anyWord).parse(words) {
             case .print(let text): return .help(text)
             case .run(let parsed): arguments = parsed
             }
