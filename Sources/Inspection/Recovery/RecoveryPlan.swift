@@ -54,7 +54,9 @@ package struct RecoveryPlan {
         {
             logs.compactMap { log in log.replicas[key].map { (log.node, $0) } }
                 .sorted {
-                    ($0.log.term, $0.log.index, $1.node) > ($1.log.term, $1.log.index, $0.node)
+                    // Of logs that end alike, an intact one is kept.
+                    ($0.log.term, $0.log.index, $0.log.isDamaged ? 0 : 1, $1.node)
+                        > ($1.log.term, $1.log.index, $1.log.isDamaged ? 0 : 1, $0.node)
                 }
         }
         guard let source = copies(.metadata).first?.node,
