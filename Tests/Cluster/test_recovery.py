@@ -169,3 +169,22 @@ def test_two_survivors_of_five_keep_the_longest_log_of_each_partition(cluster_fa
     assert values(first, "shared") == [b"a", large, b"c"]
     assert produce(cluster, "own", b"b") == 1
     assert produce(cluster, "elsewhere", b"anew") == 0
+
+
+def test_of_two_logs_that_end_alike_the_intact_one_is_kept(cluster_factory):
+    cluster = cluster_factory(count=4).start()
+    survivors, lost = cluster.nodes[:2], cluster.nodes[2:]
+    create(cluster, orders=[3, 4, 1, 2])
+    produce(cluster, "orders", b"precious")
+    for node in survivors:
+        wait_end(node, "orders", 1)
+    # Without a majority no election adds an entry.
+    for node in lost:
+        node.kill()
+    assert cluster.close()
+    (segment,) = survivors[0].data_dir.glob("topics/orders-0/*.log")
+    segment.write_bytes(segment.read_bytes().replace(b"precious", b"previous"))
+
+    for node in survivors:
+        assert documented(node, "--save node1.state").returncode == 0
+    assert re.search(r"orders-0 .*node 2 has it", documented(survivors[0], "node2.state").stdout)
