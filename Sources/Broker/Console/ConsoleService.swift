@@ -21,7 +21,7 @@ final class ConsoleService: Sendable {
     let activity: ActivityRecorder
     private let router: RequestRouter
     private let loop: EventLoop
-    private let log = Logger("console")
+    private let log = Logger("broker")
     private let limiter: LogLimiter
 
     init(_ broker: BrokerServices, router: RequestRouter, server: KafkaServer) {
