@@ -12,6 +12,8 @@ SOURCES := Package.swift Sources Tests Examples
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
 # The integration tests that play many seeds, which `make check` leaves to `make test`.
 MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
+# Those on real threads, with time limits: beside the simulations they would wait minutes for a thread.
+REAL_TIME := ^(RaftHost|RaftTransport)Tests\.
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens
 FUZZ_SECONDS ?= 30
 SIMULATION_SEEDS ?= 100
@@ -103,7 +105,8 @@ test-unit: build-tests ## the unit tests
 	scripts/swift-tests $(DEBUG_FLAGS) --skip '$(INTEGRATION)'
 
 test-integration: build-tests ## whole nodes, groups and logs under faults, in one process
-	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(INTEGRATION)'
+	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(REAL_TIME)'
+	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(INTEGRATION)' --skip '$(REAL_TIME)'
 
 test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftTests
 	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(or $(FILTER),.)'
