@@ -56,7 +56,7 @@ package struct SurvivorState {
                 term: last.term,
                 index: last.index,
                 endOffset: partition.endOffset.rawValue,
-                isDamaged: !partition.lost.isEmpty || !partition.isEndKnown
+                isDamaged: partition.isDamaged || !partition.lost.isEmpty || !partition.isEndKnown
             )
         }
         highestTerm = replicas.reduce(inspection.wal.highestTerm) { max($0, $1.term) }
