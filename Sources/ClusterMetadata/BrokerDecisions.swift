@@ -1,6 +1,10 @@
 package import KafkaMessages
 import KafkaProtocol
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// What registrations and their loss change.
 ///
 /// States of a broker, as the records move it:
@@ -234,6 +238,9 @@ extension MetadataProblem {
 extension MetadataImage {
     /// Throws the number of replicas if the broker has any.
     package func checkWithoutReplicas(_ id: Int32) throws(MetadataProblem) {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .removedWithReplicas { return }
+        #endif
         let replicas = loads[id]?.replicas ?? 0
         guard replicas == 0 else {
             throw .init(

@@ -138,6 +138,8 @@ package enum PlantedMistake: Sendable {
     case expiredSessionServed
     /// A restore leaves out the ACLs and quotas.
     case aclsNotRestored
+    /// A node is removed although it has replicas.
+    case removedWithReplicas
 
     // Set once, before the first node is made.
     nonisolated(unsafe) package static var inForce: PlantedMistake?

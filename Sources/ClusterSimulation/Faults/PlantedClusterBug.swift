@@ -78,6 +78,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case refusedRecordsAppended = "refused-records-appended"
     case expiredSessionServed = "expired-session-served"
     case aclsNotRestored = "acls-not-restored"
+    case removedWithReplicas = "removed-with-replicas"
 
     /// Whether this build has it.
     package var isAvailable: Bool {
@@ -175,6 +176,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .refusedRecordsAppended: .refusedRecordsAppended
         case .expiredSessionServed: .expiredSessionServed
         case .aclsNotRestored: .aclsNotRestored
+        case .removedWithReplicas: .removedWithReplicas
         default: nil
         }
     }
