@@ -9,7 +9,7 @@ import Platform
 /// nodes that lead.
 ///
 /// Confined to the loop it was made on.
-final class AppendPlan: @unchecked Sendable {
+final class AppendPlan: WaitingRequest, @unchecked Sendable {
     // Unchecked: confined to its loop.
     private enum Place: Equatable {
         case loop(Int)
@@ -117,7 +117,7 @@ final class AppendPlan: @unchecked Sendable {
                 )
                 continue
             }
-            if version < Self.zstdVersion, Self.isZstd(part.records) {
+            if version < Self.zstdVersion, Self.firstBatch(of: part.records)?.compression == .zstd {
                 targets[index].result = AppendResult(error: .unsupportedCompressionType)
                 continue
             }
@@ -176,8 +176,9 @@ final class AppendPlan: @unchecked Sendable {
         return topic
     }
 
-    private static func isZstd(_ records: ByteRope?) -> Bool {
-        records?.joined().flatMap { try? RecordBatch.framed($0) }?.compression == .zstd
+    /// Unchecked, for a look at its header.
+    private static func firstBatch(of records: ByteRope?) -> RecordBatch? {
+        records?.joined().flatMap { try? RecordBatch.framed($0) }
     }
 
     /// One a shard, and one or several to each other node: short ones go together.
@@ -293,10 +294,34 @@ final class AppendPlan: @unchecked Sendable {
 
     private func answered() {
         unanswered -= 1
-        if unanswered == 0 { sender.respond(to: self, on: broker) }
+        guard unanswered == 0 else { return }
+        guard hasResult({ $0 != .none }), case .client(_, let answer) = sender else {
+            return sender.respond(to: self, on: broker)
+        }
+        if case .later = answer.pending.turn, hasResult({ $0 == .outOfOrderSequenceNumber }) {
+            answer.pending.turn = .awaited(by: self)
+        } else {
+            earlierRequestsEnded()
+        }
+    }
+
+    private func hasResult(_ matches: (ErrorCode) -> Bool) -> Bool {
+        targets.indices.contains { matches(targets[$0].result.error) }
     }
 
     // MARK: The answer
+
+    /// Responds to a client of whose batches some have failed.
+    func earlierRequestsEnded() {
+        if case .client(_, let answer) = sender, let refused = answer.pending.refusedBatches {
+            for index in targets.indices where targets[index].result.error != .none {
+                let (part, result) = (part(index), targets[index].result)
+                guard let batch = Self.firstBatch(of: part.records) else { continue }
+                targets[index].result = refused.review(result, of: batch, partition: part.index)
+            }
+        }
+        sender.respond(to: self, on: broker)
+    }
 
     /// What went wrong first, in words.
     var firstFailure: String? {

@@ -18,6 +18,7 @@ actor Connection: LoopActor, ResponseOwner {
     private let client: ClientConnection
     private let frames: FrameReader
     private let cache = ConnectionCache()
+    private let refusedBatches = RefusedBatches()
     /// Made by the first request that finds a quota in the cluster.
     private var throttle: ConnectionThrottle?
 
@@ -151,6 +152,8 @@ actor Connection: LoopActor, ResponseOwner {
         response.isAdmitted = isAdmitted
         response.usage = usage
         response.cache = cache
+        response.refusedBatches = refusedBatches
+        if firstSlot < slots.count { response.turn = .later }
         slots.append(response)
         activeAPI = api
         inFlightBytes += frame.count
@@ -228,6 +231,8 @@ actor Connection: LoopActor, ResponseOwner {
         if output.isCharged { watchForStall(after: response) }
         if !output.isEmpty || isEnding { resumeWriter() }
         resumeReader()
+        // Last, because it may end that request and so come here again.
+        if firstSlot < slots.count { slots[firstSlot].becomeFirst() }
     }
 
     /// Counts a response, or withdraws a large one for which there is no memory.

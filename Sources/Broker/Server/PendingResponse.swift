@@ -8,6 +8,14 @@ import Platform
 /// Confined to the loop of its connection.
 final class PendingResponse: @unchecked Sendable {
     // Unchecked: confined to its loop.
+    /// Whether all earlier requests of the connection have ended.
+    enum Turn {
+        case first
+        case later
+        /// The request ends once they have.
+        case awaited(by: any WaitingRequest)
+    }
+
     /// The memory that the request is counted as.
     var requestBytes: Int
     /// The list elements that were decoded.
@@ -18,6 +26,9 @@ final class PendingResponse: @unchecked Sendable {
     var usage: RequestUsage?
     /// That of its connection; `nil` during a login.
     var cache: ConnectionCache?
+    /// Those of its connection; `nil` for a request that came on none.
+    var refusedBatches: RefusedBatches?
+    var turn = Turn.first
     /// Known once the header is read.
     var origin: RequestOrigin?
     /// Of the response, the bytes that are fetched records: they are counted already.
@@ -41,8 +52,20 @@ final class PendingResponse: @unchecked Sendable {
         owner.ended(self)
     }
 
+    /// All earlier requests of the connection have ended.
+    func becomeFirst() {
+        let previous = turn
+        turn = .first
+        if case .awaited(let request) = previous { request.earlierRequestsEnded() }
+    }
+
     /// Drops the response; the connection is closed in its place.
     func withdraw(because reason: String) { outcome = .close(reason) }
+}
+
+/// A request whose response depends on those before it.
+protocol WaitingRequest: AnyObject {
+    func earlierRequestsEnded()
 }
 
 /// Who sent which request, for log lines.

@@ -246,18 +246,8 @@ final class ProducerLane: @unchecked Sendable {
         case .unknownTopicOrPartition:
             // A node that has not heard of the topic yet.
             return .retry
-        case .outOfOrderSequenceNumber where producer.isIdempotent:
-            // Right only behind a batch that is not acknowledged.
-            if pending.first?.baseSequence == batch.baseSequence {
-                world.report(
-                    .wrongAnswer,
-                    "\(producer.name) sends \(place) its oldest batch, \(batch.baseSequence), and"
-                        + " gets \(error)"
-                )
-                return .refused
-            }
-            return .retry
         default:
+            // Also OUT_OF_ORDER_SEQUENCE_NUMBER behind a refused batch: see `RefusedBatches`.
             world.report(
                 .wrongAnswer,
                 "\(producer.name) gets \(error) for \(place) sequence \(batch.baseSequence):"
