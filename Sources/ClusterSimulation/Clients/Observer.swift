@@ -60,8 +60,7 @@ final class Observer: @unchecked Sendable {
                 node.incarnation == life
             else { continue }
             let mark = Mark(life: life, low: found.low, high: found.high)
-            // A replica that left and came back begins anew.
-            guard seen[place] != mark, client.world.staysPut(place.topic) else { continue }
+            guard seen[place] != mark, client.world.staysPut(place, on: node.id) else { continue }
             seen[place] = mark
             client.world.record(
                 .watermark(

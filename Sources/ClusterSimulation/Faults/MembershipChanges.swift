@@ -84,6 +84,7 @@ final class MembershipChanges: @unchecked Sendable {
     }
 
     private func reassign(_ place: TopicPartition, to replicas: [Int32]) async {
+        world.moves(place, to: replicas)
         await Operator.reassign(place, to: replicas, by: client, in: world)
     }
 

@@ -134,6 +134,8 @@ final class ClusterWorld: @unchecked Sendable {
     private var deletedTopics: Set<String> = []
     /// The offsets below which somebody asked to delete records, or a restore had none.
     private var deletedRecords: [TopicPartition: Int64] = [:]
+    /// The nodes whose replica of a partition was to go to the guest.
+    private var vacated: [TopicPartition: Set<Int32>] = [:]
     /// The topics that have a `retention.bytes`.
     var limitedTopics: Set<String> = []
     /// The events that stand for what a restored cluster begins with.
@@ -360,6 +362,16 @@ final class ClusterWorld: @unchecked Sendable {
         return topic.keepsReplicas && Int(topic.replicas) == nodes.count
     }
 
+    /// Whether no move can have taken the node's replica away; one that comes back begins empty.
+    func staysPut(_ place: TopicPartition, on node: Int32) -> Bool {
+        staysPut(place.topic) && vacated[place]?.contains(node) != true
+    }
+
+    /// A move that involves the guest is about to be requested.
+    func moves(_ place: TopicPartition, to replicas: [Int32]) {
+        vacated[place, default: []].formUnion(nodes.map(\.id).filter { !replicas.contains($0) })
+    }
+
     func deletes(_ topic: String) {
         record(.deleteTopic(topic))
         deletedTopics.insert(topic)
@@ -450,7 +462,8 @@ final class ClusterWorld: @unchecked Sendable {
         }
         let key = stored.bytes[17..<RecordBatch.headerBytes].array
         let endings = [".wal", ".log"]
-        let holders = nodes.count { $0.disk.durablyHolds(key, inFilesEndingWith: endings) }
+        // The guest can have one of the replicas in place of another node.
+        let holders = reachableNodes.count { $0.disk.durablyHolds(key, inFilesEndingWith: endings) }
         // The acknowledgement of a retry may come when only the bucket has the batch.
         if 2 * holders <= nodes.count, bucket?.holds(key) == true { return }
         record(
