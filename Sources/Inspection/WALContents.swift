@@ -46,6 +46,8 @@ struct GroupLog {
     private(set) var base: UInt64 = 0
     private(set) var last: (index: UInt64, term: UInt64) = (0, 0)
     private(set) var members: [ReplicaID] = []
+    /// Whether an earlier start went on without entries that it may have acknowledged.
+    private(set) var abstains = false
     /// How many damaged places precede the group's last record.
     fileprivate var damageBefore = 0
 
@@ -77,6 +79,7 @@ struct GroupLog {
         base = state.base
         last = (state.last, state.lastTerm)
         members = state.members
+        abstains = state.abstains
     }
 
     /// Where the first entry at or after `index` is.

@@ -57,6 +57,7 @@ package struct SurvivorState {
                 index: last.index,
                 endOffset: partition.endOffset.rawValue,
                 isDamaged: partition.isDamaged || !partition.lost.isEmpty || !partition.isEndKnown
+                    || partition.log?.abstains == true
             )
         }
         highestTerm = replicas.reduce(inspection.wal.highestTerm) { max($0, $1.term) }

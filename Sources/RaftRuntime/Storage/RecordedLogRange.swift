@@ -8,6 +8,8 @@ package struct RecordedLogRange: Sendable {
     package let last: UInt64
     package let lastTerm: UInt64
     package let members: [ReplicaID]
+    /// Whether the log may lack entries that the replica has acknowledged.
+    package let abstains: Bool
 
     package init(decoding payload: ByteSlice, term: UInt64) throws(MalformedBytes) {
         let record = try GroupStateRecord(decoding: payload, term: term)
@@ -15,5 +17,6 @@ package struct RecordedLogRange: Sendable {
         last = record.last.rawValue
         lastTerm = record.lastTerm.rawValue
         members = record.base.membership.members
+        abstains = record.abstention != nil
     }
 }
