@@ -34,7 +34,8 @@ extension MetadataImage {
         )
         for broker in brokers {
             var registration = broker.registration
-            replay(.removedNode(RemovedNode(id: broker.id, directoryID: registration.directoryID)))
+            let id = survivors[broker.id] == nil ? broker.id : -1
+            replay(.removedNode(RemovedNode(id: id, directoryID: registration.directoryID)))
             guard let directoryID = survivors[broker.id] else {
                 replay(.removeBroker(id: broker.id, epoch: broker.epoch))
                 continue

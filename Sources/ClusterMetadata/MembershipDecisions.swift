@@ -24,6 +24,7 @@ package struct RemovedNode: Sendable, Equatable {
     /// So many are remembered; the oldest is forgotten first.
     package static let limit = 1_000
 
+    /// -1 if the node goes on under another directory id, and so keeps its configured address.
     package let id: Int32
     package let directoryID: KafkaUUID
 
