@@ -86,6 +86,7 @@ struct NodeBoot {
                 cluster,
                 nodeID: settings.broker.nodeID,
                 directoryID: directory.directoryID,
+                isRegistered: directory.properties.isRegistered,
                 members: members,
                 incarnation: incarnation,
                 platform: platform,

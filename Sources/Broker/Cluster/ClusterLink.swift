@@ -34,6 +34,7 @@ final class ClusterLink: NodeCalls {
         _ settings: ClusterSettings,
         nodeID: Int32,
         directoryID: KafkaUUID,
+        isRegistered: Bool,
         members: MemberList,
         incarnation: UInt64,
         platform: any HostPlatform,
@@ -50,7 +51,8 @@ final class ClusterLink: NodeCalls {
             raft: settings.raftAdvertised,
             directoryID: directoryID
         )
-        peers = ClusterPeers(PeerTable(own: own, settings, list: members), clock: platform.clock)
+        let table = PeerTable(own: own, settings, list: members, isRegistered: isRegistered)
+        peers = ClusterPeers(table, clock: platform.clock)
         identity = WireSettings(
             clusterID: settings.clusterID,
             node: ReplicaID(node: nodeID),
@@ -80,7 +82,7 @@ final class ClusterLink: NodeCalls {
 
     /// Takes up the members that the metadata names.
     func learnMembers(from image: MetadataImage) {
-        peers.update { $0.merge(MemberList(image), isOwnMetadata: true) }
+        peers.update { $0.follow(image) }
     }
 
     /// Listens for the other nodes and begins to exchange beats with them; on the first loop.
@@ -163,14 +165,16 @@ final class ClusterLink: NodeCalls {
         var missing = founders.count - majority + 2
         var unheard = founders
         // Only a configured node can tell that the cluster is new, and only to another such.
-        let isMember = peers.table.list.member(nodeID)?.directoryID == directoryID
         var mayFound: Bool {
-            settings.seeds.isEmpty && !isMember && (missing <= 0 || unheard.isEmpty)
+            settings.seeds.isEmpty && (missing <= 0 || unheard.isEmpty)
+                && peers.table.mayFound(agreeing: founders.filter { !unheard.contains($0) })
         }
-        var rounds = 0
+        var (rounds, nextExchange) = (0, 0)
         var votedUpTo = Term.zero
-        while !mayFound {
-            let others = nodeIDs.filter { $0 != nodeID && !founders.contains($0) }
+        while true {
+            // In a known cluster, one that has said that it is new may have joined since.
+            let excluded = peers.table.list.version > 0 ? unheard : founders
+            let others = nodeIDs.filter { $0 != nodeID && !excluded.contains($0) }
             for id in unheard + others.filter(hears) {
                 guard let known = await introduction(by: id) else { continue }
                 if let end = known.end {
@@ -188,7 +192,12 @@ final class ClusterLink: NodeCalls {
                 unheard.removeAll { $0 == id }
                 missing -= 1
             }
-            guard !mayFound else { break }
+            // One that has not responded may be of a cluster that no longer knows this node's id.
+            if mayFound, rounds >= nextExchange {
+                let isRefused = await isRefused(byAnyOf: unheard)
+                if !isRefused, mayFound { return (founder, votedUpTo) }
+                nextExchange = rounds + 10
+            }
             rounds += 1
             if !settings.seeds.isEmpty, rounds == 50 {
                 let text =
@@ -203,7 +212,13 @@ final class ClusterLink: NodeCalls {
             }
             await loop.sleep(nanoseconds: .milliseconds(100))
         }
-        return (founder, votedUpTo)
+    }
+
+    /// Exchanges member lists with these configured nodes.
+    private func isRefused(byAnyOf ids: [Int32]) async -> Bool {
+        guard !ids.isEmpty, let discovery = discovery.withLock({ $0 }) else { return false }
+        let addresses = settings.nodes.filter { ids.contains($0.id) }.map(\.raft)
+        return await discovery.isRefused(byAnyOf: addresses)
     }
 
     private func introduction(by id: Int32) async -> Introduction? {

@@ -26,9 +26,9 @@ final class ClusterPeers: MemberService {
 
     func update<Result: Sendable>(_ change: (inout PeerTable) -> Result) -> Result {
         let (result, hasChanged) = state.withLock { table in
-            let before = (table.list, table.addresses)
+            let before = (table.list, table.addresses, table.unasked)
             let result = change(&table)
-            return (result, before != (table.list, table.addresses))
+            return (result, before != (table.list, table.addresses, table.unasked))
         }
         if hasChanged, let follower = discovery.withLock({ $0.value }) {
             follower.loop.execute { follower.onLoop { $0.tableChanged() } }

@@ -29,8 +29,10 @@ actor MemberDiscovery: LoopActor {
     private let identity: WireSettings
     private let parts: Parts
     private let log = Logger("cluster")
-    private var addresses: [Int32: SocketAddress]?
+    private var connected: (addresses: [Int32: SocketAddress], unasked: Set<Int32>)?
     private var asking: [SocketAddress] = []
+    /// Why each of these refused the last exchange, so that a reason is logged once.
+    private var refusals: [SocketAddress: String] = [:]
     private var stored: MemberList
     private var isStoring = false
     private var isStopped = false
@@ -60,7 +62,9 @@ actor MemberDiscovery: LoopActor {
     func tableChanged() {
         guard !isStopped else { return }
         let table = peers.table
-        if table.addresses != addresses { connect(table) }
+        if table.addresses != connected?.addresses || table.unasked != connected?.unasked {
+            connect(table)
+        }
         guard !isStoring else { return }
         isStoring = true
         Task.immediate(executorPreference: loop) { await self.store() }
@@ -68,7 +72,7 @@ actor MemberDiscovery: LoopActor {
 
     private func connect(_ table: PeerTable) {
         let current = table.addresses
-        addresses = current
+        connected = (current, table.unasked)
         let byReplica = table.replicaAddresses
         var hosts = byReplica.mapValues(\.host)
         hosts[identity.node] =
@@ -121,31 +125,50 @@ actor MemberDiscovery: LoopActor {
         guard !isStopped else { return }
         scheduleRound()
         let now = loop.clock.monotonicNanoseconds
-        peers.update { $0.expireCandidates(now: now) }
+        let links = parts.shard.manager.peers
+        let linked = Set(peers.table.addresses.keys.filter { links.isLinked(ReplicaID(node: $0)) })
+        peers.update { $0.refresh(linked: linked, now: now) }
         let table = peers.table
         // Below feature level 2 the peers may be of a release that does not know the call.
         guard table.list.version > 0 || parts.metadata.image.brokers.isEmpty else { return }
-        let links = parts.shard.manager.peers
         let all = table.addresses.sorted { $0.key < $1.key }
-        var targets = all.filter { !links.isLinked(ReplicaID(node: $0.key)) }.map(\.value)
+        var targets = all.filter { !linked.contains($0.key) }.map(\.value)
         if targets.count == all.count { targets += settings.seeds }
         for address in targets where !asking.contains(address) {
             asking.append(address)
-            Task.immediate(executorPreference: loop) { await self.exchange(with: address) }
+            Task.immediate(executorPreference: loop) { await self.ask(address) }
         }
     }
 
-    /// The transport logs why a peer cannot be reached or refuses this node.
+    private func ask(_ address: SocketAddress) async {
+        await exchange(with: address)
+        asking.removeAll { $0 == address }
+    }
+
+    /// Exchanges lists with these nodes now, and returns whether one of them refused.
+    ///
+    /// A node that is down, or of a release without the call, refuses nothing.
+    func isRefused(byAnyOf addresses: [SocketAddress]) async -> Bool {
+        for address in addresses { await exchange(with: address) }
+        return addresses.contains { refusals[$0] != nil }
+    }
+
+    /// The transport logs why a peer cannot be reached.
     private func exchange(with address: SocketAddress) async {
-        defer { asking.removeAll { $0 == address } }
         let request = peers.table.request.encoded()
-        guard let bytes = try? await settings.dialer.send(request, to: address, as: identity),
-            let response = try? MemberResponse(decoding: bytes)
-        else { return }
-        switch response {
+        let bytes = try? await settings.dialer.send(request, to: address, as: identity)
+        let earlier = refusals.removeValue(forKey: address)
+        switch bytes.flatMap({ try? MemberResponse(decoding: $0) }) {
         case .cluster(let cluster): peers.update { $0.merge(cluster.list) }
         case .removed: peers.update { $0.markRemoved() }
-        case .refused, .unavailable: break
+        case .refused(let reason):
+            refusals[address] = reason
+            guard reason != earlier else { break }
+            log.warning("a peer refuses this node", ["address": "\(address)", "reason": reason])
+        case .unavailable, nil: break
         }
+        peers.update { $0.markAsked(address) }
+        // At once: a member that has just admitted this node is dialing it.
+        tableChanged()
     }
 }

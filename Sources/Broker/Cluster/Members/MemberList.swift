@@ -49,6 +49,17 @@ package struct MemberList: Sendable, Equatable {
         removed.contains { $0.directoryID == directoryID }
     }
 
+    /// The data directories that it names; their ids are random, so they identify the cluster.
+    var directories: Set<KafkaUUID> {
+        Set(members.map(\.directoryID) + removed.map(\.directoryID)).subtracting([.zero])
+    }
+
+    /// Whether the two are of different clusters, which may have the same name.
+    func isForeign(to other: MemberList) -> Bool {
+        let (own, others) = (directories, other.directories)
+        return !own.isEmpty && !others.isEmpty && own.isDisjoint(with: others)
+    }
+
     func write(to writer: inout ByteWriter) {
         writer.write(version)
         writer.write(list: members) { $1.write(to: &$0) }

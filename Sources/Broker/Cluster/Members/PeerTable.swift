@@ -8,7 +8,7 @@ import Raft
 /// | a node is | it is reached at |
 /// |---|---|
 /// | configured, and its id was never removed | the configured address |
-/// | asking to be let in | the address it gave, until it stops asking |
+/// | asking to be let in, and not linked elsewhere | the address it gave, until it stops asking |
 /// | in the member list | the address it registered |
 struct PeerTable: Sendable {
     private struct Candidate {
@@ -23,11 +23,23 @@ struct PeerTable: Sendable {
     private let settings: ClusterSettings
     private(set) var list: MemberList
     private var candidates: [Int32: Candidate] = [:]
+    /// Whether some cluster has registered this data directory.
+    private var isRegistered: Bool
+    private var linked: Set<Int32> = []
+    /// The members that a joining node has yet to ask: until then they would refuse its connections.
+    private(set) var unasked: Set<Int32> = []
 
-    init(own: MemberList.Member, _ settings: ClusterSettings, list: MemberList) {
+    init(
+        own: MemberList.Member,
+        _ settings: ClusterSettings,
+        list: MemberList,
+        isRegistered: Bool
+    ) {
         self.own = own
         self.settings = settings
         self.list = list
+        self.isRegistered = isRegistered
+        if !settings.seeds.isEmpty, !isRegistered { unasked = Set(list.members.map(\.id)) }
     }
 
     private var configured: [ClusterSettings.Node] {
@@ -46,8 +58,10 @@ struct PeerTable: Sendable {
         return all
     }
 
+    /// The peers of the transport.
     var replicaAddresses: [ReplicaID: SocketAddress] {
-        Dictionary(uniqueKeysWithValues: addresses.map { (ReplicaID(node: $0.key), $0.value) })
+        let asked = addresses.filter { !unasked.contains($0.key) }
+        return Dictionary(uniqueKeysWithValues: asked.map { (ReplicaID(node: $0.key), $0.value) })
     }
 
     /// Whether the list says more than the configuration, and so is worth a file.
@@ -73,10 +87,36 @@ struct PeerTable: Sendable {
         )
     }
 
-    /// Takes a list that is no older; one of the same version may differ in what was given up.
-    mutating func merge(_ other: MemberList, isOwnMetadata: Bool = false) {
-        guard other.version > list.version || (isOwnMetadata && other.version == list.version)
-        else { return }
+    /// Whether this node may begin as a founder, after the nodes `agreeing` have said so.
+    ///
+    /// Other empty nodes say so too. Once a cluster is known, that leaves only a founder that comes
+    /// late: its id was never registered, and a member agrees.
+    func mayFound(agreeing: [Int32]) -> Bool {
+        guard list.version > 0 else { return true }
+        return list.member(own.id) == nil && !list.removed.contains { $0.id == own.id }
+            && agreeing.contains { list.member($0) != nil }
+    }
+
+    /// Takes a peer's list, if it is a later one of this node's cluster.
+    mutating func merge(_ other: MemberList) {
+        guard other.version > list.version, !other.isForeign(to: list) else { return }
+        if isRegistered, list.directories.isEmpty, !other.directories.contains(own.directoryID) {
+            return
+        }
+        take(other)
+    }
+
+    /// Takes the list of this node's own metadata, unless it is older than a peer's.
+    ///
+    /// One of the same version may differ in what was given up.
+    mutating func follow(_ image: MetadataImage) {
+        let isNamed = image.broker(own.id)?.registration.directoryID == own.directoryID
+        isRegistered = isRegistered || isNamed
+        let other = MemberList(image)
+        if other.version >= list.version || (isNamed && other.isForeign(to: list)) { take(other) }
+    }
+
+    private mutating func take(_ other: MemberList) {
         let before = list
         list = other
         candidates = candidates.filter { id, _ in other.member(id) == before.member(id) }
@@ -87,8 +127,15 @@ struct PeerTable: Sendable {
         list.removed.append(RemovedNode(id: own.id, directoryID: own.directoryID))
     }
 
-    mutating func expireCandidates(now: Int64) {
+    mutating func refresh(linked: Set<Int32>, now: Int64) {
+        self.linked = linked
         candidates = candidates.filter { $0.value.expires > now }
+    }
+
+    /// An exchange with the node at this address has ended, however.
+    mutating func markAsked(_ address: SocketAddress) {
+        let all = addresses
+        unasked = unasked.filter { all[$0] != address }
     }
 
     mutating func respond(
@@ -101,6 +148,12 @@ struct PeerTable: Sendable {
             return .refused(
                 "node \(own.id) is of cluster '\(settings.clusterID)', not of '\(name)'; check join,"
                     + " cluster.name and data.dir"
+            )
+        }
+        if !list.hasRemoved(caller.directoryID), request.list.isForeign(to: list) {
+            return .refused(
+                "nodes \(own.id) and \(caller.id) are of two clusters named '\(settings.clusterID)';"
+                    + " check the nodes' addresses, or join with an empty data.dir"
             )
         }
         // The second: it joined after the metadata that a recovery kept.
@@ -118,7 +171,8 @@ struct PeerTable: Sendable {
         let isInvited = request.isJoining || settings.nodes.contains { $0.id == caller.id }
         if isInvited, !admit(caller, now: now) {
             return .unavailable(
-                "another node is joining as node \(caller.id), or too many at once; check node.id"
+                "another node is up or joining as node \(caller.id), or too many join at once;"
+                    + " check node.id"
             )
         }
         return .cluster(description)
@@ -130,7 +184,11 @@ struct PeerTable: Sendable {
     }
 
     private func refusal(of caller: MemberList.Member, _ isHost: (String) -> Bool) -> String? {
-        if let known = addresses[caller.id], isHost(known.host) { return nil }
+        // The configuration vouches for a host also after its id was removed.
+        let listed = settings.nodes.first { $0.id == caller.id }?.raft
+        for case let known? in [addresses[caller.id], listed] where isHost(known.host) {
+            return nil
+        }
         guard settings.admitsByCertificate else {
             return "clients authenticate, so a certificate alone admits no new node; give every"
                 + " node raft.secret.file"
@@ -147,7 +205,12 @@ struct PeerTable: Sendable {
         guard caller.directoryID != .zero, caller.id != own.id else { return true }
         if let member = list.member(caller.id) {
             let isSameNode = [.zero, caller.directoryID].contains(member.directoryID)
-            guard isSameNode, member.raft != caller.raft else { return true }
+            guard isSameNode else { return true }
+            guard member.raft != caller.raft else {
+                candidates[caller.id] = nil
+                return true
+            }
+            if linked.contains(caller.id), addresses[caller.id] == member.raft { return false }
         }
         if let rival = candidates[caller.id]?.node {
             guard rival.directoryID == caller.directoryID || rival.raft == caller.raft else {
