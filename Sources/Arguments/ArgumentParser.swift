@@ -5,7 +5,7 @@
 struct ArgumentParser {
     private(set) var path: CommandPath
     private(set) var parsed = ParsedArguments()
-    private(set) var problems: [UsageProblem] = []
+    private(set) var problems: [ArgumentError] = []
     private let root: CommandPath
     private let words: [String]
     private let values: Program.Values

@@ -55,7 +55,7 @@ package struct Program: Sendable {
     /// The same for a program that reports all problems at once; help is given despite them.
     package func read(
         _ words: [String]
-    ) -> (request: Request, problems: [UsageProblem], command: String) {
+    ) -> (request: Request, problems: [ArgumentError], command: String) {
         let parser = ArgumentParser(root, words, values: values)
         let name = parser.path.fullName
         if parser.parsed[Self.help] { return (.print(HelpPage(parser.path).text), [], name) }

@@ -70,15 +70,15 @@ package struct CommandLineParser {
     // MARK: Arguments
 
     /// Without the stray words that may be secrets.
-    private static func describe(_ problem: UsageProblem) -> String {
+    private static func describe(_ problem: ArgumentError) -> String {
         switch problem {
         case .missingCommand:
             "no command given; expected chronik-server standalone, cluster or start, or --help"
         case .unknownCommand(let word, let previous, let names):
-            "\(UsageProblem.unknownCommand(shown(word, after: previous), previous: "", among: names))"
+            "\(ArgumentError.unknownCommand(shown(word, after: previous), previous: "", among: names))"
         case .unexpectedArgument(let word, let previous):
-            "\(UsageProblem.unexpectedArgument(shown(word, after: previous), previous: ""))"
-        case .misplacedOption(let name, _, _): "\(UsageProblem.unknownOption(name, among: []))"
+            "\(ArgumentError.unexpectedArgument(shown(word, after: previous), previous: ""))"
+        case .misplacedOption(let name, _, _): "\(ArgumentError.unknownOption(name, among: []))"
         default: "\(problem)"
         }
     }

@@ -6,7 +6,7 @@ package import Platform
 /// Its buffer is used again once no frame in it is referenced, so a frame stays valid while it is
 /// kept, and a caller that keeps none causes no allocation.
 package struct ResponseReader {
-    package enum Problem: Error, Equatable {
+    package enum ReadError: Error, Equatable {
         case foreign(ClientError.ForeignProtocol)
         case length(Int32, limit: Int)
         case network(NetworkError)
@@ -25,7 +25,7 @@ package struct ResponseReader {
     }
 
     /// The next frame without its length, if all of it has arrived.
-    package mutating func next() throws(Problem) -> ByteSlice? {
+    package mutating func next() throws(ReadError) -> ByteSlice? {
         guard end - start >= 4 else { return nil }
         let length = try frameLength()
         guard end - start >= 4 + length else { return nil }
@@ -35,7 +35,7 @@ package struct ResponseReader {
     }
 
     /// Waits for more bytes, after ``next()`` has found no frame; false when the peer has closed.
-    package mutating func receive(from socket: Socket) async throws(Problem) -> Bool {
+    package mutating func receive(from socket: Socket) async throws(ReadError) -> Bool {
         try makeSpace()
         let space = UnsafeMutableRawBufferPointer(
             start: storage.start + end,
@@ -51,7 +51,7 @@ package struct ResponseReader {
         }
     }
 
-    private func frameLength() throws(Problem) -> Int {
+    private func frameLength() throws(ReadError) -> Int {
         let length: Int32 = storage.slice(start..<start + 4).loadBigEndian(at: 0)
         if length >= 4, length <= limit { return Int(length) }
         switch length {
@@ -64,7 +64,7 @@ package struct ResponseReader {
     }
 
     /// Moves what is left to the front, into another block if this one is too small or in use.
-    private mutating func makeSpace() throws(Problem) {
+    private mutating func makeSpace() throws(ReadError) {
         let left = end - start
         let needed = left >= 4 ? try frameLength() + 4 : 4
         if left > 0, start + needed <= storage.capacity { return }

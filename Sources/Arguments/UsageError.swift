@@ -1,7 +1,7 @@
 import Platform
 
 /// One thing that is wrong with a command line.
-package enum UsageProblem: Sendable, Equatable, CustomStringConvertible {
+package enum ArgumentError: Error, Equatable, CustomStringConvertible {
     case missingCommand(among: [String])
     /// `previous` is the word before it: a stray word may be the value of a misspelled option.
     case unknownCommand(String, previous: String, among: [String])
@@ -43,7 +43,7 @@ package struct UsageError: Error, Equatable, CustomStringConvertible {
     /// `EX_USAGE` of sysexits.h.
     package static let exitCode: Int32 = 64
 
-    package let problem: UsageProblem
+    package let problem: ArgumentError
     /// The command whose help applies, with the program's name.
     package let command: String
 
