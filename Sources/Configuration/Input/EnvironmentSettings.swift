@@ -9,11 +9,8 @@ struct EnvironmentSettings {
     private static let metadataVariable = "CHRONIK_USE_METADATA_WAL"
 
     /// Those of the `chronik` command, which a shell may export for both programs.
-    private static let commandVariables = [
-        "BROKERS", "PROFILE", "ADMIN", "ADMIN_TOKEN", "RETRY_TIMEOUT", "TLS", "TLS_CA", "TLS_CERT",
-        "TLS_KEY", "TLS_KEY_PASSWORD", "SASL_MECHANISM", "SASL_USER", "SASL_PASSWORD",
-        "SASL_PASSWORD_FILE", "SASL_TOKEN", "SASL_TOKEN_FILE",
-    ].map { "CHRONIK_" + $0 }
+    private static let commandVariables =
+        ConnectionKey.allCases.map(\.variable) + [ConnectionKey.profileVariable]
 
     /// Those of Kafka's start scripts and of the JVM; no key of `server.properties` is behind them.
     private static let launcherVariables = [

@@ -1,4 +1,5 @@
 import Authentication
+import Configuration
 import HTTP
 import Platform
 

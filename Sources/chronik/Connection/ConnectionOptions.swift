@@ -1,6 +1,7 @@
 import Arguments
 import Authentication
 import Bytes
+import Configuration
 import KafkaClient
 import Platform
 import Security
@@ -51,7 +52,7 @@ struct ConnectionOptions {
             Layer(values: given, name: \.option), Layer(values: variables, name: \.variable),
         ]
         let chosen = options[ConnectionKey.profileOption.spec.name]
-        let named = chosen ?? environment["CHRONIK_PROFILE"]
+        let named = chosen ?? environment[ConnectionKey.profileVariable]
         let name = named ?? "default"
         if let values = profiles[name],
             named != nil || given[.brokers] ?? variables[.brokers] == nil

@@ -1,26 +1,10 @@
 import Arguments
+import Configuration
 import Platform
 import Security
 
-/// A setting of the connection: `key` in a profile, `--key` as an option, `CHRONIK_KEY` as a variable.
-enum ConnectionKey: String, CaseIterable, Sendable {
-    case brokers
-    case admin
-    case adminToken = "admin-token"
-    case adminTokenFile = "admin-token-file"
-    case tls
-    case tlsCA = "tls-ca"
-    case tlsCert = "tls-cert"
-    case tlsKey = "tls-key"
-    case tlsKeyPassword = "tls-key-password"
-    case saslMechanism = "sasl-mechanism"
-    case saslUser = "sasl-user"
-    case saslPassword = "sasl-password"
-    case saslPasswordFile = "sasl-password-file"
-    case saslToken = "sasl-token"
-    case saslTokenFile = "sasl-token-file"
-    case retryTimeout = "retry-timeout"
-
+/// The options and values of the connection's settings.
+extension ConnectionKey {
     static let profileOption = Option(
         "--profile",
         .name(),
@@ -36,8 +20,6 @@ enum ConnectionKey: String, CaseIterable, Sendable {
     static let retryTimes = ValueKind<Int>.duration(0...86_400_000)
 
     var option: String { "--" + rawValue }
-
-    var variable: String { "CHRONIK_" + rawValue.uppercased().map { $0 == "-" ? "_" : $0 } }
 
     /// The key that names a file with this secret.
     var file: ConnectionKey? { ConnectionKey(rawValue: rawValue + "-file") }
