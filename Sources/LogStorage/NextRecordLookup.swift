@@ -13,10 +13,24 @@ package struct NextRecordLookup: Sendable {
         case unknown
     }
 
-    /// What the segments hold from ``start`` on; it stays true while the log grows.
+    /// What the segments hold from ``start`` on; a later lookup knows whether it still holds.
     package enum Outcome: Sendable, Equatable {
-        case record(at: Int64)
+        /// Holds until that segment is replaced, as compaction does.
+        case record(at: Int64, in: SegmentVersion)
         case nothing(before: Offset)
+    }
+
+    /// Differs after a rewrite or a snapshot, and not after an append.
+    package struct SegmentVersion: Sendable, Equatable {
+        private let baseOffset: Offset
+        private let generation: UInt32
+        private let created: Int64
+
+        fileprivate init(_ segment: Segment) {
+            baseOffset = segment.baseOffset
+            generation = segment.generation
+            created = segment.created
+        }
     }
 
     /// Batches without records after which a search gives up.
@@ -34,7 +48,8 @@ package struct NextRecordLookup: Sendable {
     package func time(given outcome: Outcome?) -> Time {
         guard let end = segments.last?.nextOffset else { return fallback }
         switch outcome {
-        case .record(let time): return .at(time)
+        case .record(let time, let version):
+            return segments.contains { SegmentVersion($0) == version } ? .at(time) : .unknown
         case .nothing(let before) where before >= end: return fallback
         case .nothing, nil: return .unknown
         }
@@ -57,7 +72,9 @@ package struct NextRecordLookup: Sendable {
                 chunkBytes: 16 << 10
             )
             while let batch = try reader.next() {
-                if batch.hasClientRecords { return .record(at: batch.maxTimestamp) }
+                if batch.hasClientRecords {
+                    return .record(at: batch.maxTimestamp, in: SegmentVersion(segment))
+                }
                 (skipped, end) = (skipped + 1, batch.nextOffset)
                 if skipped == Self.maxSkipped { return .nothing(before: end) }
             }

@@ -1,3 +1,5 @@
+import Bytes
+import Compression
 import KafkaProtocol
 import Testing
 
@@ -44,5 +46,22 @@ import Testing
         try fixture.reopen()
         #expect(fixture.log.lookUpNextRecord(from: .zero).time(given: before) == .unknown)
         #expect(try time(fixture.log, from: 0) == .at(batch.maxTimestamp))
+    }
+
+    @Test func `a record that compaction has removed is looked up again`() async throws {
+        let compacted = try CompactedLog()
+        for timestamp: Int64 in [1_000, 2_000] {
+            var builder = RecordBatchBuilder(baseTimestamp: timestamp)
+            builder.append(key: ByteSlice("key"), value: ByteSlice("value"))
+            compacted.append(builder.finish(compressedBy: Compressor(.none)))
+        }
+        compacted.roll()
+        try compacted.restart()
+        let before = try compacted.log.lookUpNextRecord(from: .zero).perform()
+        #expect(compacted.log.lookUpNextRecord(from: .zero).time(given: before) == .at(1_000))
+        compacted.decide()
+        try await compacted.clean()
+        #expect(compacted.log.lookUpNextRecord(from: .zero).needsDisk(given: before))
+        #expect(try time(compacted.log, from: 0) == .at(2_000))
     }
 }
