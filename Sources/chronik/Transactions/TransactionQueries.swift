@@ -112,43 +112,18 @@ struct TransactionQueries {
         }
     }
 
-    /// The transactional id that will end each transaction, or `nil`; fails if a coordinator does.
+    /// The transactional id that will end each transaction, or `nil` if none will; fails in doubt.
     func owners(of transactions: [OpenTransaction]) async throws -> [String?] {
         guard !transactions.isEmpty else { return [] }
-        try await requireCompleteListing()
-        var request = ListTransactionsRequest()
-        request.producerIdFilters = transactions.map(\.producer.producerId).distinct
+        let producerIDs = transactions.map(\.producer.producerId).distinct
         var known: [Int64: (id: String, partitions: Set<TopicPartition>)] = [:]
-        for result in try await list(request) {
-            let found = try result.get()
+        for found in try await CompleteTransactionList(client: client).transactions(of: producerIDs) {
             known[found.producerId] = (found.transactionalId, Set(found.partitions))
         }
         return transactions.map { transaction in
             known[transaction.producer.producerId].flatMap {
                 $0.partitions.contains(transaction.partition) ? $0.id : nil
             }
-        }
-    }
-
-    /// ListTransactions silently omits forbidden ids and those of a coordinator that is down.
-    ///
-    /// Either would make a live transaction look as if it hung.
-    private func requireCompleteListing() async throws {
-        let probe = "chronik-any-transactional-id"
-        let found = try await client.cluster.coordinators(of: [probe], kind: .transaction)
-        if found[probe]?.error?.code == .transactionalIdAuthorizationFailed {
-            throw CommandError(
-                "this user may not describe every transactional id, so any may seem to hang",
-                remedy: "grant it: --operation describe --transactional-id '*'",
-                exitCode: .denied
-            )
-        }
-        let log = try await client.cluster.metadata(of: ["__transaction_state"])
-        if let offline = log.topics.first?.partitions.first(where: { $0.leaderId < 0 }) {
-            throw ClientError.refused(
-                .coordinatorNotAvailable,
-                "partition __transaction_state-\(offline.partitionIndex)"
-            )
         }
     }
 }
