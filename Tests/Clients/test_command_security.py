@@ -2,6 +2,10 @@
 
 import contextlib
 import json
+import signal
+import socket
+import socketserver
+import threading
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer
@@ -16,6 +20,7 @@ from confluent_kafka.admin import (
 
 from broker import Broker
 from command import Chronik
+from ports import free_address, free_port
 
 SECONDS = 60
 PASSWORD = "correct horse"
@@ -254,17 +259,35 @@ def test_an_open_transaction_is_shown_and_aborted_by_its_id(secured, chronik):
     assert "txn list" in chronik.run("txn", "describe", "none", code=1).stderr
 
 
-def test_a_transaction_that_no_coordinator_lists_is_found_and_aborted(secured, chronik):
+def test_only_a_transaction_that_its_coordinator_lost_is_aborted_as_hanging(secured, chronik):
     operator = create_user(secured, "operator")
-    grant = ["acl", "grant", "--principal", "operator"]
-    chronik.run(*grant, "-t", "lost", "--cluster", "--operation", "all")
+    whom = ["--principal", "operator"]
+    chronik.run("acl", "grant", *whom, "-t", "lost", "--cluster", "--operation", "all")
     find = ["txn", "hanging", "lost", "--older-than", 0]
     abort = ["txn", "abort", "--yes", "--hanging"]
+
+    def describe(*resource, action=("grant",)):
+        chronik.run("acl", *action, *whom, *resource, "--operation", "describe")
+
+    def assert_refused(reason):
+        for command in (find, [*abort, "lost:0:0", "--older-than", 0]):
+            assert reason in operator.run(*command, code=77).stderr
+
     with open_transaction(secured, "lost"):
-        assert "every transactional id" in operator.run(*find, code=77).stderr
-        # A coordinator forgets an id only through damage; a denial hides it in the same way.
-        chronik.run(*grant, "--transactional-id", "*", "--operation", "describe")
-        chronik.run(*grant, "--transactional-id", "lost", "--operation", "describe", "--deny")
+        assert_refused("every transactional id")
+        describe("--transactional-id", "*")
+        assert_refused("__transaction_state")
+        describe("-t", "__transaction_state")
+        for hidden in (["lost"], ["lo", "--prefix"]):
+            describe("--transactional-id", *hidden, "--deny")
+            assert_refused("every transactional id")
+            describe("--transactional-id", *hidden, "--deny", action=("revoke", "--yes"))
+        chronik.run("acl", "grant", "--principal", "other", "--transactional-id", "lost",
+                    "--operation", "describe", "--deny")
+        assert operator.json(*find) == []
+
+        admin = AdminClient(settings_of(secured, "admin"))
+        admin.delete_topics(["__transaction_state"])["__transaction_state"].result(SECONDS)
         assert operator.json("txn", "hanging", "lost") == []
         (row,) = operator.json(*find, code=1)
         assert (row["topic"], row["partition"], row["start_offset"]) == ("lost", 0, 0)
@@ -273,3 +296,65 @@ def test_a_transaction_that_no_coordinator_lists_is_found_and_aborted(secured, c
         assert "no open transaction" in operator.run(*abort, "lost:0:1", code=1).stderr
         operator.run(*abort, "lost:0:0", "--older-than", 0)
         assert operator.json(*find) == []
+
+
+class Relay(socketserver.ThreadingTCPServer):
+    """Passes requests on to a broker until it has changed `changes` credentials.
+
+    The response to the last change is lost, and so is every later request. `then` is called first.
+    """
+
+    daemon_threads = True
+    ALTER_USER_SCRAM_CREDENTIALS = (51).to_bytes(2)
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self):
+            relay = self.server
+            with socket.create_connection(("127.0.0.1", relay.broker.port)) as broker:
+                responses = broker.makefile("rb")
+                while relay.changes and (length := self.rfile.read(4)):
+                    request = self.rfile.read(int.from_bytes(length))
+                    broker.sendall(length + request)
+                    length = responses.read(4)
+                    response = responses.read(int.from_bytes(length))
+                    relay.changes -= request[:2] == relay.ALTER_USER_SCRAM_CREDENTIALS
+                    if not relay.changes:
+                        return relay.then()
+                    self.wfile.write(length + response)
+
+
+@pytest.fixture(scope="module")
+def relay(tmp_path_factory):
+    with Relay(("127.0.0.1", free_port()), Relay.Handler) as relay:
+        relay.address = f"127.0.0.1:{relay.server_address[1]}"
+        relay.sasl_address = free_address()
+        broker = relay.broker = Broker(tmp_path_factory.mktemp("relayed") / "data")
+        broker.options = (
+            *("--listen-addr", f"PLAINTEXT://{broker.address},SASL_PLAINTEXT://{relay.sasl_address}"),
+            *("--advertised-addr", f"PLAINTEXT://{relay.address}"),
+        )
+        broker.start()
+        threading.Thread(target=relay.serve_forever, args=(0.01,), daemon=True).start()
+        yield relay
+        relay.shutdown()
+    assert broker.stop() == 0, broker.log
+
+
+@pytest.mark.parametrize("changes, interrupts", [(1, False), (2, False), (1, True)])
+def test_a_generated_password_is_printed_when_a_response_is_lost(relay, changes, interrupts):
+    user = f"user-{changes}-{interrupts}"
+    relay.changes = changes
+    relay.then = lambda: interrupts and process.send_signal(signal.SIGINT)
+    process = Chronik(CHRONIK_BROKERS=relay.address, CHRONIK_RETRY_TIMEOUT="300ms").start(
+        "--format", "json", "user", "create", user, "--generate"
+    )
+    output, errors = process.communicate(timeout=SECONDS)
+    assert process.returncode != 0 and output, errors
+    printed = json.loads(output.splitlines()[-1])
+    assert printed["mechanisms"] == BOTH[: changes - 1]
+    created = Chronik(
+        CHRONIK_BROKERS=relay.sasl_address,
+        CHRONIK_SASL_USER=user,
+        CHRONIK_SASL_PASSWORD=printed["password"],
+    )
+    created.run("topic", "list")

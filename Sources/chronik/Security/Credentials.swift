@@ -36,13 +36,29 @@ struct Credentials {
     }
 
     /// Prints the mechanisms that took the password, and the password if it was generated.
+    ///
+    /// A request that fails may have taken effect, so a generated password is printed however
+    /// the command ends.
     func set(
         _ password: NewPassword,
         of user: String,
         for mechanisms: [ScramMechanism]
     ) async throws {
-        let random = SecureRandom(client.context.platform)
+        let context = client.context
+        let random = SecureRandom(context.platform)
+        let generated = password.isGenerated ? String(decoding: password.bytes, as: UTF8.self) : nil
+        if let generated {
+            context.interrupt.handle { [output = context.output] in
+                output.print(Details(["user": .name(user), "password": .text(generated)]))
+                output.note("the password may already be set; interrupt again to stop waiting")
+            }
+        }
         var changed: [ScramMechanism] = []
+        defer {
+            var details = Details(["user": .name(user), "mechanisms": Self.cell(changed)])
+            if let generated { details.fields.append(("password", .text(generated))) }
+            if generated != nil || !changed.isEmpty { context.output.print(details) }
+        }
         for mechanism in mechanisms {
             let salt = random.bytes(Scram.saltBytes)
             var entry = AlterUserScramCredentialsRequest.ScramCredentialUpsertion()
@@ -57,14 +73,6 @@ struct Credentials {
             if done.isEmpty { break }
             changed.append(mechanism)
         }
-        guard !changed.isEmpty else { return }
-        var details = Details(["user": .name(user), "mechanisms": Self.cell(changed)])
-        if password.isGenerated {
-            details.fields.append(
-                ("password", .text(String(decoding: password.bytes, as: UTF8.self)))
-            )
-        }
-        client.context.output.print(details)
     }
 
     /// The users whose credential is gone; the others are reported.
