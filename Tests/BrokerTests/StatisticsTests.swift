@@ -58,6 +58,12 @@ import Testing
         #expect(first.groups + second.groups == groups)
     }
 
+    @Test(arguments: [GroupSelection.all, .summaries, .topic("t"), .group("")], [nil, "", "g"])
+    func `a request for groups keeps its selection`(selection: GroupSelection, after: String?) throws {
+        let request = StatisticsRequest.groups(selection, after: after)
+        #expect(try StatisticsRequest(decoding: request.encoded()) == request)
+    }
+
     @Test func `a start names its stage`() {
         let progress = StartupProgress()
         progress.enter(.recoveringWAL)

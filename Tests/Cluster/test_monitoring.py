@@ -8,7 +8,7 @@ import sys
 import time
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -229,6 +229,22 @@ def test_the_limit_drops_details_first_and_none_of_the_other_metrics(cluster_fac
     assert node.metric("kafka_topic_partitions", topic="wide") == 10
     assert series(cluster, "kafka_topic_partition_current_offset") == {}
     assert len(series(cluster, "raft_proposals_total", topic="wide")) == 10
+
+
+def test_a_limit_of_zero_reads_no_groups(cluster_factory):
+    cluster = cluster_factory(
+        count=1, options=("--set", "metrics.max.series=0", *FEW_OFFSETS_PARTITIONS)
+    )
+    stand_alone(cluster)
+    (node,) = cluster.start().nodes
+    create(cluster, NewTopic("orders", 1, 1))
+    omitted = []
+    for group in ("first", "second"):
+        with Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group}) as consumer:
+            consumer.commit(offsets=[TopicPartition("orders", 0, 0)], asynchronous=False)
+        cluster.wait_healthy()
+        omitted.append(node.metric("chronik_metrics_omitted_series"))
+    assert omitted[0] == omitted[1] > 0
 
 
 def lines(node, start, text):

@@ -125,7 +125,7 @@ extension NodeAdmin {
     package func sampleMetrics() async {
         await recoveryPointService?.sampleMetrics()
         async let disk = statistics.diskSpace()
-        async let lags = statistics.lag(of: statistics.localGroups().groups)
+        async let lags = topicsAndGroups.isEnabled ? statistics.lag(of: statistics.localGroups(.all).groups) : []
         let began = clock.monotonicNanoseconds
         let readings = await readings()
         let now = clock.monotonicNanoseconds

@@ -47,6 +47,9 @@ final class TopicAndGroupMetrics: Sendable {
         ) { [self] in Double(series.withLock { $0.omitted }) }
     }
 
+    /// Whether any series fits; otherwise a scrape need not read the groups.
+    var isEnabled: Bool { maxSeries > 0 }
+
     /// Sums come before the series of partitions, so the limit takes the details first.
     func update(_ sources: Sources) {
         var set = SeriesSet(limit: maxSeries)

@@ -22,11 +22,11 @@ struct GroupPages {
 
     /// As in OffsetFetch, the caller needs Describe on a group, and on each of its topics.
     func lags(
-        inTopic topic: String? = nil,
+        of selection: GroupSelection,
         where isWanted: @escaping @Sendable (String) -> Bool = { _ in true }
     ) async -> (groups: [GroupLag], isComplete: Bool) {
         let statistics = client.broker.admin.statistics
-        let (all, isComplete) = await statistics.groups()
+        let (all, isComplete) = await statistics.groups(selection)
         let visible = await client.worker.run { [client] in
             let access = client.access(.offsetFetch)
             return all.compactMap { group -> GroupOffsets? in
@@ -36,7 +36,7 @@ struct GroupPages {
                     guard let name = client.image.name(ofGroup: $0.raftGroupID)?.topic else {
                         return false
                     }
-                    return (topic == nil || topic == name) && access.isVisible(name)
+                    return access.isVisible(name)
                 }
                 return GroupOffsets(summary: group.summary, offsets: offsets)
             }
@@ -48,14 +48,14 @@ struct GroupPages {
     func find(_ text: String) async throws(ConsoleError) -> GroupLag {
         let id = String(wireBytes: text.utf8)
         try client.require(.describe, on: .group(id), for: .describeGroups)
-        let (groups, isComplete) = await lags { $0.replacingInvalidUTF8 == id }
-        if let group = groups.first(where: { $0.summary.id == id }) ?? groups.first { return group }
+        var (groups, isComplete) = await lags(of: .group(id))
+        if groups.isEmpty, isComplete, text.unicodeScalars.contains("\u{fffd}") {
+            (groups, isComplete) = await lags(of: .all) { $0.replacingInvalidUTF8 == id }
+        }
+        if let group = groups.first { return group }
         throw isComplete
             ? ConsoleError(404, "there is no group '\(text.prefix(256))'")
-            : ConsoleError(
-                503,
-                "some coordinators did not respond, and no other has this group; retry"
-            )
+            : ConsoleError(503, "the group's coordinator did not respond; retry")
     }
 
     func coordinator(of id: String) throws(ConsoleError) -> Int32 {
@@ -68,7 +68,7 @@ struct GroupPages {
     func list(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
         let page = try ConsolePage(parameters)
         let sort: Sort = try parameters.choice("sort", default: .id)
-        let (groups, isComplete) = await lags(where: page.matches)
+        let (groups, isComplete) = await lags(of: .all, where: page.matches)
         return await client.worker.run {
             let selected =
                 switch sort {

@@ -96,18 +96,25 @@ final class ClusterStatistics: Sendable {
 
     // MARK: Groups
 
-    /// The groups of the whole cluster, sorted by id; incomplete while a coordinator is missing.
-    func groups() async -> (groups: [GroupOffsets], isComplete: Bool) {
+    /// Groups of the whole cluster, sorted by id; incomplete while a coordinator is missing.
+    ///
+    /// For one group, only its coordinator is asked.
+    func groups(_ selection: GroupSelection) async -> (groups: [GroupOffsets], isComplete: Bool) {
         let image = published.current
+        var nodes = Set(image.brokers.map(\.id) + [nodeID]).sorted()
+        var expected = image.topic(GroupDriver.topic.rawValue)?.partitions.count ?? 0
+        if case .group(let id) = selection {
+            nodes = coordinators.coordinator(of: id).map { [$0] } ?? []
+            expected = min(expected, 1)
+        }
         let deadline = clock.monotonicNanoseconds + Self.timeout
         let pages = await withTaskGroup(of: (Int32, GroupPage?).self) { tasks in
-            for node in Set(image.brokers.map(\.id) + [nodeID]).sorted() {
-                tasks.addTask { (node, await self.groups(of: node, until: deadline)) }
+            for node in nodes {
+                tasks.addTask { (node, await self.groups(selection, of: node, until: deadline)) }
             }
             return await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
-        let expected = image.topic(GroupDriver.topic.rawValue)?.partitions.count ?? 0
-        return await worker.run {
+        return await worker.run { [expected] in
             // A coordinator that has just moved is reported by two nodes.
             var seen: Set<String> = []
             let groups = pages.sorted { $0.key < $1.key }.flatMap(\.value.groups)
@@ -117,11 +124,11 @@ final class ClusterStatistics: Sendable {
         }
     }
 
-    private func groups(of node: Int32, until deadline: Int64) async -> GroupPage? {
-        if node == nodeID { return await localGroups() }
+    private func groups(_ selection: GroupSelection, of node: Int32, until deadline: Int64) async -> GroupPage? {
+        if node == nodeID { return await localGroups(selection) }
         var all = GroupPage(coordinatorPartitions: 0, isLast: false, groups: [])
         while !all.isLast {
-            let request = StatisticsRequest.groups(after: all.groups.last?.summary.id)
+            let request = StatisticsRequest.groups(selection, after: all.groups.last?.summary.id)
             guard let response = await call(node, request, until: deadline),
                 let page = try? GroupPage(decoding: response)
             else { return nil }
@@ -132,19 +139,19 @@ final class ClusterStatistics: Sendable {
     }
 
     /// The groups that this node coordinates.
-    func localGroups() async -> GroupPage {
+    func localGroups(_ selection: GroupSelection) async -> GroupPage {
         let image = published.current
+        let read: @Sendable (GroupCoordinatorShard) -> [GroupOffsets] = {
+            $0.groups(selection, in: image)
+        }
         var parts: [[GroupOffsets]] = []
-        for leader in await coordinators.currentLeaders() {
-            let part = await leader.runtime.read(partition: leader.partition) { shard in
-                shard.list().map { summary in
-                    GroupOffsets(
-                        summary: summary,
-                        offsets: shard.offsets(of: summary.id, in: image)
-                    )
-                }
+        if case .group(let id) = selection {
+            if let part = await coordinators.read(key: id, read) { parts.append(part) }
+        } else {
+            for leader in await coordinators.currentLeaders() {
+                let part = await leader.runtime.read(partition: leader.partition, read)
+                if let part { parts.append(part) }
             }
-            if let part { parts.append(part) }
         }
         return await worker.run { [parts] in
             let groups = parts.joined().sorted { $0.summary.id < $1.summary.id }
@@ -233,8 +240,8 @@ final class ClusterStatistics: Sendable {
         switch try? StatisticsRequest(decoding: payload) {
         case .replicas(let groups): return ReplicaStatistics.encode(await replicas(of: groups))
         case .backlogs(let offsets): return Backlog.encode(await backlogs.backlogs(of: offsets))
-        case .groups(let after):
-            let all = await localGroups()
+        case .groups(let selection, let after):
+            let all = await localGroups(selection)
             return await worker.run { all.page(after: after).encoded() }
         case nil: return nil
         }
@@ -257,9 +264,21 @@ extension PartitionShard {
 }
 
 extension GroupCoordinatorShard {
+    fileprivate func groups(_ selection: GroupSelection, in image: MetadataImage) -> [GroupOffsets] {
+        func read(_ summary: GroupSummary, topic: String? = nil) -> GroupOffsets {
+            GroupOffsets(summary: summary, offsets: offsets(of: summary.id, topic: topic, in: image))
+        }
+        return switch selection {
+        case .all: list().map { read($0) }
+        case .summaries: list().map { GroupOffsets(summary: $0, offsets: []) }
+        case .topic(let name): list().map { read($0, topic: name) }.filter { !$0.offsets.isEmpty }
+        case .group(let id): summary(of: id).map { [read($0)] } ?? []
+        }
+    }
+
     /// Without the commits in deleted topics, and the negative ones that stand for none.
-    fileprivate func offsets(of group: String, in image: MetadataImage) -> [OffsetReference] {
-        committedOffsets(group: group).flatMap { name, partitions -> [OffsetReference] in
+    private func offsets(of group: String, topic: String?, in image: MetadataImage) -> [OffsetReference] {
+        committedOffsets(group: group, topic: topic).flatMap { name, partitions -> [OffsetReference] in
             guard let topic = image.topic(name) else { return [] }
             return partitions.compactMap { index, committed in
                 guard committed.offset >= 0,

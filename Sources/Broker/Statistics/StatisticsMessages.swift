@@ -7,7 +7,8 @@ import KafkaMessages
 ///     kind u8, then to the end of the payload
 ///     1 replicas  Raft group u64 each
 ///     2 backlogs  Raft group u64, offset i64 each
-///     3 groups    nothing for the first page, or the last group id of the page before as a text
+///     3 groups    a ``GroupSelection``; then nothing for the first page, or the last group id of the
+///                 page before as a text
 ///
 /// A text is a u32 length and bytes.
 enum StatisticsRequest: Sendable, Equatable {
@@ -16,7 +17,7 @@ enum StatisticsRequest: Sendable, Equatable {
     /// Answered by a ``Backlog`` per offset, where the node leads.
     case backlogs([OffsetReference])
     /// Answered by a ``GroupPage``.
-    case groups(after: String?)
+    case groups(GroupSelection, after: String?)
 
     /// Keeps a call far below the limit of payloads.
     static let maxItems = 16_384
@@ -30,8 +31,9 @@ enum StatisticsRequest: Sendable, Equatable {
         case .backlogs(let offsets):
             writer.write(UInt8(2))
             for offset in offsets { offset.write(to: &writer) }
-        case .groups(let after):
+        case .groups(let selection, let after):
             writer.write(UInt8(3))
+            selection.write(to: &writer)
             if let after { writer.write(wireText: after) }
         }
         return writer.finishContiguous()
@@ -53,10 +55,46 @@ enum StatisticsRequest: Sendable, Equatable {
                 offsets.append(try OffsetReference(from: &reader))
             }
             self = .backlogs(offsets)
-        case 3: self = .groups(after: reader.remaining > 0 ? try reader.readWireText() : nil)
+        case 3:
+            let selection = try GroupSelection(from: &reader)
+            self = .groups(selection, after: reader.remaining > 0 ? try reader.readWireText() : nil)
         default: throw .unsupportedVersion(Int16(kind))
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
+    }
+}
+
+/// Which groups and offsets a coordinator reads.
+///
+///     kind u8 from 1 in the order of the cases, then the name as a text if the case has one
+enum GroupSelection: Sendable, Equatable {
+    case all
+    /// All groups, without their offsets.
+    case summaries
+    /// The groups with offsets in a topic, and only those offsets.
+    case topic(String)
+    case group(String)
+
+    fileprivate func write(to writer: inout ByteWriter) {
+        let (kind, name): (UInt8, String?) =
+            switch self {
+            case .all: (1, nil)
+            case .summaries: (2, nil)
+            case .topic(let name): (3, name)
+            case .group(let id): (4, id)
+            }
+        writer.write(kind)
+        if let name { writer.write(wireText: name) }
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
+        switch try reader.read(UInt8.self) {
+        case 1: self = .all
+        case 2: self = .summaries
+        case 3: self = .topic(try reader.readWireText())
+        case 4: self = .group(try reader.readWireText())
+        case let kind: throw .unsupportedVersion(Int16(kind))
+        }
     }
 }
 

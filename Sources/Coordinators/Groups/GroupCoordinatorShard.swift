@@ -351,9 +351,10 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     /// All committed offsets of a group, sorted.
     package func committedOffsets(
-        group: String
+        group: String,
+        topic: String? = nil
     ) -> [(topic: String, partitions: [(partition: Int32, offset: CommittedOffset)])] {
-        offsets.committedOffsets(group: group)
+        offsets.committedOffsets(group: group, topic: topic)
     }
 
     package func deleteOffsets(
@@ -422,26 +423,27 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     // MARK: Descriptions
 
-    package func list() -> [GroupSummary] {
-        context.names.sorted.map { id in
-            if let group = consumerGroups[id] {
-                return GroupSummary(
-                    id: id,
-                    type: .consumer,
-                    protocolType: ConsumerProtocol.type,
-                    state: group.state,
-                    members: group.members.count
-                )
-            }
-            let group = classicGroups[id]
+    package func list() -> [GroupSummary] { context.names.sorted.compactMap(summary) }
+
+    package func summary(of id: String) -> GroupSummary? {
+        guard context.names.contains(id) else { return nil }
+        if let group = consumerGroups[id] {
             return GroupSummary(
                 id: id,
-                type: .classic,
-                protocolType: group?.protocolType ?? "",
-                state: GroupState(group?.state ?? .empty),
-                members: group?.members.count ?? 0
+                type: .consumer,
+                protocolType: ConsumerProtocol.type,
+                state: group.state,
+                members: group.members.count
             )
         }
+        let group = classicGroups[id]
+        return GroupSummary(
+            id: id,
+            type: .classic,
+            protocolType: group?.protocolType ?? "",
+            state: GroupState(group?.state ?? .empty),
+            members: group?.members.count ?? 0
+        )
     }
 
     /// A classic group; as in Kafka, a consumer group is dead to this request.

@@ -196,9 +196,11 @@ final class OffsetStore {
 
     /// All committed offsets of a group, sorted.
     func committedOffsets(
-        group id: String
+        group id: String,
+        topic only: String? = nil
     ) -> [(topic: String, partitions: [(partition: Int32, offset: CommittedOffset)])] {
-        (table.groups[id] ?? [:]).sorted { $0.key < $1.key }.compactMap { topic, slots in
+        let topics = (table.groups[id] ?? [:]).lazy.filter { only == nil || $0.key == only }
+        return topics.sorted { $0.key < $1.key }.compactMap { topic, slots in
             let partitions = slots.sorted { $0.key < $1.key }.compactMap { partition, slot in
                 slot.committed.map { (partition: partition, offset: $0.offset) }
             }
