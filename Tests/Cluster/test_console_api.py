@@ -16,6 +16,7 @@ from confluent_kafka.admin import (
     UserScramCredentialUpsertion,
 )
 
+from certificates import Authority
 from cluster import SECONDS, Cluster, eventually
 from console_api import DOCUMENT, OPERATIONS, Caller
 from ports import free_address
@@ -296,6 +297,31 @@ def test_anonymous_callers_touch_no_data_once_a_listener_demands_a_login(shop):
     assert anonymous.reset(group=GROUP, topic="shop.orders", to="end")[0] == 403
 
 
+def test_anonymous_callers_get_nothing_from_a_node_that_requires_certificates(
+        cluster_factory, tmp_path):
+    authority = Authority(tmp_path)
+    server = authority.server()
+    cluster = cluster_factory(count=2)
+    plain, guarded = cluster.nodes
+    guarded.address = f"SSL://{guarded.address}"
+    plain.start()
+    guarded.start("--ssl-client-auth", "required", "--ssl-ca-file", authority.certificate,
+                  "--ssl-cert-file", str(server.certificate), "--ssl-key-file", str(server.key))
+    cluster.wait_ready()
+    admin = AdminClient({"bootstrap.servers": plain.address})
+    wait(admin.create_topics([NewTopic("t", 2, replica_assignment=[[1], [2]])]))
+    anonymous, path = Caller(plain.admin_address), "/api/v1/topics/t/records"
+
+    def read(partition):
+        status, page = anonymous.request("GET", path, partition=partition)
+        return status not in (404, 503) and not page.get("problems") and (status, page)
+
+    assert eventually(lambda: read(0), "a leader")[0] == 200
+    status, error = eventually(lambda: read(1), "a leader")
+    assert status == 403 and "node 2 demands a login" in str(error)
+    assert anonymous.status("transactions") == 403
+
+
 def test_a_session_needs_both_secrets_and_ends_with_its_password(shop):
     def kind(caller, **headers):
         return caller.get("session", headers=headers)["caller"]["kind"]
@@ -331,6 +357,11 @@ def test_below_feature_level_2_no_other_node_is_asked(cluster_factory):
         for problem in caller.get("topics/t/records")["problems"]] == [(1, True)], "the leaders")
     assert caller.get("topics")["missing_nodes"] == [2, 3]
     assert [n["status"] is not None for n in caller.get("nodes")["nodes"]] == [True, False, False]
+    # A group is looked for on its coordinator alone, so this node knows that some do not exist.
+    with contextlib.closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g"})) as g:
+        g.commit(offsets=[TopicPartition("t", 0, 0)], asynchronous=False)
+    eventually(lambda: {caller.status("group", id=f"none-{n}") for n in range(20)} == {404, 503},
+               "groups of this node and of others")
 
 
 def test_records_that_are_only_in_the_object_store_are_read(shop):

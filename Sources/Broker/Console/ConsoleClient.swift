@@ -58,7 +58,7 @@ struct ConsoleClient: Sendable {
 
     var mayTouchData: Bool {
         guard caller.kind == .anonymous else { return caller.kind == .user }
-        return broker.listeners.allSatisfy(\.admitsAnonymousClients)
+        return service.admitsAnonymousToData
             && !image.brokers.contains { $0.listeners.contains(where: \.securityProtocol.usesSASL) }
     }
 
@@ -170,6 +170,9 @@ struct ConsoleClient: Sendable {
             node == broker.nodeID
             ? await service.respond(to: forwarded)
             : try await call(node, .consoleRequest, forwarded.encoded())
+        if bytes == ByteSlice(ForwardedRequest.loginRequired) {
+            throw ConsoleError(403, "a Kafka listener of node \(node) demands a login; log in as a user")
+        }
         let response = await worker.run { () -> Request.Response? in
             var reader = ByteReader(bytes)
             let headerVersion = api.responseHeaderVersion(for: version)
@@ -222,13 +225,25 @@ struct ConsoleClient: Sendable {
         return results
     }
 
+    /// A result for every partition.
+    func bounds(
+        of partitions: [Int32],
+        in topic: MetadataImage.Topic,
+        time: Int64?,
+        isReadCommitted: Bool = false
+    ) async -> [Int32: Result<OffsetBounds, ConsoleError>] {
+        await OffsetBounds.find(partitions, time: time) {
+            await offsets(at: $0, of: $1, in: topic, isReadCommitted: isReadCommitted)
+        }
+    }
+
     /// ListOffsets: -2 asks for the start and -1 for the end; -1 results if no record is that late.
-    func offsets(
+    private func offsets(
         at timestamp: Int64,
         of partitions: [Int32],
         in topic: MetadataImage.Topic,
-        isReadCommitted: Bool = false
-    ) async -> [Int32: Result<Int64, ConsoleError>] {
+        isReadCommitted: Bool
+    ) async -> OffsetBounds.Offsets {
         await askLeaders(of: partitions, in: topic) { leader, indexes in
             var asked = ListOffsetsRequest.ListOffsetsTopic()
             asked.name = topic.name

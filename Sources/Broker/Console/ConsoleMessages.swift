@@ -6,7 +6,8 @@ import Security
 ///
 ///     version u8 = 1, principal and host as u16 length and bytes, the request without its length
 ///
-/// The response is Kafka's without its length, or empty if the node would close the connection.
+/// The response is Kafka's without its length, or empty if the node would close the connection, or
+/// ``loginRequired``.
 struct ForwardedRequest: Sendable, Equatable {
     /// All that the console sends; none of them waits for long, or changes the metadata.
     private static let apis: [APIKey] = [
@@ -15,6 +16,9 @@ struct ForwardedRequest: Sendable, Equatable {
         .describeUserScramCredentials,
     ]
 
+    /// The response to an anonymous caller whom the node's listeners would not serve.
+    static let loginRequired: [UInt8] = [1]
+
     let principal: Principal
     let host: String
     let frame: ByteSlice
@@ -22,6 +26,13 @@ struct ForwardedRequest: Sendable, Equatable {
     init(from client: ClientIdentity, frame: ByteSlice) {
         (principal, host) = (client.principal, client.host)
         self.frame = frame
+    }
+
+    /// Whether it reads a partition or commits an offset.
+    var touchesData: Bool {
+        var reader = ByteReader(frame)
+        let api = (try? reader.read(Int16.self)).flatMap(APIKey.init)
+        return api == .fetch || api == .listOffsets || api == .offsetCommit
     }
 
     func encoded() -> ByteSlice {

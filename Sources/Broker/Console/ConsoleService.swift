@@ -36,8 +36,21 @@ final class ConsoleService: Sendable {
     func serve(_ operation: NodeOperation, _ payload: ByteSlice) async -> ByteSlice? {
         guard operation == .consoleRequest else { return await activity.current().encoded() }
         guard let request = try? ForwardedRequest(decoding: payload) else { return nil }
+        guard admits(request) else { return ByteSlice(ForwardedRequest.loginRequired) }
         let response = await respond(to: request)
         return response.count <= PeerCalls.Limits().maxPayloadBytes ? response : ByteSlice()
+    }
+
+    /// Whether an anonymous caller may read this node's records and commit offsets here.
+    var admitsAnonymousToData: Bool { broker.listeners.allSatisfy(\.admitsAnonymousClients) }
+
+    /// An anonymous caller gets no more than from this node's own console.
+    ///
+    /// Other nodes cannot decide that: the metadata does not say which listeners require certificates.
+    private func admits(_ request: ForwardedRequest) -> Bool {
+        guard request.principal == .anonymous else { return true }
+        return request.touchesData
+            ? admitsAnonymousToData : broker.listeners.contains(where: \.admitsAnonymousClients)
     }
 
     /// Empty if a connection would be closed instead.

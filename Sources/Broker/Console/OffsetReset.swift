@@ -71,21 +71,18 @@ struct OffsetReset {
     }
 
     private func plan() async throws(ConsoleError) -> [Change] {
-        let starts = await client.offsets(at: -2, of: partitions, in: topic)
-        let ends = await client.offsets(at: -1, of: partitions, in: topic)
-        let found =
-            target == .time ? await client.offsets(at: value, of: partitions, in: topic) : [:]
+        let bounds = await client.bounds(of: partitions, in: topic, time: target == .time ? value : nil)
         var changes: [Change] = []
         for index in partitions {
             do throws(ConsoleError) {
-                let (start, end) = (try starts[index]?.get() ?? 0, try ends[index]?.get() ?? 0)
-                let atTime = try found[index]?.get() ?? -1
+                guard let found = try bounds[index]?.get() else { continue }
+                let (start, end) = (found.start, found.end)
                 let wanted =
                     switch target {
                     case .start: start
                     case .end: end
                     case .offset: value
-                    case .time: atTime < 0 ? end : atTime
+                    case .time: found.atTime
                     }
                 changes.append(
                     Change(partition: index, offset: min(max(wanted, start), end), end: end)

@@ -114,24 +114,20 @@ struct RecordsPage {
     /// One that cannot be read stays in the cursor; at -1, the end, if
     /// its position is not known.
     private func begin() async throws(ConsoleError) -> RecordScan {
-        let times = [-2, -1] + (start == .time ? [time] : [])
-        let lookups = await client.concurrently(times) {
-            await client.offsets(
-                at: $0,
-                of: partitions,
-                in: topic,
-                isReadCommitted: isReadCommitted
-            )
-        }
+        let bounds = await client.bounds(
+            of: partitions,
+            in: topic,
+            time: start == .time ? time : nil,
+            isReadCommitted: isReadCommitted
+        )
         var scan = emptyScan
         var sizes: [Int64] = []
         for index in partitions {
             do throws(ConsoleError) {
-                var found: [Int64] = []
-                for lookup in lookups { found.append(try lookup.result.get()[index]?.get() ?? 0) }
-                let (first, end) = (found[0], found[1])
+                guard let found = try bounds[index]?.get() else { continue }
+                let (first, end) = (found.start, found.end)
                 let wanted =
-                    start == .start ? first : start == .time ? found[2] : offsets[index] ?? -1
+                    start == .start ? first : start == .time ? found.atTime : offsets[index] ?? -1
                 if start == .offset, (0..<first).contains(wanted) {
                     scan.problems.append((index, "the records before offset \(first) are deleted"))
                 }
