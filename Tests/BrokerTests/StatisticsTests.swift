@@ -59,7 +59,10 @@ import Testing
     }
 
     @Test(arguments: [GroupSelection.all, .summaries, .topic("t"), .group("")], [nil, "", "g"])
-    func `a request for groups keeps its selection`(selection: GroupSelection, after: String?) throws {
+    func `a request for groups keeps its selection`(
+        selection: GroupSelection,
+        after: String?
+    ) throws {
         let request = StatisticsRequest.groups(selection, after: after)
         #expect(try StatisticsRequest(decoding: request.encoded()) == request)
     }

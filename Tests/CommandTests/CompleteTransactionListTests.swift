@@ -14,9 +14,13 @@ struct CompleteTransactionListTests {
             acl("!", .prefixed), acl("*", .prefixed),
         ]
         func matches(_ id: String) -> [Bool] {
-            acls.map { $0.pattern == .literal ? id == $0.resourceName : id.hasPrefix($0.resourceName) }
+            acls.map {
+                $0.pattern == .literal ? id == $0.resourceName : id.hasPrefix($0.resourceName)
+            }
         }
-        let represented = try #require(CompleteTransactionList.representativeIDs(of: acls)).map(matches)
+        let represented = try #require(CompleteTransactionList.representativeIDs(of: acls)).map(
+            matches
+        )
         for id in ["z", "a", "az", "a!", "a!z", "ab", "abc", "!", "!z", "*z"] {
             #expect(represented.contains(matches(id)), "\(id)")
         }

@@ -1,5 +1,8 @@
 """Settings and flags. Each recorded line is a call of a program, which is made again."""
 
+import concurrent.futures
+import functools
+import os
 import pathlib
 import re
 import subprocess
@@ -41,18 +44,32 @@ def run(*command, **options):
     return subprocess.run(command, capture_output=True, text=True, timeout=60, **options)
 
 
+def in_parallel(function, items):
+    """The result for each item; nearly all of a call's time is the start of a process."""
+    items = list(items)
+    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+        return dict(zip(items, pool.map(function, items), strict=True))
+
+
 # Settings: "COMMAND WAY NAME=VALUE -> KEY = RESULT"
 
 
 def effect(call, key):
     """What `--config-check` shows for a key after a call; None when the call is refused."""
+    output = checked(call, None if call.endswith(" default") else key)
+    shown = re.search(rf"^{re.escape(key)} = (.*?)  # ", output, re.M)
+    return shown.group(1) if shown else None
+
+
+@functools.cache
+def checked(call, key):
+    """The output of `--config-check` for a call that sets `key`; empty when it is refused."""
     command, way, *given = call.split(" ")
     name, _, value = "".join(given).partition("=")
     context = dict(CLUSTER) if command == "cluster" and way != "nodes" else {}
-    if key in TLS_FILES and way != "default":
+    if key in TLS_FILES:
         context |= dict.fromkeys(TLS_FILES, "./file")
-    if way != "default":
-        context.pop(key, None)
+    context.pop(key, None)
     arguments = [word for pair in context.items() for word in ("--set", "=".join(pair))]
     environment = dict(ENVIRONMENT)
     with tempfile.TemporaryDirectory() as folder:
@@ -72,8 +89,7 @@ def effect(call, key):
             arguments += ["--node-id", "1"]
             environment["CHRONIK_CONFIG"] = file.name
         done = run(SERVER, command, "--config-check", *arguments, env=environment, cwd=folder)
-    shown = re.search(rf"^{re.escape(key)} = (.*?)  # ", done.stdout, re.M)
-    return shown.group(1) if done.returncode == 0 and shown else None
+    return done.stdout if done.returncode == 0 else ""
 
 
 def values_to_try(allowed):
@@ -126,12 +142,12 @@ def record_settings():
 
 
 def broken_settings(recorded):
-    broken = set()
-    for line in recorded:
+    def change(line):
         call, key, expected = re.fullmatch(r"(.*) -> (\S+) = (.*)", line).groups()
-        if (result := effect(call, key)) != expected:
-            broken.add(f"{line}, but now: {result or 'refused'}")
-    return broken
+        result = effect(call, key)
+        return result != expected and f"{line}, but now: {result or 'refused'}"
+
+    return set(filter(None, in_parallel(change, recorded).values()))
 
 
 # Flags: "PROGRAM COMMAND [FLAG]"; those of the server's settings are among the settings.
@@ -141,29 +157,39 @@ def program(name):
     return SERVER if name == "chronik-server" else DEBUG_BUILD / name
 
 
+@functools.cache
+def wrong_call(name, *words):
+    return run(program(name), *words, NO_FLAG, NO_FLAG)
+
+
+def refusal(name, *words, of):
+    """The first complaint about the last of these words, as it would read for another word."""
+    return wrong_call(name, *words).stderr.splitlines()[0].replace(words[-1], of)
+
+
 def takes_flag(name, command, flag=None):
     """Whether a command exists and knows a flag. Every call is a wrong one: nothing is started."""
     if name == "kafka-codegen":
         # It takes an unknown flag for a folder; all it can be asked for is its usage.
         return flag in run(program(name)).stderr.replace("[", " ").split()
-
-    def call(*words):
-        return run(program(name), *words, NO_FLAG, NO_FLAG)
-
-    def refusal(*words, of):
-        """The first complaint about the word "nonesuch", as it would read for another word."""
-        return call(*words).stderr.splitlines()[0].replace("nonesuch", of)
-
-    if refusal("nonesuch", of=command) in call(command).stderr:
+    if refusal(name, "nonesuch", of=command) in wrong_call(name, command).stderr:
         return False
     if flag is None:
         return True
-    unknown = refusal(command, "--nonesuch", of=flag.removeprefix("--"))
-    done = call(command, flag)
+    done = wrong_call(name, command, flag)
     # One that prints help or a version does so whatever follows it.
-    if done.returncode == 0 or not flag.startswith("--"):
-        return done.returncode == 0
+    if done.returncode == 0:
+        return True
+    unknown = refusal(name, command, "--nonesuch" if flag.startswith("--") else "-Z", of=flag)
     return unknown not in done.stderr and f"{flag} is for " not in done.stderr
+
+
+def flags_in_help(name, command):
+    """Every spelling, long or short, of the options that a command's help lists."""
+    text = run(program(name), command, "--help").stdout
+    text = re.sub(r"Each setting.*?(?=General options:)", "", text, flags=re.S)
+    rows = re.findall(r"^  (-[\w-]+(?:, -[\w-]+)*)", text, re.M)
+    return {flag for row in rows for flag in row.split(", ")}
 
 
 def record_flags():
@@ -171,16 +197,13 @@ def record_flags():
     for name in ("chronik-server", "chronik-bench", "chronik-sim"):
         text = run(program(name), "--help").stdout
         commands = re.findall(r"^  ([a-z-]+) ", text.split("Commands:")[1].split("\n\n")[0], re.M)
-        if name == "chronik-server":
-            text = run(SERVER, "standalone", "--help").stdout.split("Each setting")[0]
-        else:
-            text = "".join(run(program(name), command, "--help").stdout for command in commands)
-        flags = {"--help", "-h", "--version", "-V", "--generate"}
-        flags |= set(re.findall(r"^  (--[\w-]+)", text, re.M))
+        flags = {flag for command in commands for flag in flags_in_help(name, command)}
         calls += [(name, command) for command in commands]
         calls += [(name, command, flag) for command in commands for flag in flags]
-    return {" ".join(call) for call in calls if takes_flag(*call)}
+    lines = {" ".join(call) for call in calls}
+    return lines - broken_flags(lines)
 
 
 def broken_flags(recorded):
-    return {line for line in recorded if not takes_flag(*line.split())}
+    taken = in_parallel(lambda line: takes_flag(*line.split()), recorded)
+    return {line for line in recorded if not taken[line]}

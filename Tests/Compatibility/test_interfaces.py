@@ -94,6 +94,13 @@ def test_a_flag_or_command_that_is_gone_is_noticed(line):
     assert command_lines.broken_flags({line}) == {line}
 
 
+def test_the_flags_to_record_are_read_from_the_help():
+    general = {"--help", "-h", "--version", "-V", "--generate"}
+    assert command_lines.flags_in_help("chronik-sim", "raft") == general
+    own = command_lines.flags_in_help("chronik-server", "standalone") - general
+    assert own == {"--config", "--set", "--config-check", "--config-reference"}
+
+
 def test_what_a_node_does_not_serve_is_not_observed(cluster):
     assert not served.is_served(cluster.node(1), "/chronik.raft.RaftService/Gone")
     apis = served.kafka_apis(cluster)

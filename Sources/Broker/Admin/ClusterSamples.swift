@@ -125,7 +125,8 @@ extension NodeAdmin {
     package func sampleMetrics() async {
         await recoveryPointService?.sampleMetrics()
         async let disk = statistics.diskSpace()
-        async let lags = topicsAndGroups.isEnabled ? statistics.lag(of: statistics.localGroups(.all).groups) : []
+        async let lags =
+            topicsAndGroups.isEnabled ? statistics.lag(of: statistics.localGroups(.all).groups) : []
         let began = clock.monotonicNanoseconds
         let readings = await readings()
         let now = clock.monotonicNanoseconds

@@ -17,7 +17,9 @@ struct ClusterPages {
 
     func overview() async throws(ConsoleError) -> JSONValue {
         try requireDescribe()
-        async let asked = (admin.health(), admin.statistics.partitions(), admin.statistics.groups(.summaries))
+        async let asked = (
+            admin.health(), admin.statistics.partitions(), admin.statistics.groups(.summaries)
+        )
         let activities = await client.activities()
         let (health, partitions, groups) = await asked
         let nodes = admin.nodeIDs

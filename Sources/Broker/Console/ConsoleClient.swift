@@ -171,7 +171,10 @@ struct ConsoleClient: Sendable {
             ? await service.respond(to: forwarded)
             : try await call(node, .consoleRequest, forwarded.encoded())
         if bytes == ByteSlice(ForwardedRequest.loginRequired) {
-            throw ConsoleError(403, "a Kafka listener of node \(node) demands a login; log in as a user")
+            throw ConsoleError(
+                403,
+                "a Kafka listener of node \(node) demands a login; log in as a user"
+            )
         }
         let response = await worker.run { () -> Request.Response? in
             var reader = ByteReader(bytes)

@@ -71,7 +71,11 @@ struct OffsetReset {
     }
 
     private func plan() async throws(ConsoleError) -> [Change] {
-        let bounds = await client.bounds(of: partitions, in: topic, time: target == .time ? value : nil)
+        let bounds = await client.bounds(
+            of: partitions,
+            in: topic,
+            time: target == .time ? value : nil
+        )
         var changes: [Change] = []
         for index in partitions {
             do throws(ConsoleError) {

@@ -24,7 +24,9 @@ struct TopicPages {
 
     private func figures(ofTopic name: String? = nil) async -> TopicFigures {
         let admin = client.broker.admin
-        async let groups = GroupPages(client: client).lags(of: name.map(GroupSelection.topic) ?? .all).groups
+        async let groups = GroupPages(client: client).lags(
+            of: name.map(GroupSelection.topic) ?? .all
+        ).groups
         let window = await rates.window(admin)
         let (view, readings, lags) = (await admin.view(), await admin.readings(), await groups)
         return await client.worker.run { [broker = client.broker] in

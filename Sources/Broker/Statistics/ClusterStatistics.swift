@@ -124,7 +124,11 @@ final class ClusterStatistics: Sendable {
         }
     }
 
-    private func groups(_ selection: GroupSelection, of node: Int32, until deadline: Int64) async -> GroupPage? {
+    private func groups(
+        _ selection: GroupSelection,
+        of node: Int32,
+        until deadline: Int64
+    ) async -> GroupPage? {
         if node == nodeID { return await localGroups(selection) }
         var all = GroupPage(coordinatorPartitions: 0, isLast: false, groups: [])
         while !all.isLast {
@@ -264,9 +268,13 @@ extension PartitionShard {
 }
 
 extension GroupCoordinatorShard {
-    fileprivate func groups(_ selection: GroupSelection, in image: MetadataImage) -> [GroupOffsets] {
+    fileprivate func groups(_ selection: GroupSelection, in image: MetadataImage) -> [GroupOffsets]
+    {
         func read(_ summary: GroupSummary, topic: String? = nil) -> GroupOffsets {
-            GroupOffsets(summary: summary, offsets: offsets(of: summary.id, topic: topic, in: image))
+            GroupOffsets(
+                summary: summary,
+                offsets: offsets(of: summary.id, topic: topic, in: image)
+            )
         }
         return switch selection {
         case .all: list().map { read($0) }
@@ -277,8 +285,14 @@ extension GroupCoordinatorShard {
     }
 
     /// Without the commits in deleted topics, and the negative ones that stand for none.
-    private func offsets(of group: String, topic: String?, in image: MetadataImage) -> [OffsetReference] {
-        committedOffsets(group: group, topic: topic).flatMap { name, partitions -> [OffsetReference] in
+    private func offsets(
+        of group: String,
+        topic: String?,
+        in image: MetadataImage
+    ) -> [OffsetReference] {
+        committedOffsets(group: group, topic: topic).flatMap {
+            name,
+            partitions -> [OffsetReference] in
             guard let topic = image.topic(name) else { return [] }
             return partitions.compactMap { index, committed in
                 guard committed.offset >= 0,

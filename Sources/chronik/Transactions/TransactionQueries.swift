@@ -117,7 +117,8 @@ struct TransactionQueries {
         guard !transactions.isEmpty else { return [] }
         let producerIDs = transactions.map(\.producer.producerId).distinct
         var known: [Int64: (id: String, partitions: Set<TopicPartition>)] = [:]
-        for found in try await CompleteTransactionList(client: client).transactions(of: producerIDs) {
+        for found in try await CompleteTransactionList(client: client).transactions(of: producerIDs)
+        {
             known[found.producerId] = (found.transactionalId, Set(found.partitions))
         }
         return transactions.map { transaction in

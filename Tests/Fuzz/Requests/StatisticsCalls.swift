@@ -39,7 +39,10 @@ enum StatisticsCalls {
         page += [UInt8](repeating: 1, count: 16)
         return [
             ("call-backlogs", [kind] + StatisticsRequest.backlogs([offset]).encoded().array),
-            ("call-groups", [kind] + StatisticsRequest.groups(.topic("t"), after: "g").encoded().array),
+            (
+                "call-groups",
+                [kind] + StatisticsRequest.groups(.topic("t"), after: "g").encoded().array
+            ),
             ("call-group-page", [kind] + page),
         ]
     }
