@@ -358,8 +358,8 @@ def test_below_feature_level_2_no_other_node_is_asked(cluster_factory):
     assert caller.get("topics")["missing_nodes"] == [2, 3]
     assert [n["status"] is not None for n in caller.get("nodes")["nodes"]] == [True, False, False]
     # A group is looked for on its coordinator alone, so this node knows that some do not exist.
-    with contextlib.closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g"})) as g:
-        g.commit(offsets=[TopicPartition("t", 0, 0)], asynchronous=False)
+    with Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g"}) as consumer:
+        consumer.commit(offsets=[TopicPartition("t", 0, 0)], asynchronous=False)
     eventually(lambda: {caller.status("group", id=f"none-{n}") for n in range(20)} == {404, 503},
                "groups of this node and of others")
 
