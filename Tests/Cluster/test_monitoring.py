@@ -15,6 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 import group_offsets
 import record_batches
 from cluster import SECONDS, Cluster, eventually, stand_alone
+from console_api import Caller
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MONITORING = ROOT / "deploy/monitoring"
@@ -216,6 +217,11 @@ def test_lag_is_absent_while_a_leader_is_away_and_read_from_segments_after(busy)
         node.start().wait_ready()
         busy.wait_healthy()
     check_billing_lag(busy)
+
+
+def test_the_console_finds_a_group_by_the_text_that_it_lists(busy):
+    caller = Caller(busy.nodes[0].admin_address)
+    eventually(lambda: caller.status("group", id="g\ufffd") == 200, "an id that is not UTF-8")
 
 
 def test_the_limit_drops_details_first_and_none_of_the_other_metrics(cluster_factory):
