@@ -360,7 +360,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
             path: "Requests",
             [
                 "Bytes", "Platform", "KafkaMessages", "KafkaProtocol", "Broker", "Security",
-                "ClusterMetadata", "FuzzDriver",
+                "ClusterMetadata", "Inspection", "FuzzDriver",
             ]
         ),
         fuzzer(
