@@ -16,27 +16,19 @@ import Testing
     }
 
     /// `make test-simulation` plays more.
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(arguments: [1, 2] as [UInt64])
     func `a cluster becomes whole again and has lost nothing`(seed: UInt64) {
         let outcome = Self.play(ClusterPlan(seed: seed, seconds: 3))
         #expect(outcome.produced > 0)
     }
 
-    @Test(arguments: [11] as [UInt64])
-    func `two runs of one seed are the same to the last event`(seed: UInt64) {
-        let plan = ClusterPlan(seed: seed, seconds: 3)
-        let (first, second) = (Self.play(plan), Self.play(plan))
-        #expect(first.trace == second.trace)
-        #expect(first.steps == second.steps)
-        #expect(first.produced == second.produced)
-    }
-
-    @Test func `a long run is the same twice, and has trouble more than once`() {
-        let plan = ClusterPlan(seed: 15, seconds: 240)
-        let (first, second) = (Self.play(plan), Self.play(plan))
-        #expect(first.trace == second.trace)
-        #expect(first.episodes > 1)
-        #expect(first.answered > 0)
+    /// Tests/Cluster/test_simulator.py compares long runs, and runs of different processes.
+    @Test func `two runs of one seed are the same to the last event, and another's are not`() {
+        let runs = [13, 13, 11].map { Self.play(ClusterPlan(seed: $0, seconds: 2)) }
+        #expect(runs[0].trace == runs[1].trace)
+        #expect(runs[0].steps == runs[1].steps)
+        #expect(runs[0].produced == runs[1].produced)
+        #expect(runs[0].trace != runs[2].trace)
     }
 
     @Test
@@ -74,11 +66,6 @@ import Testing
             }
             #expect((longest > .seconds(540)) == hasNights)
         }
-    }
-
-    @Test func `another seed is another run`() {
-        let traces = [13, 14].map { Self.play(ClusterPlan(seed: $0, seconds: 2)).trace }
-        #expect(traces[0] != traces[1])
     }
 
     @Test func `a cluster of one node and one of five are as good`() {

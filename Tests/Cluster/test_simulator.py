@@ -1,0 +1,37 @@
+"""The simulator's long runs, which take an optimized build a tenth of the time."""
+
+import os
+import re
+import subprocess
+
+from history_check import SIM
+
+
+def simulate(*arguments, **variables):
+    environment = {k: v for k, v in os.environ.items() if k != "SWIFT_DETERMINISTIC_HASHING"}
+    result = subprocess.run([SIM, "cluster", *arguments], capture_output=True, text=True,
+                            env=environment | variables)
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
+
+
+def test_a_seed_is_the_same_run_in_every_process():
+    def traces(*arguments, **variables):
+        output = simulate("--seeds", "1-4", "--seconds", "2", "--tally", *arguments, **variables)
+        return re.findall(r"^\d+ [0-9a-f]+ *$", output, re.MULTILINE)
+
+    first = traces()
+    assert len(set(first)) == 4
+    # Swift's sets and dictionaries have another order in every process, unless this is set.
+    assert traces(SWIFT_DETERMINISTIC_HASHING="1") == first
+    assert traces("--processes", "3") == first
+
+
+def test_a_long_run_is_the_same_twice_and_has_faults_more_than_once():
+    pattern = r"(\d+) times of trouble; (\d+) requests answered.* trace ([0-9a-f]+)"
+    first, second = (
+        re.search(pattern, simulate("--seed", "15", "--seconds", "240"), re.DOTALL).groups()
+        for _ in range(2)
+    )
+    assert first == second
+    assert int(first[0]) > 1 and int(first[1]) > 0
