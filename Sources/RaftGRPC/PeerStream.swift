@@ -127,9 +127,9 @@ final class PeerStream: Sendable {
         }
         guard !batch.isEmpty else { return }
         if let open {
-            send(batch, on: open)
+            send(batch, on: open, isFirst: false)
         } else if let call = openCall() {
-            send([StreamRequest(header: header).encoded()] + batch, on: call)
+            send([StreamRequest(header: header).encoded()] + batch, on: call, isFirst: true)
         } else {
             state.withLock { stopSending(&$0) }
         }
@@ -150,11 +150,16 @@ final class PeerStream: Sendable {
         return batch
     }
 
-    private func send(_ batch: [ByteRope], on call: ClientCall) {
+    private func send(_ batch: [ByteRope], on call: ClientCall, isFirst: Bool) {
         call.send(batch) { [self] succeeded in
             if succeeded {
-                state.withLock { $0.isFailing = false }
-                if kind == .liveness { configuration.onHeartbeat(peer, nil) }
+                let isOpen = state.withLock { state in
+                    state.isFailing = false
+                    return state.call === call
+                }
+                // gRPC reports a write that it has only buffered, and may do so after the call's
+                // end. Only a call that has outlasted a heartbeat shows that the peer is there.
+                if kind == .liveness, isOpen, !isFirst { configuration.onHeartbeat(peer, nil) }
             } else {
                 lost(call, nil)
             }
