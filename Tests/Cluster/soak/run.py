@@ -36,8 +36,9 @@ SETTINGS = {
     "object.store.recovery.interval.ms": "30s",
     "object.store.recovery.points": 3,
 }
-# A shorter run ends before the cluster is warm.
-VERDICT_SECONDS = 1_800
+# The logs of the internal topics shrink by segments of 16 MiB, which this load fills in an hour.
+# In a shorter run they look like growth.
+VERDICT_SECONDS = 7_200
 SAMPLES = 720
 
 
