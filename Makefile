@@ -16,6 +16,7 @@ MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
 REAL_TIME := ^(RaftHost|RaftTransport)Tests\.
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens
 FUZZ_SECONDS ?= 30
+MUTATIONS ?= 1000
 SIMULATION_SEEDS ?= 100
 PREFIX ?= /usr/local
 HOURS ?= 24
@@ -35,7 +36,7 @@ PYTEST := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-ser
 	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
 	test-object-storage test-packaging test-install package install soak console-picture \
-	lint format clean
+	test-mutations lint format clean
 
 help: ## what each target does
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1: \2/p' Makefile
@@ -69,8 +70,8 @@ install: build ## the programs, their manual pages and the systemd unit, below P
 build-sim: setup ## the release chronik-sim, from the modules that `make build` compiles
 	swift build $(RELEASE_FLAGS) --product chronik-sim
 
-build-tests: setup ## the Swift tests and all programs, unoptimized, under .build/debug
-	swift build $(DEBUG_FLAGS) --build-tests
+build-tests: setup ## the Swift tests, the fuzz targets and all programs, unoptimized, under .build/debug
+	CHRONIK_FUZZ=1 swift build $(DEBUG_FLAGS) --build-tests
 
 # The three gates
 
@@ -80,10 +81,9 @@ check: ## the quick gate for each commit: lint, and the Swift tests but those of
 # An optimized build uses about one processor, so two trees are built side by side. Tests that
 # depend on real time have the machine to themselves.
 test: ## everything that has to pass, with each stage's time
-	@FUZZ_SECONDS=$${FUZZ_SECONDS:-10} scripts/stages setup setup-tests \
-		'build build-sim build-tests | lint fuzz test-embedding' \
-		test-unit test-integration test-simulation 'test-compatibility | test-packaging' \
-		test-clients test-cluster
+	@scripts/stages setup setup-tests \
+		'build build-sim test-simulation | lint build-tests test-mutations test-embedding' \
+		test-unit test-integration 'test-compatibility | test-packaging' test-clients test-cluster
 
 test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
 	@FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
@@ -120,7 +120,14 @@ test-planted: setup ## a build with the planted bugs; the simulations must find 
 	swift build $(PLANTED_FLAGS) --product chronik-sim
 	scripts/find-planted-bugs .build/planted/release/chronik-sim
 
-fuzz: setup ## hostile bytes for every parser, FUZZ_SECONDS=30 each
+test-mutations: build-tests ## the seeds of each fuzz target, and MUTATIONS=1000 random changes of them
+	@for folder in Tests/Fuzz/*/seeds; do \
+		target=$$(basename $$(dirname $$folder) | tr A-Z a-z); input=.build/last-input-$$target; \
+		.build/debug/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
+			{ echo "replay it: scripts/fuzz $$target $$input"; exit 1; }; \
+	done
+
+fuzz: setup ## libFuzzer and AddressSanitizer on every parser, FUZZ_SECONDS=30 each
 	@for target in $(FUZZ_TARGETS); do scripts/fuzz $$target $(FUZZ_SECONDS) || exit 1; done
 
 # The tests of a file share a broker, so each file stays in one process.

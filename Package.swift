@@ -33,7 +33,7 @@ func systemLibrary(_ name: String, apt: String) -> Target {
     .systemLibrary(name: name, path: "Sources/C/\(name)", providers: [.apt([apt])])
 }
 
-/// A libFuzzer program, of which ordinary builds know nothing: `scripts/fuzz` sets the variable.
+/// A fuzz target, of which release builds know nothing: it needs `@testable`, and `CHRONIK_FUZZ` set.
 func fuzzer(_ name: String, path: String, _ imports: [Target.Dependency]) -> Target {
     .executableTarget(
         name: name,
@@ -351,7 +351,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
     package.targets += [
         .target(
             name: "FuzzDriver",
-            dependencies: ["Bytes"],
+            dependencies: ["Bytes", "Platform"],
             path: "Tests/Fuzz/Driver",
             swiftSettings: strict
         ),

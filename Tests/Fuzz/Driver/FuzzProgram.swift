@@ -1,6 +1,7 @@
 package import Bytes
 import Glibc
 
+#if CHRONIK_LIBFUZZER
 /// libFuzzer's own loop, which calls the function for every input and reads the command line.
 @_silgen_name("LLVMFuzzerRunDriver")
 private func runDriver(
@@ -8,6 +9,7 @@ private func runDriver(
     _ arguments: UnsafeMutablePointer<UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>>,
     _ body: @convention(c) (UnsafePointer<UInt8>?, Int) -> CInt
 ) -> CInt
+#endif
 
 /// One fuzz target: what is done with an input, and the inputs to begin with.
 ///
@@ -22,12 +24,15 @@ package struct FuzzProgram {
     nonisolated(unsafe) private static var target: Target = { _ in }
 
     /// Runs as the command line says: `--write-seeds FOLDER`, or what libFuzzer understands.
+    ///
+    /// Without libFuzzer, the arguments are those of ``SeedMutations``.
     package static func run(seeds: () -> [Seed], _ body: @escaping Target) -> Never {
         let words = CommandLine.arguments
         if words.count == 3, words[1] == "--write-seeds" {
             for seed in seeds() { write(seed, to: words[2]) }
             exit(0)
         }
+        #if CHRONIK_LIBFUZZER
         target = body
         var count = CommandLine.argc
         var arguments = CommandLine.unsafeArgv
@@ -39,6 +44,11 @@ package struct FuzzProgram {
                 return 0
             }
         )
+        #else
+        var mutations = SeedMutations(arguments: Array(words.dropFirst()))
+        mutations.run(body)
+        exit(0)
+        #endif
     }
 
     private static func write(_ seed: Seed, to folder: String) {
