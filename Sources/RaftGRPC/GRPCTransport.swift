@@ -25,7 +25,7 @@ package final class GRPCTransport: RaftTransport {
         /// How long a peer that refused a stream is left alone, in nanoseconds.
         package var refusalPause = Int64.milliseconds(500)
         /// Called on the completion thread for each heartbeat: with the error if the peer is
-        /// unreachable, and without one once it is sent.
+        /// unreachable, and without one once it is sent on a call that was open before.
         package var onHeartbeat: @Sendable (ReplicaID, RaftCallError?) -> Void = { _, _ in }
 
         package init() {}
