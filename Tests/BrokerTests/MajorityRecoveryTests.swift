@@ -1,0 +1,161 @@
+import Bytes
+import ClusterMetadata
+import Inspection
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+
+/// `recover` on simulated machines, and the nodes that start after it.
+@Suite struct MajorityRecoveryTests {
+    private let first = ByteSlice("the first record")
+
+    /// With one record in the topic `t`, on the nodes 1 to 3.
+    private func cluster(
+        _ count: Int,
+        change: (inout Node.Settings) -> Void = { _ in }
+    ) throws -> NodeCluster {
+        let cluster = try NodeCluster(count, seed: 31, change: change)
+        try cluster.createTopic("t", on: [[3, 2, 1]])
+        try cluster.waitPlaced("t", on: [3, 2, 1])
+        try produce(first, in: cluster)
+        _ = cluster.simulation.run(for: .seconds(1))
+        return cluster
+    }
+
+    private func produce(_ value: ByteSlice, in cluster: NodeCluster) throws {
+        let leader = try #require(cluster.machine(3).partition("t")).leadership.leader
+        let request = ProduceRequest(value, to: "t", 0)
+        let response = try cluster.ask(request, version: 9, of: cluster.machine(leader))
+        try #require(response.responses[0].partitionResponses[0].errorCode == 0)
+    }
+
+    /// Runs a process on the disk of a stopped node.
+    private func run<T>(
+        on id: Int32,
+        of cluster: NodeCluster,
+        _ body: (SimulatedFileSystem) throws -> T
+    ) rethrows -> T {
+        let disk = cluster.machine(id).disk
+        if !disk.isOn { disk.powerOn() }
+        let process = SimulatedPlatform(cluster.simulation, host: "tool", files: disk)
+        defer { process.end() }
+        return try body(disk)
+    }
+
+    private func recover(
+        _ disk: SimulatedFileSystem,
+        with states: [String] = [],
+        save: String? = nil,
+        apply plan: String? = nil
+    ) throws -> String {
+        var request = DirectoryRecovery.Request()
+        (request.stateFiles, request.savePath, request.confirmedPlan) = (states, save, plan)
+        return try DirectoryRecovery.run(request, in: "/data", files: disk, now: 1 << 40)
+    }
+
+    private func planID(in text: String) -> String { String(text.split(separator: " ")[1]) }
+
+    /// Gives each of the nodes the states of all, and returns the paths.
+    private func saveStates(of ids: [Int32], in cluster: NodeCluster) throws -> [String] {
+        try ids.map { id in
+            let path = "/data/node\(id).state"
+            _ = try run(on: id, of: cluster) { try recover($0, save: path) }
+            let bytes = ByteSlice(cluster.machine(id).disk.contents(path))
+            for other in ids {
+                try run(on: other, of: cluster) { try $0.replaceAtomically(path, with: bytes) }
+            }
+            return path
+        }
+    }
+
+    private func recoverAndStart(_ ids: [Int32], of cluster: NodeCluster) throws {
+        for machine in cluster.machines { machine.kill() }
+        let states = try saveStates(of: ids, in: cluster)
+        for id in ids {
+            try run(on: id, of: cluster) { disk in
+                let plan = planID(in: try recover(disk, with: states))
+                _ = try recover(disk, with: states, apply: plan)
+            }
+            cluster.machine(id).start()
+        }
+        for id in ids { try cluster.machine(id).waitReady() }
+    }
+
+    @Test func `empty nodes with the old configuration join the survivor`() throws {
+        let cluster = try cluster(5)
+        try recoverAndStart([1], of: cluster)
+        for machine in cluster.machines.dropFirst() {
+            machine.disk.replace()
+            machine.start()
+        }
+        for machine in cluster.machines { try machine.waitReady() }
+        try cluster.eventually("they are one cluster", seconds: 10) {
+            cluster.machines.allSatisfy { $0.topic("t") != nil && $0.image.brokers.count == 5 }
+        }
+    }
+
+    @Test func `new nodes found no cluster while a configured node refuses them`() throws {
+        let cluster = try NodeCluster(5, seed: 32, starts: false) {
+            if $0.broker.nodeID == 1 { $0.cluster?.clusterID = "other" }
+        }
+        for machine in cluster.machines { machine.start() }
+        _ = cluster.simulation.run(for: .seconds(15))
+        #expect(cluster.up.map(\.id) == [])
+        cluster.machine(1).kill()
+        for machine in cluster.machines.dropFirst() { try machine.waitReady() }
+    }
+
+    @Test func `survivors reach each other at their configured addresses`() throws {
+        let cluster = try cluster(5) {
+            $0.cluster?.raftAdvertised = SocketAddress(host: "nowhere", port: 5001)
+        }
+        try recoverAndStart([1, 2], of: cluster)
+        try cluster.waitPlaced("t", on: [1, 2])
+    }
+
+    @Test(arguments: [true, false])
+    func `an interrupted recovery can be run again`(cutsPower: Bool) throws {
+        let cluster = try cluster(3)
+        let survivor = cluster.machine(1)
+        let disk = survivor.disk
+        try cluster.flush(survivor)
+        let second = ByteSlice("only in the write-ahead log")
+        try produce(second, in: cluster)
+        _ = cluster.simulation.run(for: .seconds(1))
+        for machine in cluster.machines { machine.kill() }
+        let original = disk.paths.sorted().map { ($0, ByteSlice(disk.contents($0))) }
+        let plan = planID(in: try run(on: 1, of: cluster) { try recover($0) })
+        var refusals = 0
+        for changes in stride(from: 1, to: 10_000, by: cutsPower ? 2 : 3) {
+            disk.replace()
+            let isDone = try run(on: 1, of: cluster) { disk in
+                for (path, bytes) in original {
+                    try disk.createDirectory(FileSystem.parent(of: path))
+                    try disk.replaceAtomically(path, with: bytes)
+                }
+                if cutsPower { disk.changesUntilPowerCut = changes }
+                if !cutsPower { disk.changesUntilKill = changes }
+                return (try? recover(disk, apply: plan)) != nil
+            }
+            disk.changesUntilPowerCut = .max
+            if run(on: 1, of: cluster, { $0.exists("/data/repair-journal") }) {
+                survivor.start()
+                #expect(throws: DataDirectoryProblem.self) { try survivor.waitReady() }
+                survivor.kill()
+                refusals += 1
+            }
+            _ = try run(on: 1, of: cluster) { try recover($0, apply: plan) }
+            survivor.start()
+            try survivor.waitReady()
+            let served = try cluster.content(of: "t", on: survivor)
+            #expect(served == [first, second], "after \(changes) changes")
+            survivor.kill()
+            if isDone { break }
+        }
+        #expect(refusals > 0)
+    }
+}
