@@ -45,12 +45,22 @@ def resume_at(check, offset):
     pytest.param(lambda check: resume_at(check, 2), id="a committed offset is lost"),
     pytest.param(lambda check: resume_at(check, 6), id="a group resumes too late"),
     pytest.param(lambda check: (check.acknowledge(5, 5), check.finish()), id="the end is missing"),
+    pytest.param(lambda check: (check.acknowledge(5, None), check.finish()),
+                 id="a record without an offset is missing"),
 ])
 def test_the_check_of_a_stream_finds(violation):
     check = stream_read_to(5)
     check.finish()
     with pytest.raises(Finding):
         violation(check)
+
+
+def test_librdkafka_may_acknowledge_a_retried_record_without_its_offset():
+    check = stream_read_to(5)
+    check.acknowledge(5, None)
+    check.consume(5, stream_value(1, 5))
+    check.finish()
+    assert check.acknowledged == 6
 
 
 def test_a_group_may_read_again_what_it_has_not_committed():

@@ -38,7 +38,9 @@ class StreamCheck:
         self.position = 0
 
     def acknowledge(self, number, offset):
-        require(offset == number, f"{self.name}: record {number} is acknowledged at {offset}")
+        """Without an offset if only a later batch got its response; the reads then check it."""
+        require(offset in (number, None),
+                f"{self.name}: record {number} is acknowledged at {offset}")
         self.acknowledged = max(self.acknowledged, number + 1)
 
     def holds(self, offset, value):

@@ -10,6 +10,7 @@ import time
 import record_batches
 from cluster import NotServed, eventually, say
 from kafka_wire import NONE
+from load import setting
 from soak import growth
 from soak.checks import require
 from soak.faults import Faults
@@ -40,6 +41,8 @@ SETTINGS = {
 # In a shorter run they look like growth.
 VERDICT_SECONDS = 7_200
 SAMPLES = 720
+# The longest time between two faults.
+CALM_SECONDS = setting("CHRONIK_SOAK_CALM_SECONDS", 40)
 
 
 def resources(node):
@@ -75,7 +78,7 @@ class Soak:
             # Short runs get short faults, so that they see several.
             scale = min(1, self.seconds / 300)
             while self.elapsed < self.seconds:
-                self.watch(self.random.uniform(10, 40) * scale)
+                self.watch(self.random.uniform(CALM_SECONDS / 4, CALM_SECONDS) * scale)
                 fault = faults.draw()
                 with fault() as target:
                     self.say(f"{fault.__name__}: {target}")
