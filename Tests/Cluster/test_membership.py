@@ -1,7 +1,9 @@
 """Nodes join by naming a member, drain, and leave, while the others keep running."""
 
 import pytest
+from confluent_kafka.admin import AdminClient
 
+import test_cluster_commands as commands
 from cluster import Node, eventually
 from load import ProducerLoad, create_topic
 from ports import free_address
@@ -69,6 +71,7 @@ def test_every_founder_is_replaced_and_a_node_that_missed_it_finds_the_cluster(
     sleeper = start(newcomer(cluster, 4, founders[0].raft_address)).wait_ready()
     wait_voters(cluster.nodes)
     assert sleeper.members()["cluster_id"] == "grown"
+    assert "a peer cannot be reached" not in sleeper.log()
     assert members(founders[1])[4]["version"] == members(sleeper)[4]["version"] is not None
     assert sleeper.terminate() == 0
 
@@ -162,3 +165,27 @@ def test_a_clients_certificate_does_not_admit_a_node(cluster_factory, transport,
     authority.install(node)
     assert node.start(*tls_options(node)).wait_exit() == 1
     assert "raft.secret.file" in node.log()
+
+
+def test_a_dead_node_is_decommissioned_and_its_id_is_configured_again(cluster_factory, tmp_path):
+    authority = Authority(tmp_path / "authority", "nodes and clients")
+    options = ["--authorization-enable", "--set", "super.users=User:ANONYMOUS"]
+    cluster = cluster_factory(count=4, options=options)
+    *rest, dead = cluster.nodes
+    for node in cluster.nodes:
+        authority.install(node)
+        node.start(*tls_options(node))
+    cluster.wait_ready()
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
+    commands.create(cluster, admin, "orders", [[4, 1, 2]])
+    dead.kill()
+    eventually(lambda: commands.ask(cluster, "cluster members")[3]["state"] == "down", "it is down")
+    done = commands.ask(cluster, "cluster decommission 4 --yes")
+    assert done == {"reassigned": 1, "removed": [4]}
+    wait_voters(rest)
+    assert sorted(commands.replicas(cluster, "orders")[0]) == [1, 2, 3]
+
+    # There is no secret: the configuration vouches for its certificate, as in 0.1.0.
+    dead.wipe()
+    dead.start(*tls_options(dead)).wait_ready()
+    wait_voters(cluster.nodes)

@@ -3,8 +3,10 @@
 import hashlib
 import pathlib
 import re
+import shutil
 import struct
 import subprocess
+import types
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
@@ -188,3 +190,39 @@ def test_of_two_logs_that_end_alike_the_intact_one_is_kept(cluster_factory):
     for node in survivors:
         assert documented(node, "--save node1.state").returncode == 0
     assert re.search(r"orders-0 .*node 2 has it", documented(survivors[0], "node2.state").stdout)
+
+
+def test_a_replica_that_abstains_does_not_make_a_partition_complete(cluster_factory):
+    cluster = cluster_factory(options=["--set", "wal.file.bytes=1MiB"]).start()
+    behind, damaged, _ = cluster.nodes
+    create(cluster, orders=[3, 2, 1])
+    produce(cluster, "orders", b"a")
+    for node in behind, damaged:
+        wait_end(node, "orders", 1)
+    # A clean stop stores the topic as committed, so the node starts its replica without a leader.
+    assert damaged.terminate() == 0
+    damaged.start().wait_ready()
+    behind.kill()
+    produce(cluster, "orders", b"precious")
+    produce(cluster, "orders", b"behind the damage")
+    cluster.kill_all()
+    for path in damaged.data_dir.glob("wal/*.wal"):
+        path.write_bytes(path.read_bytes().replace(b"precious", b"previous"))
+    assert documented(behind, "--save node1.state").returncode == 0
+
+    damaged.start()
+    copy = types.SimpleNamespace(number=2, cluster=cluster, data_dir=cluster.directory / "copy")
+
+    def outcome_once_the_log_is_cut():
+        """From then on only its abstention says that the replica had more."""
+        shutil.rmtree(copy.data_dir, ignore_errors=True)
+        damaged.pause()
+        try:
+            shutil.copytree(damaged.data_dir, copy.data_dir)
+        finally:
+            damaged.resume()
+        assert documented(copy, "--save node1.state").returncode == 0
+        plan = documented(behind, "node2.state").stdout
+        return re.search(r"orders-0 +(.*): node . has it up to offset 1", plan)
+
+    assert eventually(outcome_once_the_log_is_cut, "the log is cut")[1] == "may lack records"
