@@ -83,7 +83,8 @@ struct ClusterJoin {
             for seed in cluster.seeds {
                 switch await response(of: seed, to: request, identity) {
                 case .cluster(let found): return found
-                case .refused(let reason): throw .joinRefused(by: "\(seed)", reason)
+                case .refused(let reason), .otherName(let reason):
+                    throw .joinRefused(by: "\(seed)", reason)
                 case .removed: throw .removed(nodeID)
                 case .unavailable(let reason): reasons.append("\(seed): \(reason)")
                 }

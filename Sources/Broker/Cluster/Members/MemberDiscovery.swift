@@ -147,7 +147,7 @@ actor MemberDiscovery: LoopActor {
 
     /// Exchanges lists with these nodes now, and returns whether one of them refused.
     ///
-    /// A node that is down, or of a release without the call, refuses nothing.
+    /// A node that is down, has another cluster name or does not know the call refuses nothing.
     func isRefused(byAnyOf addresses: [SocketAddress]) async -> Bool {
         for address in addresses { await exchange(with: address) }
         return addresses.contains { refusals[$0] != nil }
@@ -165,7 +165,8 @@ actor MemberDiscovery: LoopActor {
             refusals[address] = reason
             guard reason != earlier else { break }
             log.warning("a peer refuses this node", ["address": "\(address)", "reason": reason])
-        case .unavailable, nil: break
+        // The transport logs a peer of another name.
+        case .unavailable, .otherName, nil: break
         }
         peers.update { $0.markAsked(address) }
         // At once: a member that has just admitted this node is dialing it.

@@ -127,6 +127,8 @@ package enum MemberResponse: Sendable, Equatable {
     case refused(String)
     /// The caller's data directory was removed from the cluster.
     case removed
+    /// The caller has another `cluster.name`, so the response says nothing about its own cluster.
+    case otherName(String)
 
     package func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 256)
@@ -141,6 +143,9 @@ package enum MemberResponse: Sendable, Equatable {
             writer.write(UInt8(2))
             writer.write(text: reason)
         case .removed: writer.write(UInt8(3))
+        case .otherName(let reason):
+            writer.write(UInt8(4))
+            writer.write(text: reason)
         }
         return writer.finishContiguous()
     }
@@ -152,6 +157,7 @@ package enum MemberResponse: Sendable, Equatable {
         case 1: self = .unavailable(try reader.readText())
         case 2: self = .refused(try reader.readText())
         case 3: self = .removed
+        case 4: self = .otherName(try reader.readText())
         case let kind: throw .unsupportedVersion(Int16(kind))
         }
     }

@@ -145,7 +145,7 @@ struct PeerTable: Sendable {
     ) -> MemberResponse {
         let caller = request.caller
         if let name = request.clusterID, name != settings.clusterID {
-            return .refused(
+            return .otherName(
                 "node \(own.id) is of cluster '\(settings.clusterID)', not of '\(name)'; check join,"
                     + " cluster.name and data.dir"
             )
