@@ -214,7 +214,8 @@ final class SimulatedProducer: CustomStringConvertible, @unchecked Sendable {
                 $0.place == batch.place && $0.baseSequence == batch.baseSequence
             }
         case .kafkaStorageError, .notLeaderOrFollower, .requestTimedOut: failed.insert(batch.place)
-        case .outOfOrderSequenceNumber where failed.contains(batch.place): break
+        // Behind a refused batch: see `RefusedBatches`.
+        case .notEnoughReplicas where failed.contains(batch.place): break
         default:
             world.ledger.report(
                 "producer \(number) gets \(part.errorCode) for \(batch.place):"
