@@ -16,7 +16,7 @@ MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
 REAL_TIME := ^(RaftHost|RaftTransport)Tests\.
 FUZZ_TARGETS := requests batches groups log segments frames sasl tokens
 FUZZ_SECONDS ?= 30
-MUTATIONS ?= 1000
+MUTATIONS ?= 5000
 SIMULATION_SEEDS ?= 100
 PREFIX ?= /usr/local
 HOURS ?= 24
@@ -120,7 +120,7 @@ test-planted: setup ## a build with the planted bugs; the simulations must find 
 	swift build $(PLANTED_FLAGS) --product chronik-sim
 	scripts/find-planted-bugs .build/planted/release/chronik-sim
 
-test-mutations: build-tests ## the seeds of each fuzz target, and MUTATIONS=1000 random changes of them
+test-mutations: build-tests ## the seeds of each fuzz target, and MUTATIONS=5000 random changes of them
 	@for folder in Tests/Fuzz/*/seeds; do \
 		target=$$(basename $$(dirname $$folder) | tr A-Z a-z); input=.build/last-input-$$target; \
 		.build/debug/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
