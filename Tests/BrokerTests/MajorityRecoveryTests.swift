@@ -98,13 +98,23 @@ import Testing
         }
     }
 
-    @Test func `new nodes found no cluster while a configured node refuses them`() throws {
+    @Test func `new nodes found their cluster beside a node with another cluster name`() throws {
         let cluster = try NodeCluster(5, seed: 32, starts: false) {
             if $0.broker.nodeID == 1 { $0.cluster?.clusterID = "other" }
         }
         for machine in cluster.machines { machine.start() }
+        for machine in cluster.machines.dropFirst() { try machine.waitReady() }
+        #expect(cluster.up.map(\.id) == [2, 3, 4, 5])
+    }
+
+    @Test func `new nodes found no cluster while a configured node refuses them`() throws {
+        let cluster = try NodeCluster(5, seed: 32, starts: false) {
+            if $0.broker.nodeID == 1 { $0.cluster?.admitsByCertificate = false }
+        }
+        cluster.machine(1).configure(nodes: 1)
+        for machine in cluster.machines { machine.start() }
         _ = cluster.simulation.run(for: .seconds(15))
-        #expect(cluster.up.map(\.id) == [])
+        #expect(cluster.up.map(\.id) == [1])
         cluster.machine(1).kill()
         for machine in cluster.machines.dropFirst() { try machine.waitReady() }
     }

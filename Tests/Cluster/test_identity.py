@@ -77,16 +77,6 @@ def test_a_node_of_another_cluster_is_refused_and_both_are_named(cluster_factory
     eventually(lambda: alive(first, 3), "the node is let in")
 
 
-def test_a_majority_founds_its_cluster_beside_a_node_with_another_name(cluster_factory):
-    first, second, stranger = cluster_factory().nodes
-    stranger.start("--set", "cluster.name=another")
-    eventually(lambda: "cannot be reached" in stranger.log(), "the stranger listens")
-    for node in (first, second):
-        node.start()
-    for node in (first, second):
-        node.wait_ready(20)
-
-
 def test_a_data_directory_of_another_cluster_or_node_is_refused(cluster_factory):
     cluster = cluster_factory().start()
     first, second, third = cluster.nodes
