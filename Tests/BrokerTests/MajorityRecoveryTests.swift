@@ -1,6 +1,5 @@
 import Bytes
 import ClusterMetadata
-import Inspection
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -8,6 +7,7 @@ import Simulator
 import Testing
 
 @testable import Broker
+@testable import Inspection
 
 /// `recover` on simulated machines, and the nodes that start after it.
 @Suite struct MajorityRecoveryTests {
@@ -125,6 +125,36 @@ import Testing
         }
         try recoverAndStart([1, 2], of: cluster)
         try cluster.waitPlaced("t", on: [1, 2])
+    }
+
+    @Test func `of logs that end alike, one that abstains is kept before a damaged one`() throws {
+        let cluster = try cluster(3)
+        var id = ByteWriter(capacity: 16)
+        id.write(try #require(cluster.machine(1).topic("t")).id)
+        let topicID = id.finishContiguous().withUnsafeBytes(Array.init)
+        for machine in cluster.machines { machine.kill() }
+        let saved = try saveStates(of: [1, 2], in: cluster).map {
+            Array(cluster.machine(1).disk.contents($0).dropFirst(4))
+        }
+        func source(_ conditions: SurvivorState.Replica.Condition...) throws -> Int32? {
+            let states = try zip(saved, conditions).map { body, condition in
+                var body = body
+                // A replica begins with its topic id, and its condition is the last of its 45 bytes.
+                body[try #require(body.firstRange(of: topicID)).lowerBound + 44] = condition.rawValue
+                var file = ByteWriter(capacity: body.count + 4)
+                file.write(body.withUnsafeBytes { CRC32C.checksum($0) })
+                file.write(ByteSlice(body))
+                return try SurvivorState(decoding: file.finishContiguous())
+            }
+            let plan = try RecoveryPlan(states, resetsLostPartitions: false)
+            let partition = try #require(plan.partitions.first { $0.id.topic == "t" })
+            #expect((partition.outcome == .complete) == conditions.allSatisfy { $0 == .intact })
+            return partition.source
+        }
+        #expect(try source(.intact, .intact) == 1)
+        #expect(try source(.abstaining, .intact) == 2)
+        #expect(try source(.damaged, .abstaining) == 2)
+        #expect(try source(.abstaining, .damaged) == 1)
     }
 
     @Test(arguments: [true, false])

@@ -54,9 +54,8 @@ package struct RecoveryPlan {
         {
             logs.compactMap { log in log.replicas[key].map { (log.node, $0) } }
                 .sorted {
-                    // Of logs that end alike, an intact one is kept.
-                    ($0.log.term, $0.log.index, $0.log.isDamaged ? 0 : 1, $1.node)
-                        > ($1.log.term, $1.log.index, $1.log.isDamaged ? 0 : 1, $0.node)
+                    ($0.log.term, $0.log.index, $1.log.condition.rawValue, $1.node)
+                        > ($1.log.term, $1.log.index, $0.log.condition.rawValue, $0.node)
                 }
         }
         guard let source = copies(.metadata).first?.node,
@@ -93,11 +92,11 @@ package struct RecoveryPlan {
                 term = max(term, UInt64(max(0, partition.leadership.epoch)))
                 let found = copies(.init(topicID: topic.id, index: partition.index))
                 let intact = found.count {
-                    !$0.log.isDamaged && partition.replicas.contains($0.node)
+                    $0.log.condition == .intact && partition.replicas.contains($0.node)
                 }
                 let isComplete =
                     intact > partition.replicas.count / 2 && !partition.assignment.isMoving
-                    && found.first?.log.isDamaged == false
+                    && found.first?.log.condition == .intact
                 let outcome: Outcome =
                     found.isEmpty
                     ? (resetsLostPartitions ? .reset : .lost)

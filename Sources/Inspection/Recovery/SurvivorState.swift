@@ -22,11 +22,19 @@ package struct SurvivorState {
             static let metadata = Key(topicID: .zero, index: 0)
         }
 
+        /// Of logs that end alike, the one with the lowest value is kept.
+        enum Condition: UInt8 {
+            case intact = 0
+            /// It has every entry up to its end, but may have acknowledged more.
+            case abstaining = 1
+            case damaged = 2
+        }
+
         let key: Key
         let term: UInt64
         let index: UInt64
         let endOffset: Int64
-        let isDamaged: Bool
+        let condition: Condition
     }
 
     static let maxBytes = 256 << 20
@@ -56,8 +64,7 @@ package struct SurvivorState {
                 term: last.term,
                 index: last.index,
                 endOffset: partition.endOffset.rawValue,
-                isDamaged: partition.isDamaged || !partition.lost.isEmpty || !partition.isEndKnown
-                    || partition.log?.abstains == true
+                condition: partition.condition
             )
         }
         highestTerm = replicas.reduce(inspection.wal.highestTerm) { max($0, $1.term) }
@@ -76,7 +83,7 @@ package struct SurvivorState {
             writer.write(replica.term)
             writer.write(replica.index)
             writer.write(replica.endOffset)
-            writer.write(flag: replica.isDamaged)
+            writer.write(replica.condition.rawValue)
         }
         writer.write(list: MetadataRecord.snapshot(of: image, at: .init(index: 0, term: 0))) {
             let bytes = $1.encoded()
@@ -106,7 +113,7 @@ package struct SurvivorState {
                 term: try reader.read(),
                 index: try reader.read(),
                 endOffset: try reader.read(),
-                isDamaged: try reader.readFlag()
+                condition: try reader.readCondition()
             )
         }
         let records = try reader.readList(elementBytes: 6) { (reader) throws(MalformedBytes) in
@@ -116,7 +123,24 @@ package struct SurvivorState {
     }
 }
 
+extension ByteReader {
+    fileprivate mutating func readCondition() throws(MalformedBytes)
+        -> SurvivorState.Replica.Condition
+    {
+        let value: UInt8 = try read()
+        guard let condition = SurvivorState.Replica.Condition(rawValue: value) else {
+            throw .invalidLength(Int64(value))
+        }
+        return condition
+    }
+}
+
 extension PartitionInspection {
+    fileprivate var condition: SurvivorState.Replica.Condition {
+        if isDamaged || !lost.isEmpty || !isEndKnown { return .damaged }
+        return log?.abstains == true ? .abstaining : .intact
+    }
+
     /// The end of the Raft log, in the WAL or else in the checkpoint.
     var lastEntry: (index: UInt64, term: UInt64) {
         if let last = log?.last, last.index > survey.raftIndex { return last }
