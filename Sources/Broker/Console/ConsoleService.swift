@@ -44,7 +44,7 @@ final class ConsoleService: Sendable {
     /// Whether an anonymous caller may read this node's records and commit offsets here.
     var admitsAnonymousToData: Bool { broker.listeners.allSatisfy(\.admitsAnonymousClients) }
 
-    /// An anonymous caller gets no more than from this node's own console.
+    /// An anonymous caller's Kafka requests get no more than from this node's own console.
     ///
     /// Other nodes cannot decide that: the metadata does not say which listeners require certificates.
     private func admits(_ request: ForwardedRequest) -> Bool {
