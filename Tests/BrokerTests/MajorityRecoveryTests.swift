@@ -140,7 +140,8 @@ import Testing
             let states = try zip(saved, conditions).map { body, condition in
                 var body = body
                 // A replica begins with its topic id, and its condition is the last of its 45 bytes.
-                body[try #require(body.firstRange(of: topicID)).lowerBound + 44] = condition.rawValue
+                body[try #require(body.firstRange(of: topicID)).lowerBound + 44] =
+                    condition.rawValue
                 var file = ByteWriter(capacity: body.count + 4)
                 file.write(body.withUnsafeBytes { CRC32C.checksum($0) })
                 file.write(ByteSlice(body))

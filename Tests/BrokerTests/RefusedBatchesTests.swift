@@ -11,17 +11,21 @@ import Testing
 @Suite struct RefusedBatchesTests {
     private static let retry = ErrorCode.notEnoughReplicas.rawValue
 
-    private static func request(_ sequence: Int32) -> ProduceRequest {
-        var request = ProduceRequest(ByteSlice(), to: "late", 0)
+    private static func request(_ sequence: Int32, to topic: String = "late") -> ProduceRequest {
+        var request = ProduceRequest(ByteSlice(), to: topic, 0)
         let batch = RecordBatch.of("value", producer: 7, sequence: sequence)
         request.topicData[0].partitionData[0].records = ByteRope(batch.bytes)
         return request
     }
 
-    private static func send(_ sequences: [Int32], by client: TestClient) async throws -> [Int16] {
+    private static func send(
+        _ sequences: [Int32],
+        to topic: String = "late",
+        by client: TestClient
+    ) async throws -> [Int16] {
         var codes: [Int16] = []
         for sequence in sequences {
-            let response = try await client.call(request(sequence), version: 9)
+            let response = try await client.call(request(sequence, to: topic), version: 9)
             codes.append(response.responses[0].partitionResponses[0].errorCode)
         }
         return codes
@@ -48,6 +52,38 @@ import Testing
         #expect(try send([1]) == [outOfOrder])
         #expect(try send([0, 1, 2, 4]) == [0, 0, 0, outOfOrder])
         try cluster.perform { _ in client.socket.close() }
+    }
+
+    @Test func `topics that a producer writes at equal sequences are kept apart`() throws {
+        let cluster = try NodeCluster(1, seed: 7)
+        let client = try Self.connect(to: cluster)
+        func send(_ sequence: Int32, to topics: [String]) throws -> [Int16] {
+            try topics.flatMap { topic in
+                try cluster.perform { _ in try await Self.send([sequence], to: topic, by: client) }
+            }
+        }
+        _ = try send(0, to: ["a", "b"])
+        for topic in ["a", "b", "c"] { try cluster.createTopic(topic, on: [[1]]) }
+        let outOfOrder = ErrorCode.outOfOrderSequenceNumber.rawValue
+        #expect(try send(1, to: ["c", "a", "b"]) == [outOfOrder, Self.retry, Self.retry])
+        try cluster.perform { _ in client.socket.close() }
+    }
+
+    @Test(arguments: [0, 1, RefusedBatches.limit - 1, RefusedBatches.limit])
+    func `a refusal outlasts the limit of later ones, and not twice as many`(earlier: Int) {
+        let topic = Self.request(0).topicData[0]
+        let batches = [0, 1].map { RecordBatch.of("value", producer: 7, sequence: $0) }
+        func gap(after later: Int) -> ErrorCode {
+            let refused = RefusedBatches()
+            for partition in Int32(0)...Int32(earlier + later) {
+                let result = AppendResult(error: .notLeaderOrFollower)
+                _ = refused.review(result, of: batches[0], to: topic, partition: partition)
+            }
+            let gap = AppendResult(error: .outOfOrderSequenceNumber)
+            return refused.review(gap, of: batches[1], to: topic, partition: Int32(earlier)).error
+        }
+        #expect(gap(after: RefusedBatches.limit) == .notEnoughReplicas)
+        #expect(gap(after: 2 * RefusedBatches.limit) == .outOfOrderSequenceNumber)
     }
 
     @Test func `a refusal counts though its request ends after the next one`() throws {

@@ -317,7 +317,12 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
             for index in targets.indices where targets[index].result.error != .none {
                 let (part, result) = (part(index), targets[index].result)
                 guard let batch = Self.firstBatch(of: part.records) else { continue }
-                targets[index].result = refused.review(result, of: batch, partition: part.index)
+                targets[index].result = refused.review(
+                    result,
+                    of: batch,
+                    to: request.topicData[targets[index].topic],
+                    partition: part.index
+                )
             }
         }
         sender.respond(to: self, on: broker)

@@ -1,4 +1,7 @@
+import Bytes
+import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// The idempotent batches that a connection has refused with a retriable error.
 ///
@@ -9,27 +12,37 @@ import KafkaProtocol
 ///
 /// Confined to the loop of its connection.
 final class RefusedBatches {
-    /// Without the topic, whose name a client chooses: a confusion costs one retry.
     private struct Successor: Hashable {
+        /// The topic's id, or the checksum of its name, whose length a client chooses.
+        let topic: KafkaUUID
         let partition: Int32
         let producer: ProducerIdentity
         let baseSequence: Int32
     }
 
-    /// All are forgotten at this number, since each matters for about one round trip.
-    private static let limit = 1_024
-    private var successors: Set<Successor> = []
+    /// At least this many of the latest refusals are kept; each matters for about one round trip.
+    static let limit = 1_024
+    private var newer: Set<Successor> = []
+    private var older: Set<Successor> = []
 
     /// The result to respond with; a gap must come here after the batches of all earlier requests.
-    func review(_ result: AppendResult, of batch: RecordBatch, partition: Int32) -> AppendResult {
+    func review(
+        _ result: AppendResult,
+        of batch: RecordBatch,
+        to topic: ProduceRequest.TopicProduceData,
+        partition: Int32
+    ) -> AppendResult {
         guard batch.hasProducer else { return result }
         func place(_ sequence: Int32) -> Successor {
-            Successor(partition: partition, producer: batch.producer, baseSequence: sequence)
+            Successor(
+                topic: Self.key(of: topic),
+                partition: partition,
+                producer: batch.producer,
+                baseSequence: sequence
+            )
         }
         var result = result
-        if result.error == .outOfOrderSequenceNumber,
-            successors.remove(place(batch.baseSequence)) != nil
-        {
+        if result.error == .outOfOrderSequenceNumber, remove(place(batch.baseSequence)) {
             // Every client retries this error, and takes it to mean that nothing was written.
             result = AppendResult(
                 error: .notEnoughReplicas,
@@ -37,9 +50,22 @@ final class RefusedBatches {
             )
         }
         if result.error.isRetriable {
-            if successors.count >= Self.limit { successors.removeAll(keepingCapacity: true) }
-            successors.insert(place(RecordBatch.sequence(batch.lastSequence, plus: 1)))
+            if newer.count >= Self.limit { (older, newer) = (newer, []) }
+            newer.insert(place(RecordBatch.sequence(batch.lastSequence, plus: 1)))
         }
         return result
+    }
+
+    /// Returns whether it was there.
+    private func remove(_ successor: Successor) -> Bool {
+        let wasOlder = older.remove(successor) != nil
+        return newer.remove(successor) != nil || wasOlder
+    }
+
+    /// The id comes first: a request by id has a name only once this node knows the topic.
+    private static func key(of topic: ProduceRequest.TopicProduceData) -> KafkaUUID {
+        guard topic.topicId == .zero else { return topic.topicId }
+        let checksum = ByteSlice(topic.name).withUnsafeBytes { CRC32C.checksum($0) }
+        return KafkaUUID(high: 0, low: UInt64(checksum))
     }
 }
