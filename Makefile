@@ -3,6 +3,8 @@ IMPORT_CHECK := --explicit-target-dependency-import-check error
 # Tests do without debug information, which costs much of a build's time. The index store stays: the
 # package manager discovers tests in it.
 DEBUG_FLAGS := $(IMPORT_CHECK) -debug-info-format none -Xswiftc -use-ld=lld
+# The package manager locks its scratch path, so a build beside the release build needs its own.
+TEST_FLAGS := $(DEBUG_FLAGS) --scratch-path .build/tests
 OPTIMIZED_FLAGS := $(IMPORT_CHECK) -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
 # Run-time checks of exclusive access cost a small produce 3 %. The debug and planted builds keep them.
 RELEASE_FLAGS := $(OPTIMIZED_FLAGS) -Xswiftc -enforce-exclusivity=unchecked
@@ -10,7 +12,7 @@ PLANTED_FLAGS := $(OPTIMIZED_FLAGS) --scratch-path .build/planted -Xswiftc -DCHR
 SOURCES := Package.swift Sources Tests Examples
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
-# The integration tests that play many seeds, which `make check` leaves to `make test`.
+# The integration tests that play many seeds, all in virtual time; `make check` leaves them out.
 MANY_SEEDS := ^(ClusterSimulation|RaftSimulation|Simulator)Tests\.
 # Those on real threads, with time limits: beside the simulations they would wait minutes for a thread.
 REAL_TIME := ^(RaftHost|RaftTransport)Tests\.
@@ -32,7 +34,7 @@ PYTEST := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-ser
 	.venv/bin/python -m pytest -p no:cacheprovider -q --durations=5
 
 .DEFAULT_GOAL := help
-.PHONY: help setup setup-tests run build build-sim build-tests check test test-long test-quick \
+.PHONY: help setup setup-tests run build build-sim build-tests check test test-long test-seeds \
 	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
 	test-object-storage test-packaging test-install package install soak console-picture \
@@ -70,20 +72,21 @@ install: build ## the programs, their manual pages and the systemd unit, below P
 build-sim: setup ## the release chronik-sim, from the modules that `make build` compiles
 	swift build $(RELEASE_FLAGS) --product chronik-sim
 
-build-tests: setup ## the Swift tests, the fuzz targets and all programs, unoptimized, under .build/debug
-	CHRONIK_FUZZ=1 swift build $(DEBUG_FLAGS) --build-tests
+build-tests: setup ## the Swift tests, the fuzz targets and all programs, unoptimized, under .build/tests/debug
+	CHRONIK_FUZZ=1 swift build $(TEST_FLAGS) --build-tests
 
 # The three gates
 
 check: ## the quick gate for each commit: lint, and the Swift tests but those of many seeds
-	@scripts/stages setup setup-tests 'build-tests | lint' test-quick
+	@scripts/stages setup setup-tests 'build-tests | lint' test-unit test-integration
 
 # An optimized build uses about one processor, so two trees are built side by side. Tests that
-# depend on real time have the machine to themselves.
+# depend on real time share the machine only with `test-seeds`, which runs at the lowest priority.
 test: ## everything that has to pass, with each stage's time
 	@scripts/stages setup setup-tests \
 		'build build-sim test-simulation | lint build-tests test-mutations test-embedding' \
-		test-unit test-integration 'test-compatibility | test-packaging' test-clients test-cluster
+		test-unit test-integration 'test-compatibility | test-packaging' \
+		'test-clients test-cluster | test-seeds'
 
 test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
 	@FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
@@ -97,19 +100,18 @@ lint: setup-tests ## the Swift formatter, ruff, mypy, shellcheck, ESLint and tsc
 	scripts/lint
 	swift format lint --strict --parallel --recursive $(SOURCES)
 
-test-quick: build-tests
-	scripts/swift-tests $(DEBUG_FLAGS) --skip '$(INTEGRATION)'
-	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(INTEGRATION)' --skip '$(MANY_SEEDS)'
-
 test-unit: build-tests ## the unit tests
-	scripts/swift-tests $(DEBUG_FLAGS) --skip '$(INTEGRATION)'
+	scripts/swift-tests $(TEST_FLAGS) --skip '$(INTEGRATION)'
 
 test-integration: build-tests ## whole nodes, groups and logs under faults, in one process
-	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(REAL_TIME)'
-	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(INTEGRATION)' --skip '$(REAL_TIME)'
+	scripts/swift-tests $(TEST_FLAGS) --filter '$(REAL_TIME)'
+	scripts/swift-tests $(TEST_FLAGS) --filter '$(INTEGRATION)' --skip '$(REAL_TIME)|$(MANY_SEEDS)'
+
+test-seeds: build-tests ## the Swift tests that play many seeds of the simulations
+	nice -n 19 scripts/swift-tests $(TEST_FLAGS) --filter '$(MANY_SEEDS)'
 
 test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftTests
-	scripts/swift-tests $(DEBUG_FLAGS) --filter '$(or $(FILTER),.)'
+	scripts/swift-tests $(TEST_FLAGS) --filter '$(or $(FILTER),.)'
 
 test-simulation: build-sim ## clusters under faults: ten fixed seeds, and SIMULATION_SEEDS=100 from the commit
 	.build/release/chronik-sim cluster --seeds 1-10 --seconds 3 --processes $$(nproc)
@@ -123,7 +125,7 @@ test-planted: setup ## a build with the planted bugs; the simulations must find 
 test-mutations: build-tests ## the seeds of each fuzz target, and MUTATIONS=5000 random changes of them
 	@for folder in Tests/Fuzz/*/seeds; do \
 		target=$$(basename $$(dirname $$folder) | tr A-Z a-z); input=.build/last-input-$$target; \
-		.build/debug/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
+		.build/tests/debug/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
 			{ echo "replay it: scripts/fuzz $$target $$input"; exit 1; }; \
 	done
 
