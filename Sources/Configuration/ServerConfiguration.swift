@@ -77,6 +77,7 @@ package struct ServerConfiguration: Sendable {
     package var offsetsTopicPartitions = 50
     package var transactionTopicPartitions = 50
     package var offsetsRetentionMilliseconds = 10_080 * 60_000
+    package var offsetsRetentionCheckMilliseconds = 600_000
     package var offsetMetadataMaxBytes = 4096
     package var groupInitialRebalanceDelayMilliseconds = 3_000
     package var groupMinSessionTimeoutMilliseconds = 6_000

@@ -355,6 +355,13 @@ package enum ServerSettings {
                 "How long the offsets of a group without members are kept."
             ),
             Setting(
+                "offsets.retention.check.interval.ms",
+                \.offsetsRetentionCheckMilliseconds,
+                .duration(.milliseconds, 1...Int(Int32.max)),
+                "How often expired offsets, and empty groups without offsets, are removed; at least"
+                    + " 100 ms apart. The first check is this long after the node's start."
+            ),
+            Setting(
                 "offset.metadata.max.bytes",
                 \.offsetMetadataMaxBytes,
                 .bytes(0...Int(Int32.max)),

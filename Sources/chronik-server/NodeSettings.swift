@@ -174,6 +174,9 @@ enum NodeSettings {
         groups.maxGroupSize = configuration.groupMaxSize
         groups.offsetMetadataMaxBytes = configuration.offsetMetadataMaxBytes
         groups.offsetsRetention = Int64(configuration.offsetsRetentionMilliseconds)
+        groups.retentionCheckInterval = Int64(
+            max(100, configuration.offsetsRetentionCheckMilliseconds)
+        )
         groups.consumer = consumerGroups(configuration.consumerGroups)
         return groups
     }

@@ -10,6 +10,7 @@ from confluent_kafka import (
     ConsumerGroupTopicPartitions,
     ConsumerGroupType,
     Producer,
+    TopicPartition,
 )
 from confluent_kafka.admin import (
     AdminClient,
@@ -188,6 +189,27 @@ def test_a_group_has_its_own_assignment_interval(admin, group, topic):
     group.await_shares(3, 3)
     # A lower bound, which a slow machine cannot break.
     assert time.monotonic() - began >= 2.99
+
+
+def test_an_idle_group_is_removed_by_the_next_retention_check(tmp_path, topic):
+    options = ["--offsets-retention-minutes=1s", "--offsets-retention-check-interval-ms=200"]
+    broker = Broker(tmp_path, *FAST, *options).start()
+    try:
+        admin = AdminClient({"bootstrap.servers": broker.address})
+        result(admin.create_topics([NewTopic(topic, 1, 1)]))
+        group = Group(broker, topic)
+        consumer = group.join([topic])
+        group.await_shares(1)
+        consumer.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
+
+        def listed():
+            return [found.group_id for found in admin.list_consumer_groups().result(30).valid]
+
+        assert listed() == [topic]
+        group.leave(consumer)
+        group.poll_until(lambda: listed() == [])
+    finally:
+        assert broker.stop() == 0, broker.read_log()
 
 
 @pytest.mark.parametrize(

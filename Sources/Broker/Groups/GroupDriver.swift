@@ -15,7 +15,8 @@ struct GroupDriver: CoordinatorDriver {
     let published: PublishedImage
     let patternWorker: Worker
     var enforcesAcls = false
-    let retentionInterval = Int64.seconds(600)
+
+    var retentionInterval: Int64 { .milliseconds(settings.retentionCheckInterval) }
 
     var snapshots: SnapshotPolicy {
         SnapshotPolicy(leastRecords: settings.snapshotRecords, keptRecords: settings.keptRecords)

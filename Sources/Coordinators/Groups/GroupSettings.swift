@@ -6,6 +6,7 @@ package struct GroupSettings: Sendable {
     package var maxGroupSize = Int(Int32.max)
     package var offsetMetadataMaxBytes = 4_096
     package var offsetsRetention: Int64 = 604_800_000
+    package var retentionCheckInterval: Int64 = 600_000
     package var maxGroups = 100_000
     /// Bytes that all members of a partition's groups may tell of themselves.
     package var memberBytes = 64 << 20
