@@ -13,6 +13,7 @@ NOISE = {
     "descriptors": (8, 0.05),
     "threads": (2, 0),
     "disk": (8 * MIB, 0.1),
+    "groups": (50, 0),
 }
 
 

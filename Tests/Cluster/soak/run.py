@@ -30,6 +30,8 @@ SETTINGS = {
     "auto.create.topics.enable": "false",
     "offsets.topic.num.partitions": 3,
     "offsets.retention.minutes": "5m",
+    # Shorter than the time between two restarts of a node, which begin the interval anew.
+    "offsets.retention.check.interval.ms": "20s",
     "transaction.state.log.num.partitions": 3,
     "producer.id.expiration.ms": "10m",
     "object.store.upload.bytes": "1MiB",
@@ -125,12 +127,14 @@ class Soak:
         for load in self.loads:
             self.totals[load.name].append(load.done)
         self.samples["bucket", "disk"].append(sum(self.bucket.sizes().values()))
+        groups = 0
         for node in self.cluster.up:
             for kind, value in resources(node).items():
                 self.samples[str(node), kind].append(value)
             # As a monitoring system would; a node that is starting refuses.
             with contextlib.suppress(OSError):
-                node.ask("/metrics")
+                groups += node.ask("/metrics")[1].count("\nkafka_consumergroup_members{")
+        self.samples["cluster", "groups"].append(groups)
 
     def recover(self):
         """After each fault the cluster is whole again, and every load goes on."""
