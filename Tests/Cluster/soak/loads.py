@@ -3,8 +3,10 @@
 import contextlib
 import random
 import struct
+import sys
 import threading
 import time
+import traceback
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
@@ -42,6 +44,8 @@ class Load:
         self.common = {
             "bootstrap.servers": cluster.bootstrap, "client.id": f"soak-{name}", "log_level": 0,
             "reconnect.backoff.max.ms": 500, "socket.timeout.ms": 20_000,
+            # Against librdkafka's issue 5476: docs/clients.md.
+            "metadata.recovery.strategy": "none",
         }
 
     def create_topic(self, **config):
@@ -80,7 +84,15 @@ class Load:
             raise Finding(f"{self.name}: {self.failure!r}") from self.failure
 
     def wait(self, condition, what):
-        eventually(lambda: self.check() or condition(), f"{self.name} {what}", SECONDS)
+        try:
+            eventually(lambda: self.check() or condition(), f"{self.name} {what}", SECONDS)
+        except TimeoutError as error:
+            raise Finding(f"{error}; its threads are in:\n{self.stacks()}") from error
+
+    def stacks(self):
+        frames = sys._current_frames()
+        running = [frames[thread.ident] for thread in self.threads if thread.ident in frames]
+        return "\n".join("".join(traceback.format_stack(frame)) for frame in running)
 
     def stop_writing(self):
         """The first thread of every load is the one that writes."""
