@@ -95,6 +95,8 @@ def test_the_reference_is_the_server_s_own():
 CLIENT_PROPERTIES |= {"group.instance.id", "group.protocol", "group.remote.assignor", "max.poll.interval.ms"}
 # Settings of producers.
 CLIENT_PROPERTIES |= {"connections.max.idle.ms", "metadata.max.age.ms"}
+# A setting of all clients.
+CLIENT_PROPERTIES |= {"metadata.recovery.strategy"}
 # The reference names these to say that they are no settings here.
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
 # The feature's name in ApiVersions, and a topic key that is described only where it is set.
