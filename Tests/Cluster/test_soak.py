@@ -115,6 +115,16 @@ def test_the_verdict_on_two_hours_of_memory(shape, grows):
     assert growth.trend("memory", samples).grows == grows
 
 
+@pytest.mark.parametrize("open_paths, count", [
+    pytest.param(["/t/0.log", "/t/0.index"], 0, id="cached files"),
+    pytest.param(["/t/0.log"] * 3, 2, id="a file that is opened again and again"),
+    pytest.param(["/t/0.log", "/t/9.log (deleted)"], 1, id="a deleted file"),
+    pytest.param(["socket:[1]", "socket:[2]", "/wal/1"], 3, id="sockets and other files"),
+])
+def test_descriptors_count_unless_the_file_cache_explains_them(open_paths, count):
+    assert growth.uncached_descriptors(open_paths, {"/t/0.log", "/t/0.index"}) == count
+
+
 def test_a_load_that_falls_to_a_quarter_of_its_rate_is_noticed():
     assert not growth.slows_down([4 * n for n in range(100)])
     assert growth.slows_down([4 * min(n, 50) + max(0, n - 50) for n in range(100)])

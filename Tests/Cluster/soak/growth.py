@@ -11,6 +11,7 @@ WARM_UP = 1 / 3
 NOISE = {
     "memory": (4 * MIB, 0.05),
     "descriptors": (8, 0.05),
+    "files": (30, 0.1),
     "threads": (2, 0),
     "disk": (8 * MIB, 0.1),
     "groups": (50, 0),
@@ -20,6 +21,11 @@ NOISE = {
 class Trend(NamedTuple):
     medians: list
     grows: bool
+
+
+def uncached_descriptors(open_paths, partition_files):
+    """All but one per file that partitions have now: those follow reads, up to the file count."""
+    return len(open_paths) - len(partition_files.intersection(open_paths))
 
 
 def window_medians(samples):
