@@ -5,6 +5,7 @@ nodes can be made as bad as wanted. Nothing here waits by time: every wait is fo
 a deadline, and says what it waited for.
 """
 
+import contextlib
 import json
 import os
 import pathlib
@@ -158,6 +159,14 @@ class Node:
     def resume(self):
         self.signal(signal.SIGCONT)
         self.is_paused = False
+
+    def open_paths(self):
+        """The target of each descriptor of the process."""
+        paths = []
+        for link in pathlib.Path(f"/proc/{self.process.pid}/fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):
+                paths.append(os.readlink(link))
+        return paths
 
     def wipe(self):
         """As a disk that was replaced."""

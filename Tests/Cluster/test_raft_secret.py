@@ -1,7 +1,6 @@
 """The Raft port lets nobody past the authentication of clients: by a secret, or by certificates."""
 
 import hmac
-import os
 import pathlib
 
 import grpc
@@ -46,12 +45,7 @@ def status(channel, method="QueryMetadata", token=None):
 
 def listening_ports(node):
     process = pathlib.Path(f"/proc/{node.process.pid}")
-    sockets = set()
-    for descriptor in (process / "fd").iterdir():
-        try:
-            sockets.add(os.readlink(descriptor))
-        except FileNotFoundError:
-            continue
+    sockets = set(node.open_paths())
     rows = [
         line.split()
         for table in ("tcp", "tcp6")

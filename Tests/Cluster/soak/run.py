@@ -47,14 +47,6 @@ SAMPLES = 720
 CALM_SECONDS = setting("CHRONIK_SOAK_CALM_SECONDS", 40)
 
 
-def open_paths(process):
-    paths = []
-    for link in (process / "fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):
-            paths.append(os.readlink(link))
-    return paths
-
-
 def resources(node):
     process = pathlib.Path(f"/proc/{node.process.pid}")
     status = dict(line.split(":", 1) for line in (process / "status").read_text().splitlines())
@@ -62,7 +54,7 @@ def resources(node):
              for folder, _, names in os.walk(node.data_dir.resolve() / "topics") for name in names}
     return {
         "memory": int(status["RssAnon"].split()[0]) << 10,
-        "descriptors": growth.uncached_descriptors(open_paths(process), files),
+        "descriptors": growth.uncached_descriptors(node.open_paths(), files),
         "files": len(files),
         "threads": int(status["Threads"]),
         "disk": file_bytes(node.data_dir),
