@@ -62,7 +62,7 @@ spec:
                   app.kubernetes.io/name: chronik
       containers:
         - name: chronik
-          image: chronik:0.3.0
+          image: chronik:0.4.0
           # The first three pods form the cluster, and further ones join it.
           command:
             - sh

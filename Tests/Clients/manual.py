@@ -38,7 +38,7 @@ NOT_RUN_COMMANDS = [
     "    Sources/Kafka/KafkaMessages/Generated --samples Tests/Kafka/KafkaMessagesTests/Generated",
     # These need a container engine or Kubernetes.
     "docker run -p 127.0.0.1:9092:9092 -e CHRONIK_ADVERTISED_ADDR=127.0.0.1:9092"
-    " -v chronik:/var/lib/chronik chronik:0.3.0",
+    " -v chronik:/var/lib/chronik chronik:0.4.0",
     "docker compose -f deploy/compose.yaml up",
     "kubectl exec chronik-0 -- chronik cluster health --wait 2m",
     # Tests/Cluster/test_recovery.py runs these.

@@ -19,11 +19,13 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable {
     package static let level2 = FeatureLevel(known: 2)
     /// What release 0.3.0 adds.
     package static let level3 = FeatureLevel(known: 3)
+    /// What release 0.4.0 adds.
+    package static let level4 = FeatureLevel(known: 4)
 
     /// The highest level this release reads.
     ///
     /// Gate a format on the level that introduced it, not on this: it changes with releases.
-    package static let newest = level3
+    package static let newest = level4
 
     /// The feature's name in ApiVersions and UpdateFeatures.
     package static let featureName = "chronik.version"
