@@ -4,14 +4,16 @@ import Bytes
 
 package struct ApiVersionsRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "ApiVersionsRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...4
-    package static let stableVersions: ClosedRange<Int16> = 0...4
+    package static let validVersions: ClosedRange<Int16> = 0...5
+    package static let stableVersions: ClosedRange<Int16> = 0...5
     package static func isFlexible(version: Int16) -> Bool { version >= 3 }
     package typealias Response = ApiVersionsResponse
     package static let apiKey = APIKey.apiVersions
 
     package var clientSoftwareName: String = ""
     package var clientSoftwareVersion: String = ""
+    package var clusterId: String? = nil
+    package var nodeId: Int32 = -1
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -23,6 +25,12 @@ package struct ApiVersionsRequest: KafkaRequest, Equatable, Sendable {
         }
         if version >= 3 {
             clientSoftwareVersion = try reader.readString(flexible: flexible, field: "ClientSoftwareVersion")
+        }
+        if version == 5 {
+            clusterId = try reader.readString(flexible: flexible, nullable: true, field: "ClusterId")
+        }
+        if version == 5 {
+            nodeId = try reader.readInt32()
         }
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
@@ -36,6 +44,17 @@ package struct ApiVersionsRequest: KafkaRequest, Equatable, Sendable {
         }
         if version >= 3 {
             try writer.writeString(clientSoftwareVersion, flexible: flexible)
+        }
+        if version == 5 {
+            if let value = clusterId {
+                try writer.writeString(value, flexible: flexible)
+            }
+            else {
+                writer.writeNullString(flexible: flexible)
+            }
+        }
+        if version == 5 {
+            writer.write(nodeId)
         }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)

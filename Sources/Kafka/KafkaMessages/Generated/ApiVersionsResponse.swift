@@ -4,8 +4,8 @@ import Bytes
 
 package struct ApiVersionsResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "ApiVersionsResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...4
-    package static let stableVersions: ClosedRange<Int16> = 0...4
+    package static let validVersions: ClosedRange<Int16> = 0...5
+    package static let stableVersions: ClosedRange<Int16> = 0...5
     package static func isFlexible(version: Int16) -> Bool { version >= 3 }
 
     package var errorCode: Int16 = 0

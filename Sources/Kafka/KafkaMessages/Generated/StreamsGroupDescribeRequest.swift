@@ -4,14 +4,15 @@ import Bytes
 
 package struct StreamsGroupDescribeRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "StreamsGroupDescribeRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
     package typealias Response = StreamsGroupDescribeResponse
     package static let apiKey = APIKey.streamsGroupDescribe
 
     package var groupIds: [String] = []
     package var includeAuthorizedOperations: Bool = false
+    package var includeTopologyDescription: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -25,6 +26,9 @@ package struct StreamsGroupDescribeRequest: KafkaRequest, Equatable, Sendable {
             groupIds = elements
         }
         includeAuthorizedOperations = try reader.readBool()
+        if version == 1 {
+            includeTopologyDescription = try reader.readBool()
+        }
         if flexible {
             unknownTaggedFields = try reader.readTaggedFields()
         }
@@ -37,6 +41,12 @@ package struct StreamsGroupDescribeRequest: KafkaRequest, Equatable, Sendable {
             try writer.writeString(element, flexible: flexible)
         }
         writer.write(Int8(includeAuthorizedOperations ? 1 : 0))
+        if version == 1 {
+            writer.write(Int8(includeTopologyDescription ? 1 : 0))
+        }
+        if !(version == 1) && includeTopologyDescription != false {
+            throw .fieldNotInVersion(message: "StreamsGroupDescribeRequest", field: "IncludeTopologyDescription", version: version)
+        }
         if flexible {
             writer.writeTaggedFields(unknownTaggedFields)
         }

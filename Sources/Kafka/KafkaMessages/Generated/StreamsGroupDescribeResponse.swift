@@ -4,8 +4,8 @@ import Bytes
 
 package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "StreamsGroupDescribeResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
 
     package var throttleTimeMs: Int32 = 0
@@ -248,6 +248,223 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
         }
     }
 
+    package struct TopologyDescription: Equatable, Sendable {
+        package var subtopologies: [TopologyDescriptionSubtopology] = []
+        package var globalStores: [TopologyDescriptionGlobalStore] = []
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
+            let flexible = true
+            if version == 1 {
+                if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Subtopologies") {
+                    var elements: [TopologyDescriptionSubtopology] = []
+                    elements.reserveCapacity(min(count, 256))
+                    for _ in 0..<count { elements.append(try TopologyDescriptionSubtopology(from: &reader, version: version)) }
+                    subtopologies = elements
+                }
+            }
+            if version == 1 {
+                if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "GlobalStores") {
+                    var elements: [TopologyDescriptionGlobalStore] = []
+                    elements.reserveCapacity(min(count, 256))
+                    for _ in 0..<count { elements.append(try TopologyDescriptionGlobalStore(from: &reader, version: version)) }
+                    globalStores = elements
+                }
+            }
+            if flexible {
+                unknownTaggedFields = try reader.readTaggedFields()
+            }
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+            let flexible = true
+            if version == 1 {
+                writer.writeCount(subtopologies.count, flexible: flexible)
+                for place in subtopologies.indices {
+                    try subtopologies[place].encode(into: &writer, version: version)
+                }
+            }
+            if version == 1 {
+                writer.writeCount(globalStores.count, flexible: flexible)
+                for place in globalStores.indices {
+                    try globalStores[place].encode(into: &writer, version: version)
+                }
+            }
+            if flexible {
+                writer.writeTaggedFields(unknownTaggedFields)
+            }
+        }
+    }
+
+    package struct TopologyDescriptionSubtopology: Equatable, Sendable {
+        package var subtopologyId: String = ""
+        package var nodes: [TopologyDescriptionNode] = []
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
+            let flexible = true
+            if version == 1 {
+                subtopologyId = try reader.readString(flexible: flexible, field: "SubtopologyId")
+            }
+            if version == 1 {
+                if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Nodes") {
+                    var elements: [TopologyDescriptionNode] = []
+                    elements.reserveCapacity(min(count, 256))
+                    for _ in 0..<count { elements.append(try TopologyDescriptionNode(from: &reader, version: version)) }
+                    nodes = elements
+                }
+            }
+            if flexible {
+                unknownTaggedFields = try reader.readTaggedFields()
+            }
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+            let flexible = true
+            if version == 1 {
+                try writer.writeString(subtopologyId, flexible: flexible)
+            }
+            if version == 1 {
+                writer.writeCount(nodes.count, flexible: flexible)
+                for place in nodes.indices {
+                    try nodes[place].encode(into: &writer, version: version)
+                }
+            }
+            if flexible {
+                writer.writeTaggedFields(unknownTaggedFields)
+            }
+        }
+    }
+
+    package struct TopologyDescriptionNode: Equatable, Sendable {
+        package var name: String = ""
+        package var nodeType: Int8 = 0
+        package var sourceTopics: [String] = []
+        package var sinkTopic: String? = nil
+        package var stores: [String] = []
+        package var successors: [String] = []
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
+            let flexible = true
+            if version == 1 {
+                name = try reader.readString(flexible: flexible, field: "Name")
+            }
+            if version == 1 {
+                nodeType = try reader.readInt8()
+            }
+            if version == 1 {
+                if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "SourceTopics") {
+                    var elements: [String] = []
+                    elements.reserveCapacity(min(count, 256))
+                    for _ in 0..<count { elements.append(try reader.readString(flexible: flexible, field: "element")) }
+                    sourceTopics = elements
+                }
+            }
+            if version == 1 {
+                sinkTopic = try reader.readString(flexible: flexible, nullable: true, field: "SinkTopic")
+            }
+            if version == 1 {
+                if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Stores") {
+                    var elements: [String] = []
+                    elements.reserveCapacity(min(count, 256))
+                    for _ in 0..<count { elements.append(try reader.readString(flexible: flexible, field: "element")) }
+                    stores = elements
+                }
+            }
+            if version == 1 {
+                if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: false, field: "Successors") {
+                    var elements: [String] = []
+                    elements.reserveCapacity(min(count, 256))
+                    for _ in 0..<count { elements.append(try reader.readString(flexible: flexible, field: "element")) }
+                    successors = elements
+                }
+            }
+            if flexible {
+                unknownTaggedFields = try reader.readTaggedFields()
+            }
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+            let flexible = true
+            if version == 1 {
+                try writer.writeString(name, flexible: flexible)
+            }
+            if version == 1 {
+                writer.write(nodeType)
+            }
+            if version == 1 {
+                writer.writeCount(sourceTopics.count, flexible: flexible)
+                for element in sourceTopics {
+                    try writer.writeString(element, flexible: flexible)
+                }
+            }
+            if version == 1 {
+                if let value = sinkTopic {
+                    try writer.writeString(value, flexible: flexible)
+                }
+                else {
+                    writer.writeNullString(flexible: flexible)
+                }
+            }
+            if version == 1 {
+                writer.writeCount(stores.count, flexible: flexible)
+                for element in stores {
+                    try writer.writeString(element, flexible: flexible)
+                }
+            }
+            if version == 1 {
+                writer.writeCount(successors.count, flexible: flexible)
+                for element in successors {
+                    try writer.writeString(element, flexible: flexible)
+                }
+            }
+            if flexible {
+                writer.writeTaggedFields(unknownTaggedFields)
+            }
+        }
+    }
+
+    package struct TopologyDescriptionGlobalStore: Equatable, Sendable {
+        package var source: TopologyDescriptionNode = TopologyDescriptionNode()
+        package var processor: TopologyDescriptionNode = TopologyDescriptionNode()
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(MalformedBytes) {
+            let flexible = true
+            if version == 1 {
+                source = try TopologyDescriptionNode(from: &reader, version: version)
+            }
+            if version == 1 {
+                processor = try TopologyDescriptionNode(from: &reader, version: version)
+            }
+            if flexible {
+                unknownTaggedFields = try reader.readTaggedFields()
+            }
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) throws(EncodingProblem) {
+            let flexible = true
+            if version == 1 {
+                try source.encode(into: &writer, version: version)
+            }
+            if version == 1 {
+                try processor.encode(into: &writer, version: version)
+            }
+            if flexible {
+                writer.writeTaggedFields(unknownTaggedFields)
+            }
+        }
+    }
+
     package struct DescribedGroup: Equatable, Sendable {
         package var errorCode: Int16 = 0
         package var errorMessage: String? = nil
@@ -258,6 +475,9 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
         package var topology: Topology? = nil
         package var members: [Member] = []
         package var authorizedOperations: Int32 = -2147483648
+        package var topologyDescription: TopologyDescription? = nil
+        package var topologyDescriptionStatus: Int8 = 0
+        package var assignorName: String? = nil
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -280,6 +500,17 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
                 members = elements
             }
             authorizedOperations = try reader.readInt32()
+            if version == 1 {
+                if try reader.readPresence() {
+                    topologyDescription = try TopologyDescription(from: &reader, version: version)
+                }
+            }
+            if version == 1 {
+                topologyDescriptionStatus = try reader.readInt8()
+            }
+            if version == 1 {
+                assignorName = try reader.readString(flexible: flexible, nullable: true, field: "AssignorName")
+            }
             if flexible {
                 unknownTaggedFields = try reader.readTaggedFields()
             }
@@ -310,6 +541,26 @@ package struct StreamsGroupDescribeResponse: KafkaMessage, Equatable, Sendable {
                 try members[place].encode(into: &writer, version: version)
             }
             writer.write(authorizedOperations)
+            if version == 1 {
+                if let value = topologyDescription {
+                    writer.write(Int8(1))
+                    try value.encode(into: &writer, version: version)
+                }
+                else {
+                    writer.write(Int8(-1))
+                }
+            }
+            if version == 1 {
+                writer.write(topologyDescriptionStatus)
+            }
+            if version == 1 {
+                if let value = assignorName {
+                    try writer.writeString(value, flexible: flexible)
+                }
+                else {
+                    writer.writeNullString(flexible: flexible)
+                }
+            }
             if flexible {
                 writer.writeTaggedFields(unknownTaggedFields)
             }

@@ -4,8 +4,8 @@ import Bytes
 
 package struct StreamsGroupHeartbeatRequest: KafkaRequest, Equatable, Sendable {
     package static let name = "StreamsGroupHeartbeatRequest"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
     package typealias Response = StreamsGroupHeartbeatResponse
     package static let apiKey = APIKey.streamsGroupHeartbeat

@@ -4,8 +4,8 @@ import Bytes
 
 package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable {
     package static let name = "StreamsGroupHeartbeatResponse"
-    package static let validVersions: ClosedRange<Int16> = 0...0
-    package static let stableVersions: ClosedRange<Int16> = 0...0
+    package static let validVersions: ClosedRange<Int16> = 0...1
+    package static let stableVersions: ClosedRange<Int16> = 0...1
     package static func isFlexible(version: Int16) -> Bool { true }
 
     package var throttleTimeMs: Int32 = 0
@@ -14,12 +14,14 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
     package var memberId: String = ""
     package var memberEpoch: Int32 = 0
     package var heartbeatIntervalMs: Int32 = 0
-    package var acceptableRecoveryLag: Int32 = 0
+    package var acceptableRecoveryLagLegacy: Int32 = 0
     package var taskOffsetIntervalMs: Int32 = 0
+    package var acceptableRecoveryLag: Int64 = -1
     package var status: [Status]? = []
     package var activeTasks: [TaskIds]? = nil
     package var standbyTasks: [TaskIds]? = nil
     package var warmupTasks: [TaskIds]? = nil
+    package var topologyDescriptionRequired: Bool = false
     package var endpointInformationEpoch: Int32 = 0
     package var partitionsByUserEndpoint: [EndpointToPartitions]? = nil
     package var unknownTaggedFields: [TaggedField] = []
@@ -34,8 +36,13 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
         memberId = try reader.readString(flexible: flexible, field: "MemberId")
         memberEpoch = try reader.readInt32()
         heartbeatIntervalMs = try reader.readInt32()
-        acceptableRecoveryLag = try reader.readInt32()
+        if version == 0 {
+            acceptableRecoveryLagLegacy = try reader.readInt32()
+        }
         taskOffsetIntervalMs = try reader.readInt32()
+        if version == 1 {
+            acceptableRecoveryLag = try reader.readInt64()
+        }
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: true, field: "Status") {
             var elements: [Status] = []
             elements.reserveCapacity(min(count, 256))
@@ -64,6 +71,9 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
             warmupTasks = elements
         }
         else { warmupTasks = nil }
+        if version == 1 {
+            topologyDescriptionRequired = try reader.readBool()
+        }
         endpointInformationEpoch = try reader.readInt32()
         if let count = try reader.readCount(flexible: flexible, elementBytes: 1, nullable: true, field: "PartitionsByUserEndpoint") {
             var elements: [EndpointToPartitions] = []
@@ -90,8 +100,13 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
         try writer.writeString(memberId, flexible: flexible)
         writer.write(memberEpoch)
         writer.write(heartbeatIntervalMs)
-        writer.write(acceptableRecoveryLag)
+        if version == 0 {
+            writer.write(acceptableRecoveryLagLegacy)
+        }
         writer.write(taskOffsetIntervalMs)
+        if version == 1 {
+            writer.write(acceptableRecoveryLag)
+        }
         if let value = status {
             writer.writeCount(value.count, flexible: flexible)
             for place in value.indices {
@@ -127,6 +142,9 @@ package struct StreamsGroupHeartbeatResponse: KafkaMessage, Equatable, Sendable 
         }
         else {
             writer.writeNullLength(flexible: flexible)
+        }
+        if version == 1 {
+            writer.write(Int8(topologyDescriptionRequired ? 1 : 0))
         }
         writer.write(endpointInformationEpoch)
         if let value = partitionsByUserEndpoint {

@@ -11,6 +11,12 @@ extension ApiVersionsRequest: SampledMessage {
         if version >= 3 {
             sample.clientSoftwareVersion = values.string()
         }
+        if version == 5 {
+            sample.clusterId = values.leavesOut(true) ? nil : values.string()
+        }
+        if version == 5 {
+            sample.nodeId = values.int32()
+        }
         if ApiVersionsRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

@@ -7,6 +7,9 @@ extension StreamsGroupDescribeRequest: SampledMessage {
         var sample = Self()
         sample.groupIds = [values.string(), values.string()]
         sample.includeAuthorizedOperations = !sample.includeAuthorizedOperations
+        if version == 1 {
+            sample.includeTopologyDescription = !sample.includeTopologyDescription
+        }
         if StreamsGroupDescribeRequest.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

@@ -90,6 +90,82 @@ extension StreamsGroupDescribeResponse.TopicInfo {
     }
 }
 
+extension StreamsGroupDescribeResponse.TopologyDescription {
+    static func sample(version: Int16, from values: inout SampleValues) -> Self {
+        var sample = Self()
+        if version == 1 {
+            sample.subtopologies = [StreamsGroupDescribeResponse.TopologyDescriptionSubtopology.sample(version: version, from: &values), StreamsGroupDescribeResponse.TopologyDescriptionSubtopology.sample(version: version, from: &values)]
+        }
+        if version == 1 {
+            sample.globalStores = [StreamsGroupDescribeResponse.TopologyDescriptionGlobalStore.sample(version: version, from: &values), StreamsGroupDescribeResponse.TopologyDescriptionGlobalStore.sample(version: version, from: &values)]
+        }
+        if StreamsGroupDescribeResponse.isFlexible(version: version) {
+            sample.unknownTaggedFields = values.taggedFields()
+        }
+        return sample
+    }
+}
+
+extension StreamsGroupDescribeResponse.TopologyDescriptionSubtopology {
+    static func sample(version: Int16, from values: inout SampleValues) -> Self {
+        var sample = Self()
+        if version == 1 {
+            sample.subtopologyId = values.string()
+        }
+        if version == 1 {
+            sample.nodes = [StreamsGroupDescribeResponse.TopologyDescriptionNode.sample(version: version, from: &values), StreamsGroupDescribeResponse.TopologyDescriptionNode.sample(version: version, from: &values)]
+        }
+        if StreamsGroupDescribeResponse.isFlexible(version: version) {
+            sample.unknownTaggedFields = values.taggedFields()
+        }
+        return sample
+    }
+}
+
+extension StreamsGroupDescribeResponse.TopologyDescriptionNode {
+    static func sample(version: Int16, from values: inout SampleValues) -> Self {
+        var sample = Self()
+        if version == 1 {
+            sample.name = values.string()
+        }
+        if version == 1 {
+            sample.nodeType = values.int8()
+        }
+        if version == 1 {
+            sample.sourceTopics = [values.string(), values.string()]
+        }
+        if version == 1 {
+            sample.sinkTopic = values.leavesOut(true) ? nil : values.string()
+        }
+        if version == 1 {
+            sample.stores = [values.string(), values.string()]
+        }
+        if version == 1 {
+            sample.successors = [values.string(), values.string()]
+        }
+        if StreamsGroupDescribeResponse.isFlexible(version: version) {
+            sample.unknownTaggedFields = values.taggedFields()
+        }
+        return sample
+    }
+}
+
+extension StreamsGroupDescribeResponse.TopologyDescriptionGlobalStore {
+    static func sample(version: Int16, from values: inout SampleValues) -> Self {
+        var sample = Self()
+        if version == 1 {
+            sample.source = StreamsGroupDescribeResponse.TopologyDescriptionNode.sample(version: version, from: &values)
+        }
+        if version == 1 {
+            sample.processor = StreamsGroupDescribeResponse.TopologyDescriptionNode.sample(version: version, from: &values)
+        }
+        if StreamsGroupDescribeResponse.isFlexible(version: version) {
+            sample.unknownTaggedFields = values.taggedFields()
+        }
+        return sample
+    }
+}
+
 extension StreamsGroupDescribeResponse.DescribedGroup {
     static func sample(version: Int16, from values: inout SampleValues) -> Self {
         var sample = Self()
@@ -102,6 +178,15 @@ extension StreamsGroupDescribeResponse.DescribedGroup {
         sample.topology = values.leavesOut(true) ? nil : StreamsGroupDescribeResponse.Topology.sample(version: version, from: &values)
         sample.members = [StreamsGroupDescribeResponse.Member.sample(version: version, from: &values), StreamsGroupDescribeResponse.Member.sample(version: version, from: &values)]
         sample.authorizedOperations = values.int32()
+        if version == 1 {
+            sample.topologyDescription = values.leavesOut(true) ? nil : StreamsGroupDescribeResponse.TopologyDescription.sample(version: version, from: &values)
+        }
+        if version == 1 {
+            sample.topologyDescriptionStatus = values.int8()
+        }
+        if version == 1 {
+            sample.assignorName = values.leavesOut(true) ? nil : values.string()
+        }
         if StreamsGroupDescribeResponse.isFlexible(version: version) {
             sample.unknownTaggedFields = values.taggedFields()
         }

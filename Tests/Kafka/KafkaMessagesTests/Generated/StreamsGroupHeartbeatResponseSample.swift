@@ -11,12 +11,20 @@ extension StreamsGroupHeartbeatResponse: SampledMessage {
         sample.memberId = values.string()
         sample.memberEpoch = values.int32()
         sample.heartbeatIntervalMs = values.int32()
-        sample.acceptableRecoveryLag = values.int32()
+        if version == 0 {
+            sample.acceptableRecoveryLagLegacy = values.int32()
+        }
         sample.taskOffsetIntervalMs = values.int32()
+        if version == 1 {
+            sample.acceptableRecoveryLag = values.int64()
+        }
         sample.status = values.leavesOut(true) ? nil : [StreamsGroupHeartbeatResponse.Status.sample(version: version, from: &values), StreamsGroupHeartbeatResponse.Status.sample(version: version, from: &values)]
         sample.activeTasks = values.leavesOut(true) ? nil : [StreamsGroupHeartbeatResponse.TaskIds.sample(version: version, from: &values), StreamsGroupHeartbeatResponse.TaskIds.sample(version: version, from: &values)]
         sample.standbyTasks = values.leavesOut(true) ? nil : [StreamsGroupHeartbeatResponse.TaskIds.sample(version: version, from: &values), StreamsGroupHeartbeatResponse.TaskIds.sample(version: version, from: &values)]
         sample.warmupTasks = values.leavesOut(true) ? nil : [StreamsGroupHeartbeatResponse.TaskIds.sample(version: version, from: &values), StreamsGroupHeartbeatResponse.TaskIds.sample(version: version, from: &values)]
+        if version == 1 {
+            sample.topologyDescriptionRequired = !sample.topologyDescriptionRequired
+        }
         sample.endpointInformationEpoch = values.int32()
         sample.partitionsByUserEndpoint = values.leavesOut(true) ? nil : [StreamsGroupHeartbeatResponse.EndpointToPartitions.sample(version: version, from: &values), StreamsGroupHeartbeatResponse.EndpointToPartitions.sample(version: version, from: &values)]
         if StreamsGroupHeartbeatResponse.isFlexible(version: version) {
