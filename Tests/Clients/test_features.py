@@ -19,13 +19,13 @@ def admin_of(broker):
 def test_a_new_node_is_at_the_newest_level(broker):
     with admin_of(broker) as admin:
         assert admin.describe_features() == {
-            FEATURE: {"supported": (1, 3), "finalized": (3, 3), "finalized_epoch": 2},
+            FEATURE: {"supported": (1, 4), "finalized": (4, 4), "finalized_epoch": 2},
             "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 2},
             "share.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 2},
             "streams.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 2},
             "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 2},
         }
-        assert admin.update_features({FEATURE: 3}) == {FEATURE: "OK"}
+        assert admin.update_features({FEATURE: 4}) == {FEATURE: "OK"}
         with pytest.raises(InvalidUpdateVersionError):
             admin.update_features({FEATURE: ("UNSAFE_DOWNGRADE", 1)})
 
@@ -39,12 +39,12 @@ def test_the_level_is_held_back_until_the_setting_goes_and_never_after(tmp_path)
                 admin.update_features({FEATURE: 2})
         broker.options = ()
         with admin_of(broker.restart()) as admin:
-            assert admin.describe_features()[FEATURE]["finalized"] == (3, 3)
+            assert admin.describe_features()[FEATURE]["finalized"] == (4, 4)
         broker.options = HELD
         with pytest.raises(RuntimeError, match="the server did not start"):
             broker.restart()
         assert broker.stop() != 0
-        assert "feature level 3 is finalized, but node 1 supports only 1" in broker.log
+        assert "feature level 4 is finalized, but node 1 supports only 1" in broker.log
     finally:
         broker.stop()
 

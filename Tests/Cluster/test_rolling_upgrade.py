@@ -24,8 +24,8 @@ pytestmark = pytest.mark.upgrade
 
 PARTITIONS = 3
 FEATURE = "chronik.version"
-LEVELS = {"0.1.0": 1, "0.2.0": 2}
-NEWEST = 3
+LEVELS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3}
+NEWEST = 4
 GROUP = "gr\u00fcppe"
 
 

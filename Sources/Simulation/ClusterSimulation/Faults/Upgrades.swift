@@ -19,9 +19,10 @@ final class Upgrades {
         generator = world.simulation.makeGenerator()
     }
 
-    /// That of the release from which a run upgrades: 0.1.0 with an odd seed, else 0.2.0.
+    /// That of the release from which a run upgrades; consecutive seeds take turns.
     static func firstLevel(of plan: ClusterPlan) -> FeatureLevel {
-        plan.seed.isMultiple(of: 2) ? .level2 : .initial
+        let levels: [FeatureLevel] = [.level3, .initial, .level2]
+        return levels[Int(plan.seed % UInt64(levels.count))]
     }
 
     /// Checks the invariant for as long as a node could break it.
