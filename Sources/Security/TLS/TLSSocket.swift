@@ -409,7 +409,7 @@ final class TLSSocket: Socket, @unchecked Sendable {
     /// the first, and finds room then.
     private func flush() async throws(NetworkError) {
         while isFlushing {
-            await withUnsafeContinuation { flushWaiters.append($0) }
+            await suspend(unless: !isFlushing) { flushWaiters.append($0) }
         }
         guard !isClosed else { throw .closed }
         isFlushing = true

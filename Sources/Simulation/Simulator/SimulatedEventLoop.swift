@@ -47,15 +47,26 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
     package override func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         countHandOver()
-        // What was handed to this loop before comes first, as on a real one.
-        if let running = simulation.running, running.identity == job.identity, !delaysWork,
+        if let running = simulation.running, !delaysWork, Self.isTaskSwitching,
+            // What was handed to this loop before comes first, as on a real one.
             ready.isEmpty || running.hasVisited(self)
         {
-            simulation.running?.next = self
-        } else {
-            submit(.job(job))
+            simulation.running?.continuing.append((job, self))
+            return
         }
+        if !simulation.hasInterleaved, simulation.scheduling == .interleaving, isInTurn,
+            !ready.isEmpty, Self.isTaskSwitching
+        {
+            simulation.hasInterleaved = true
+            CoverageMark.awaitInterleaved.hit()
+        }
+        submit(.job(job))
     }
+
+    /// Whether a task enqueues itself, and does not wake another: it has stopped being current.
+    ///
+    /// Only picks among valid schedules. With a runtime that differs, no task would continue first.
+    private static var isTaskSwitching: Bool { withUnsafeCurrentTask { $0 == nil } }
 
     private func countHandOver() {
         guard let source = simulation.currentLoop else { return }
@@ -123,11 +134,19 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
         while life.isOn, let timer = timers.popDue(at: machineClock.monotonicNanoseconds) {
             timer.fire()
         }
-        // Sometimes what was handed over last has not arrived yet.
-        let rounds = simulation.generator.chance(1, in: 6) ? 1 : Self.roundsPerTurn
-        runReady(rounds: rounds)
+        runReady(rounds: drawRounds())
         life.busyUntil = max(life.busyUntil, simulation.clock.now)
         if life.isOn && !ready.isEmpty { planTurn(after: simulation.drawWakeDelay()) }
+    }
+
+    /// A short turn lets timers, the network and other loops in while tasks are ready.
+    private func drawRounds() -> Int {
+        switch simulation.scheduling {
+        case .continuing: simulation.generator.chance(1, in: 6) ? 1 : Self.roundsPerTurn
+        case .interleaving:
+            simulation.generator.chance(1, in: 3)
+                ? 1 + simulation.generator.below(6) : Self.roundsPerTurn
+        }
     }
 
     private func runReady(rounds: Int) {
@@ -149,21 +168,32 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
         if life.isOn { endTurn() }
     }
 
+    private func run(_ job: UnownedJob) {
+        switch simulation.scheduling {
+        case .continuing: runToItsWait(job)
+        // Without its task executor, every task looks to the runtime like one that prefers another
+        // loop, which is enqueued even where it stays on its actor.
+        case .interleaving: job.runSynchronously(on: asUnownedSerialExecutor())
+        }
+    }
+
     /// Runs a job until it waits for something or ends, on whichever loops it goes on.
     ///
-    /// How often a task changes loops between two waits is the optimizer's to say: it leaves out
-    /// changes to where there is nothing to do. So that every build has the same history a change
-    /// takes no time, draws nothing, and lets nobody else in between, but those who were handed to
-    /// that loop before; a wait does all three.
-    private func run(_ job: UnownedJob) {
-        simulation.running = RunningJob(job)
-        while let here = simulation.running?.goOn(from: self), here.life.isOn {
-            here.isInTurn = true
-            job.runSynchronously(
-                isolatedTo: here.asUnownedSerialExecutor(),
-                taskExecutor: here.asUnownedTaskExecutor()
-            )
-            here.isInTurn = false
+    /// A change of loops takes no time, and lets nobody else in between but those who were handed
+    /// to that loop before.
+    private func runToItsWait(_ job: UnownedJob) {
+        simulation.running = RunningJob(on: self)
+        var next: (job: UnownedJob, loop: SimulatedEventLoop)? = (job, self)
+        while let (job, here) = next {
+            if here.life.isOn {
+                here.isInTurn = true
+                job.runSynchronously(
+                    isolatedTo: here.asUnownedSerialExecutor(),
+                    taskExecutor: here.asUnownedTaskExecutor()
+                )
+                here.isInTurn = false
+            }
+            next = simulation.running?.takeNext()
         }
         let others = simulation.running?.others ?? []
         simulation.running = nil
@@ -199,32 +229,5 @@ package final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
         _ address: SocketAddress
     ) async throws(NetworkError) -> Socket {
         try await (life.network ?? simulation.network).connect(to: address, from: life, loop: self)
-    }
-}
-
-/// The job that runs, and the loops it runs on before it waits or ends.
-struct RunningJob {
-    let identity: UnsafeRawPointer
-    var next: SimulatedEventLoop?
-    private var first: SimulatedEventLoop?
-    /// The loops beside the first that it has been on.
-    private(set) var others: [SimulatedEventLoop] = []
-
-    init(_ job: UnownedJob) { identity = job.identity }
-
-    func hasVisited(_ loop: SimulatedEventLoop) -> Bool {
-        loop === first || others.contains { $0 === loop }
-    }
-
-    /// Where it goes on, `first` to begin with; `nil` when it waits or has ended.
-    mutating func goOn(from first: SimulatedEventLoop) -> SimulatedEventLoop? {
-        guard self.first != nil else {
-            self.first = first
-            return first
-        }
-        let loop = next
-        next = nil
-        if let loop, !hasVisited(loop) { others.append(loop) }
-        return loop
     }
 }

@@ -12,6 +12,7 @@ import Platform
 package final class Simulation: @unchecked Sendable {
     // Unchecked: runs on one thread, which `checkThread` proves.
     package let seed: UInt64
+    package let scheduling: Scheduling
     package let clock = SimulatedClock()
     /// For the world itself: delays and orders; tests fork their own.
     var generator: SeededGenerator
@@ -23,11 +24,14 @@ package final class Simulation: @unchecked Sendable {
     private let thread = pthread_self()
     private var isRunning = false
     var running: RunningJob?
+    var hasInterleaved = false
     /// The loop whose code runs now, if any.
     var currentLoop: SimulatedEventLoop?
 
-    package init(seed: UInt64) {
+    /// The seed chooses the scheduling, unless a test is about one of them.
+    package init(seed: UInt64, scheduling: Scheduling? = nil) {
         self.seed = seed
+        self.scheduling = scheduling ?? Scheduling(seed: seed)
         generator = SeededGenerator(seed: seed)
     }
 

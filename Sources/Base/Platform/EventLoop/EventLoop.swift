@@ -5,7 +5,7 @@
 /// thread. ``RealPlatform`` runs each on a thread of its own over libuv; the simulator runs all of
 /// them on one seeded scheduler.
 ///
-/// Other work runs only where a task waits, yields or changes loops.
+/// Other work may run at any `await`, also at one that has nothing to wait for.
 open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
     // Unchecked: everything but `execute` and `enqueue` is confined to the loop's own thread.
     public let index: Int
@@ -122,11 +122,6 @@ open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
     public final func checkIsolated() { precondition(isCurrent, "isolation to another loop") }
 
     public final func isIsolatingCurrentContext() -> Bool? { isCurrent }
-}
-
-extension UnownedJob {
-    /// The same for all jobs of one task.
-    package var identity: UnsafeRawPointer { unsafeBitCast(self, to: UnsafeRawPointer.self) }
 }
 
 /// A scheduled piece of work; cancelling one that has run does nothing.

@@ -27,8 +27,6 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
     private let inboxFilled = Atomic(false)
     private var local: [Work] = []
     private var running: [Work] = []
-    /// The job that runs now; `nil` once it has enqueued itself here, until it runs again.
-    private var runningJob: UnsafeRawPointer?
     private var timers = TimerQueue()
     private var armedDeadline = Int64.max
     private var waits: ShortWaits
@@ -72,11 +70,7 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
 
     override func execute(_ body: @escaping @Sendable () -> Void) { submit(.closure(body)) }
 
-    override func enqueue(_ job: consuming ExecutorJob) {
-        let job = UnownedJob(job)
-        guard isCurrent, runningJob == job.identity else { return submit(.job(job)) }
-        runningJob = nil
-    }
+    override func enqueue(_ job: consuming ExecutorJob) { submit(.job(UnownedJob(job))) }
 
     override func executeBlocking(orOn worker: Worker, _ call: @escaping @Sendable () -> Void) {
         precondition(isCurrent, "a blocking call from outside the loop")
@@ -173,6 +167,8 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
 
     /// Runs what is ready until nothing is, or the turn has been long; true when nothing is left.
     private func runReady() -> Bool {
+        let serial = asUnownedSerialExecutor()
+        let task = asUnownedTaskExecutor()
         for _ in 0..<Self.roundsPerTurn {
             if inboxFilled.load(ordering: .acquiring) { takeInbox() }
             if local.isEmpty {
@@ -187,7 +183,7 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
             swap(&local, &running)
             for work in running {
                 switch work {
-                case .job(let job): run(job)
+                case .job(let job): job.runSynchronously(isolatedTo: serial, taskExecutor: task)
                 case .closure(let body): body()
                 }
             }
@@ -196,22 +192,6 @@ final class RealEventLoop: EventLoop, @unchecked Sendable {
         endTurn()
         runBlockingCall()
         return false
-    }
-
-    /// Runs a job until it waits, ends or leaves for another executor.
-    ///
-    /// The runtime enqueues a task again at an `await` that waits for nothing, unless the task both
-    /// prefers this loop and is isolated to it. Nothing may run in between: the condition that the task
-    /// has checked must still hold when it registers its wait.
-    private func run(_ job: UnownedJob) {
-        repeat {
-            runningJob = job.identity
-            job.runSynchronously(
-                isolatedTo: asUnownedSerialExecutor(),
-                taskExecutor: asUnownedTaskExecutor()
-            )
-        } while runningJob == nil
-        runningJob = nil
     }
 
     /// The other thread may run any number of turns before this returns, so the callers must hold

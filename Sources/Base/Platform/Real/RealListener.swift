@@ -82,7 +82,8 @@ final class RealListener: Listener, @unchecked Sendable {
             if accepted >= 0 { return AcceptedConnection(descriptor: accepted) }
             switch errno {
             case EAGAIN:
-                await withUnsafeContinuation {
+                // Readiness is level-triggered, so only a close could be missed.
+                await suspend(unless: isClosed) {
                     acceptor = $0
                     watch.add(readable: true)
                 }

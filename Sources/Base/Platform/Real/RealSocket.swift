@@ -188,8 +188,8 @@ final class RealSocket: Socket, @unchecked Sendable {
                 default: throw .other(errno: errno)
                 }
             }
-            precondition(reader == nil, "two readers of one socket")
-            await withUnsafeContinuation {
+            await suspend(unless: canRead || isClosed) {
+                precondition(reader == nil, "two readers of one socket")
                 reader = $0
                 watch.add(readable: true)
             }
@@ -216,8 +216,8 @@ final class RealSocket: Socket, @unchecked Sendable {
                 default: throw .other(errno: errno)
                 }
             }
-            precondition(writer == nil, "two writers of one socket")
-            await withUnsafeContinuation {
+            await suspend(unless: canWrite || isClosed) {
+                precondition(writer == nil, "two writers of one socket")
                 writer = $0
                 watch.add(writable: true)
             }
@@ -365,7 +365,7 @@ final class RealSocket: Socket, @unchecked Sendable {
         socket.canWrite = false
         socket.canRead = false
         let timer = nanoseconds.map { loop.schedule(after: $0) { socket.close() } }
-        await withUnsafeContinuation {
+        await suspend(unless: socket.isClosed) {
             socket.writer = $0
             socket.watch.add(writable: true)
         }

@@ -47,13 +47,14 @@ extension PartitionReplica {
     ///
     /// One change at a time.
     package func changeMembership(_ change: ConfigurationChange) async throws(RaftError) {
-        let index = try proposeChange(change)
-        _ = try await applied(index)
-        guard node.membership.autoLeave else { return }
-        try checkUsable()
-        guard node.role == .leader, settledFrom > .zero else { throw .outcomeUnknown }
-        // What leaves it was appended when the change was applied.
-        _ = try await applied(settledFrom - 1)
+        _ = try await applied { () throws(RaftError) in try proposeChange(change) }
+        _ = try await applied { () throws(RaftError) in
+            guard node.membership.autoLeave else { return nil }
+            try checkUsable()
+            guard node.role == .leader, settledFrom > .zero else { throw .outcomeUnknown }
+            // What leaves it was appended when the change was applied.
+            return settledFrom - 1
+        }
     }
 
     /// Proposes a change of the membership, without waiting for anything.

@@ -231,8 +231,7 @@ public final class PartitionReplica: @unchecked Sendable {
 
     /// Appends an entry and waits until it is applied; returns what the state machine answered.
     package func proposeAndWait(_ payload: RaftPayload) async throws(RaftError) -> ByteSlice {
-        let index = try propose(payload)
-        return try await applied(index)
+        try await applied { () throws(RaftError) in try propose(payload) }
     }
 
     /// Like ``proposeAndWait(_:)``, for callers that do not wait themselves; `completion` is called
@@ -249,11 +248,18 @@ public final class PartitionReplica: @unchecked Sendable {
         }
     }
 
-    /// Waits until the entry that was just proposed is applied.
-    func applied(_ index: LogIndex) async throws(RaftError) -> ByteSlice {
-        let term = node.term
-        let result: Result<ByteSlice, RaftError> = await withUnsafeContinuation { continuation in
-            waiting.append((index, term, { continuation.resume(returning: $0) }))
+    /// Waits until the entry that `entry` proposes or names is applied; for `nil`, for nothing.
+    ///
+    /// What `entry` checks, its proposal and the start of the wait are one synchronous step.
+    package func applied(
+        _ entry: () throws(RaftError) -> LogIndex?
+    ) async throws(RaftError) -> ByteSlice {
+        let result: Result<ByteSlice, RaftError> = await withUnsafeContinuation { waiter in
+            switch Result(catching: entry) {
+            case .success(let index?):
+                waiting.append((index, node.term, { waiter.resume(returning: $0) }))
+            case let other: waiter.resume(returning: other.map { _ in ByteSlice() })
+            }
         }
         return try result.get()
     }

@@ -70,9 +70,7 @@ final class DialAttempt {
         get async {
             while true {
                 if let outcome { return outcome }
-                await withUnsafeContinuation {
-                    if outcome == nil { waiter = $0 } else { $0.resume() }
-                }
+                await suspend(unless: outcome != nil) { waiter = $0 }
             }
         }
     }

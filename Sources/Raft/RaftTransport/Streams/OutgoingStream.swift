@@ -149,11 +149,14 @@ actor OutgoingStream: LoopActor {
     }
 
     private func waitForRetry() async {
-        let timer = loop.schedule(after: backoff.next(&generator)) { [weak self] in
-            self?.onLoop { $0.endPause() }
+        var timer: LoopTimer?
+        await suspend(unless: isStopped) {
+            pause = $0
+            timer = loop.schedule(after: backoff.next(&generator)) { [weak self] in
+                self?.onLoop { $0.endPause() }
+            }
         }
-        await withUnsafeContinuation { if isStopped { $0.resume() } else { pause = $0 } }
-        timer.cancel()
+        timer?.cancel()
         isPatient = false
     }
 
@@ -322,9 +325,7 @@ actor OutgoingStream: LoopActor {
     }
 
     private func waitForWork(_ link: Link) async {
-        await withUnsafeContinuation {
-            if hasWork || link.isOver { $0.resume() } else { waitingWriter = $0 }
-        }
+        await suspend(unless: hasWork || link.isOver) { waitingWriter = $0 }
         hasWork = false
     }
 

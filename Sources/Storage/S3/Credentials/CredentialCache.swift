@@ -53,8 +53,10 @@ actor CredentialCache: LoopActor {
         if let lastLoad, now < lastLoad.time + Self.failureBackoff {
             return try lastLoad.outcome.get()
         }
-        startLoad()
-        return try await withUnsafeContinuation { waiters?.append($0) }.get()
+        return try await withUnsafeContinuation {
+            startLoad()
+            waiters?.append($0)
+        }.get()
     }
 
     /// The store has refused these credentials, so the next request waits for new ones.
