@@ -70,6 +70,23 @@ struct DirectoryStamp: Sendable, Equatable {
         return peer.lineage.includes(witness.position) ? nil : .rolledBack(seen: witness.position)
     }
 
+    /// Whether `peer` lacks only what the sender has witnessed of the same branch.
+    ///
+    /// An old copy may look like that, and so does a stamp that a later one has overtaken.
+    func isAhead(of peer: DirectoryStamp) -> Bool {
+        guard case .rolledBack(let seen) = objection(to: peer) else { return false }
+        return seen.branch == peer.lineage.current.branch
+    }
+
+    /// The objection, given a stamp that the sender made before `peer` was made.
+    ///
+    /// Generations are witnessed over other connections while a handshake stalls. The peer's stamp
+    /// need include only those that were witnessed before it was made.
+    func objection(to peer: DirectoryStamp, after earlier: DirectoryStamp?) -> Objection? {
+        guard let earlier, isAhead(of: peer) else { return objection(to: peer) }
+        return earlier.objection(to: peer)
+    }
+
     /// Whether the sender knows any directory under the peer's node id.
     var knowsPeer: Bool { registeredPeer != nil || witness != nil }
 

@@ -31,9 +31,15 @@ package final class PeerAdmission: PeerVerifier {
         /// The last stamp of each peer that was admitted with one.
         var admitted: [Int32: DirectoryStamp] = [:]
         var foreignPeers: [Int32: ForeignPeer] = [:]
+        /// When each peer's latest run of overtaken stamps began, by the monotonic clock.
+        var overtakenSince: [Int32: Int64] = [:]
         var finding: Finding?
         weak var keeper: GenerationKeeper?
     }
+
+    /// The stamps of one stall arrive together; an old copy goes on sending them.
+    private static let overtakenBurst = Int64.seconds(1)
+    private static let overtakenMemory = Int64.seconds(10)
 
     private let state: Mutex<State>
     private let stageAtStart: DirectoryStamp.Stage
@@ -101,7 +107,11 @@ package final class PeerAdmission: PeerVerifier {
         )
     }
 
-    package func verify(_ peer: ReplicaID, stamp bytes: ByteSlice?) throws(PeerRefusal) {
+    package func verify(
+        _ peer: ReplicaID,
+        stamp bytes: ByteSlice?,
+        after earlier: ByteSlice?
+    ) throws(PeerRefusal) {
         let node = Int32(truncatingIfNeeded: peer.rawValue)
         guard current.finding == nil else {
             throw PeerRefusal("the data directory of node \(peers.table.own.id) is out of date")
@@ -113,21 +123,25 @@ package final class PeerAdmission: PeerVerifier {
             }
             return state.withLock { $0.admitted[node] = nil }
         }
-        _ = try admit(node, bytes)
+        _ = try admit(node, bytes, after: earlier.flatMap { try? DirectoryStamp(decoding: $0) })
     }
 
     /// Remembers the state of a peer that has sent its stamp over admitted connections.
     func witness(_ node: Int32, stamp bytes: ByteSlice) {
-        guard let stamp = try? admit(node, bytes) else { return }
+        guard let stamp = try? admit(node, bytes, after: nil) else { return }
         state.withLock { $0.record.witness(stamp, of: node) }
     }
 
-    private func admit(_ node: Int32, _ bytes: ByteSlice) throws(PeerRefusal) -> DirectoryStamp {
+    private func admit(
+        _ node: Int32,
+        _ bytes: ByteSlice,
+        after earlier: DirectoryStamp?
+    ) throws(PeerRefusal) -> DirectoryStamp {
         guard let peer = try? DirectoryStamp(decoding: bytes) else {
             throw PeerRefusal("node \(node) sent a malformed description of its data directory")
         }
         let own = stamp(for: node)
-        let (ours, theirs) = (own.objection(to: peer), peer.objection(to: own))
+        let (ours, theirs) = (own.objection(to: peer, after: earlier), peer.objection(to: own))
         let now = clock.monotonicNanoseconds
         state.withLock { state in
             if ours == .otherCluster || theirs == .otherCluster {
@@ -141,9 +155,21 @@ package final class PeerAdmission: PeerVerifier {
         if current.finding != nil, let keeper = current.keeper {
             Task(executorPreference: keeper.loop) { await keeper.runRound() }
         }
-        if let ours { throw PeerRefusal(ours.reason(about: node, peer)) }
+        if let ours {
+            let isRetriable = own.isAhead(of: peer) && beganLately(overtaken: node, now: now)
+            throw PeerRefusal(ours.reason(about: node, peer), isRetriable: isRetriable)
+        }
         if let theirs { throw PeerRefusal(theirs.reason(about: peers.table.own.id, own)) }
         return peer
+    }
+
+    private func beganLately(overtaken node: Int32, now: Int64) -> Bool {
+        state.withLock { state in
+            let known = state.overtakenSince[node]
+            let since = known.flatMap { now - $0 < Self.overtakenMemory ? $0 : nil } ?? now
+            state.overtakenSince[node] = since
+            return now - since < Self.overtakenBurst
+        }
     }
 
     private static func finding(

@@ -309,8 +309,10 @@ package final class RaftService: Sendable {
         guard let verifier, !header.directory.isEmpty else { return }
         let peer = ReplicaID(header.from)
         do {
-            try verifier.verify(peer, stamp: header.stamp.isEmpty ? nil : header.stamp)
+            try verifier.verify(peer, stamp: header.stamp.isEmpty ? nil : header.stamp, after: nil)
         } catch {
+            // After a timeout the caller opens its stream again without a pause, with a new stamp.
+            if error.isRetriable { throw .deadlineExceeded }
             throw .status(code: StatusCode.failedPrecondition.rawValue, text: error.description)
         }
     }

@@ -19,28 +19,31 @@ struct StampExchange {
         verifier == nil ? ProtocolVersion.spoken : ProtocolVersion.spoken.lowerBound...Self.version
     }
 
-    /// Returns the called node's answer.
-    func runAsCaller(of peer: ReplicaID) async throws -> HelloAnswer {
+    /// Returns the called node's answer; `earlier` is this node's stamp from before its hello.
+    func runAsCaller(of peer: ReplicaID, after earlier: ByteSlice?) async throws -> HelloAnswer {
         var stamp: ByteSlice?
         if let verifier, try await reader.nextMagic(from: socket) == Envelope.stamp {
             stamp = try await reader.greeting(Envelope.stamp, from: socket)
             try await send(verifier.stamp(for: peer))
         }
         let answer = try HelloAnswer.read(try await reader.greeting(Envelope.answer, from: socket))
-        if stamp != nil || answer.refusal == nil { try verifier?.verify(peer, stamp: stamp) }
+        if stamp != nil || answer.refusal == nil {
+            try verifier?.verify(peer, stamp: stamp, after: earlier)
+        }
         return answer
     }
 
     /// Returns why the caller is refused, if it is.
     func runAsCalled(by hello: Hello) async throws -> (HandshakeRefusal.Reason, PeerRefusal)? {
         guard let verifier else { return nil }
+        let own = verifier.stamp(for: hello.caller.node)
         var stamp: ByteSlice?
         if hello.versions.contains(Self.version) {
-            try await send(verifier.stamp(for: hello.caller.node))
+            try await send(own)
             stamp = try await reader.greeting(Envelope.stamp, from: socket)
         }
         do {
-            try verifier.verify(hello.caller.node, stamp: stamp)
+            try verifier.verify(hello.caller.node, stamp: stamp, after: own)
             return nil
         } catch {
             return (stamp == nil ? .unsupportedVersion : .wrongDirectory, error)

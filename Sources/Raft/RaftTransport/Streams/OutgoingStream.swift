@@ -225,6 +225,7 @@ actor OutgoingStream: LoopActor {
                 called: peer,
                 nonce: secret?.makeNonce(count: SecretExchange.nonceBytes) ?? ByteSlice()
             )
+            let earlier = stamps.verifier?.stamp(for: peer)
             try await socket.write(ByteRope(hello.bytes))
             try await SecretExchange(
                 secret: secret,
@@ -233,7 +234,7 @@ actor OutgoingStream: LoopActor {
                 reader: link.reader
             )
             .runAsCaller()
-            let answer = try await stamps.runAsCaller(of: peer)
+            let answer = try await stamps.runAsCaller(of: peer, after: earlier)
             if let reason = answer.refusal {
                 throw HandshakeRefusal(reason, of: hello, by: answer)
             }

@@ -29,19 +29,22 @@ final class TransportContext: Sendable {
 
     var identity: NodeIdentity { configuration.identity }
 
-    /// Counts what a peer or a stranger sent that makes no sense, and logs it now and then.
+    /// Counts an error that ended a connection of a peer or a stranger, and logs it now and then.
     func badInput(_ error: any Error, from address: String, peer: ReplicaID?) {
+        var cause = "of invalid input"
         switch error {
         case FrameError.oversized: metrics.oversizedReceived.increment()
         case FrameError.cutShort, GreetingError.ended, is NetworkError: return
         case GreetingError.notChronik: metrics.unknownProtocol.increment()
-        case GreetingError.timedOut: metrics.timedOutHandshakes.increment()
+        case GreetingError.timedOut:
+            metrics.timedOutHandshakes.increment()
+            cause = "its handshake timed out; either side may be overloaded or paused"
         case is SecretError: metrics.secretFailures.increment()
         default: metrics.malformed.increment()
         }
         strangers.limited { suppressed in
             log.warning(
-                "a connection on the Raft port is closed because of invalid input",
+                "a connection on the Raft port is closed because \(cause)",
                 [
                     "address": address, "peer": peer.map { "\($0)" } ?? "unknown",
                     "error": "\(error)", "suppressed": "\(suppressed)",
