@@ -126,6 +126,19 @@ static inline int chronik_tls_add_chain(SSL_CTX *context, X509 *certificate)
     return (int)SSL_CTX_add1_chain_cert(context, certificate);
 }
 
+typedef int (*chronik_tls_security_check)(
+    const SSL *, const SSL_CTX *, int, int, int, void *, void *);
+
+/* Lets our own chain be signed with SHA-1, as Java does: whether that suffices is for the peer to say.
+ * All else goes to OpenSSL's check in `standard`. A peer's chain is verified by the security level. */
+static int chronik_tls_check_security(
+    const SSL *ssl, const SSL_CTX *context, int operation, int bits, int nid, void *other,
+    void *standard)
+{
+    if (operation == SSL_SECOP_CA_MD && nid == NID_sha1) return 1;
+    return ((chronik_tls_security_check)standard)(ssl, context, operation, bits, nid, other, NULL);
+}
+
 /* Nothing of a session is kept, so each connection verifies anew.
  * Every trusted certificate is an anchor, whether it is a root or an intermediate. */
 static inline SSL_CTX *chronik_tls_context(int oldest_version, int newest_version)
@@ -139,6 +152,8 @@ static inline SSL_CTX *chronik_tls_context(int oldest_version, int newest_versio
         SSL_CTX_free(context);
         return NULL;
     }
+    SSL_CTX_set0_security_ex_data(context, (void *)SSL_CTX_get_security_callback(context));
+    SSL_CTX_set_security_callback(context, chronik_tls_check_security);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_options(
         context, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);

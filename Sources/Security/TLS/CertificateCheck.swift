@@ -113,6 +113,10 @@ struct CertificateCheck {
             let time = max(now, own.validFrom)
             let result = chronik_tls_verify_own_chain(credentials.context, purpose, time)
             guard result != X509_V_OK else { continue }
+            if result == X509_V_ERR_CA_MD_TOO_WEAK {
+                return "its chain is signed with SHA-1, which nodes do not accept from each other; "
+                    + "issue it again, signed with SHA-256"
+            }
             return "it fails verification against \(role.authorityFile ?? "the authorities") "
                 + "(\(String(cString: X509_verify_cert_error_string(Int(result))))); put its "
                 + "authority's certificate into that file, and those of intermediate authorities "

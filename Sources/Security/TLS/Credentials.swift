@@ -60,7 +60,14 @@ final class Credentials: @unchecked Sendable {
                 place == 0
                 ? SSL_CTX_use_certificate(context, certificate.x509)
                 : chronik_tls_add_chain(context, certificate.x509)
-            guard taken == 1 else { throw Self.unusable(file) }
+            guard taken == 1 else {
+                let name = place == 0 ? "the certificate" : "certificate \(place + 1) of the chain"
+                throw .unusable(
+                    file: file,
+                    reason: "\(ErrorQueue.take().text); issue \(name) again, signed with SHA-256 "
+                        + "and with an RSA key of at least 2048 bits or an EC key"
+                )
+            }
         }
     }
 
