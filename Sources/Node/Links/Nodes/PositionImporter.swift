@@ -171,6 +171,15 @@ package struct PositionImporter: NodeCallHandler {
         let partitions = asked.offsets.map {
             SharePartitionID(topicID: $0.topicID, partition: $0.partition.partition)
         }
+        // Read first: the starts below are altered only if nobody has altered them since.
+        let led = await groups.read(key: asked.group) { shard in
+            shard.shares.stateVersion(
+                of: asked.group,
+                in: asked.offsets.map { ($0.topicID, $0.partition.partition) }
+            )
+        }
+        guard let led else { return .notCoordinator }
+        guard let version = led else { return .fencedStateEpoch }
         let states = await shares.describe(group: asked.group, partitions, on: cluster.loop)
         if let failed = states.first(where: { $0.error != .none }) { return failed.error }
         var request = AlterShareGroupOffsetsRequest()
@@ -188,7 +197,7 @@ package struct PositionImporter: NodeCallHandler {
         }
         guard !request.topics.isEmpty else { return .none }
         let reply = await groups.request(key: asked.group) { [request] shard, token, now in
-            shard.shares.alterOffsets(request, token: token, now: now)
+            shard.shares.alterOffsets(request, ifUnchangedSince: version, token: token, now: now)
         }
         guard case .shareOffsetsAltered(let response) = reply else { return .notCoordinator }
         return Self.firstError(

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import KafkaWire
 
 /// The requests about the share groups of a ``GroupCoordinatorShard``; valid while the shard lives.
 package struct ShareCoordinator {
@@ -25,15 +26,39 @@ package struct ShareCoordinator {
         return decide(on: request.groupId, for: caller, now: now) { heartbeat.run(&$0, now: $1) }
     }
 
+    /// What the coordinator last asked of the leaders of some partitions.
+    package struct StateVersion: Equatable, Sendable {
+        fileprivate let partitions: [PartitionID]
+        fileprivate let states: [ShareTopic.Partition?]
+    }
+
+    /// `nil` while a leader has not confirmed a change, and so may still show an earlier start.
+    package func stateVersion(
+        of id: String,
+        in partitions: [(topic: KafkaUUID, index: Int32)]
+    ) -> StateVersion? {
+        let partitions = partitions.map { PartitionID(topic: $0.topic, index: $0.index) }
+        guard !partitions.contains(where: { groups[id]?.isPending($0) == true }) else { return nil }
+        return StateVersion(partitions: partitions, states: groups.states(of: id, in: partitions))
+    }
+
+    /// With `expected`, refuses with `fencedStateEpoch` if those partitions were changed since.
     package func alterOffsets(
         _ request: AlterShareGroupOffsetsRequest,
+        ifUnchangedSince expected: StateVersion? = nil,
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
         let administration = ShareAdministration(token: token, groups: groups)
         let caller = Caller(token: token) { .shareOffsetsAltered(.init($0)) }
-        return decide(on: request.groupId, for: caller, now: now) {
-            administration.alter(request, now: $1, &$0)
+        return decide(on: request.groupId, for: caller, now: now) { [unowned groups] effects, now in
+            if let expected,
+                groups.states(of: request.groupId, in: expected.partitions) != expected.states
+            {
+                let refusal = AlterShareGroupOffsetsResponse(.fencedStateEpoch)
+                return effects.replies.append((token, .shareOffsetsAltered(refusal)))
+            }
+            administration.alter(request, now: now, &effects)
         }
     }
 
@@ -92,5 +117,12 @@ package struct ShareCoordinator {
         var effects = GroupEffects()
         groups.context.decisions.submit(on: id, for: caller, now: now, &effects, decision)
         return effects
+    }
+}
+
+extension ShareGroups {
+    fileprivate func states(of id: String, in partitions: [PartitionID]) -> [ShareTopic.Partition?]
+    {
+        partitions.map { self[id]?.topics[$0.topic]?.partitions[$0.index] }
     }
 }
