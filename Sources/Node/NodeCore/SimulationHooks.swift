@@ -128,5 +128,7 @@ extension PlantedMistake {
     package static let incompleteSurvivorPromoted = Self()
     /// The health omits partitions that cannot serve.
     package static let healthOmitsLeaderless = Self()
+    /// The registry checks the end of its log, awaits, and then appends wherever the log ends.
+    package static let schemaIDRace = Self()
 }
 #endif

@@ -332,8 +332,8 @@ package actor PartitionShard: LoopActor {
             )
             await records.save(in: environment)
         }
-        guard let partition = takeOut(id) else { return }
         let isDurable = await withUnsafeContinuation { continuation in
+            guard let partition = takeOut(id) else { return continuation.resume(returning: false) }
             partition.retire { continuation.resume(returning: $0) }
         }
         if isDurable { await directories.remove(id) }
@@ -406,10 +406,10 @@ package actor PartitionShard: LoopActor {
             ($1.log.unflushedBytes, $0.groupID) < ($0.log.unflushedBytes, $1.groupID)
         }
         await flusher.flushAndWait(mostFirst, within: nanoseconds)
-        let releases = mostFirst.flatMap { $0.log.releaseSpares(all: true) }
-        let trims = releases + mostFirst.compactMap { $0.log.beginTrim() }
         await withUnsafeContinuation { continuation in
-            // Queued without a suspension, so that no later flush gets ahead of it.
+            // Begun and queued in one step, so that no later flush gets ahead of them.
+            let releases = mostFirst.flatMap { $0.log.releaseSpares(all: true) }
+            let trims = releases + mostFirst.compactMap { $0.log.beginTrim() }
             environment.segmentWriter.execute {
                 for trim in trims { trim() }
                 continuation.resume()

@@ -109,8 +109,9 @@ package final class ReplicatedLog: @unchecked Sendable {
 
     /// Returns once the log is applied up to `offset`, or this replica has stopped leading.
     package func waitUntilApplied(_ offset: Int64) async {
-        guard end < offset, partition?.leaderEpoch != nil else { return }
-        await withUnsafeContinuation { waiters.append((offset, $0)) }
+        await suspend(unless: end >= offset || partition?.leaderEpoch == nil) {
+            waiters.append((offset, $0))
+        }
     }
 
     private func resumeWaiters(through offset: Int64) {
@@ -163,18 +164,18 @@ package final class PendingAppend: @unchecked Sendable {
 
     /// The first failure, or else the first batch's result; set at once if nothing was appended.
     package private(set) var result: AppendResult?
-    private var waiter: UnsafeContinuation<AppendResult, Never>?
+    private var waiter: UnsafeContinuation<Void, Never>?
 
     fileprivate func finish(_ results: some Collection<AppendResult>) {
-        let first =
-            results.first { $0.error != .none } ?? results.first ?? AppendResult(error: .none)
-        result = first
-        waiter?.resume(returning: first)
+        result = results.first { $0.error != .none } ?? results.first ?? AppendResult(error: .none)
+        waiter.take()?.resume()
     }
 
     /// For one caller only.
     package func wait() async -> AppendResult {
-        if let result { return result }
-        return await withUnsafeContinuation { waiter = $0 }
+        while true {
+            if let result { return result }
+            await suspend(unless: result != nil) { waiter = $0 }
+        }
     }
 }

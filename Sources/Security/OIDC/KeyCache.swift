@@ -42,10 +42,12 @@ actor KeyCache: LoopActor {
             nextDemand = now + Self.demandInterval
             startFetch()
         }
-        guard let count = waiters?.count else { return state }
-        guard count < Self.maxWaiters else { return State(keys: state.keys, hasFailed: true) }
-        await withUnsafeContinuation { waiters?.append($0) }
-        return state
+        var isRefused = false
+        await suspend(unless: waiters == nil) {
+            isRefused = waiters?.count == Self.maxWaiters
+            if isRefused { $0.resume() } else { waiters?.append($0) }
+        }
+        return isRefused ? State(keys: state.keys, hasFailed: true) : state
     }
 
     func startFetch() {

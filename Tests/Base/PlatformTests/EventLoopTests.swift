@@ -180,23 +180,32 @@ import Testing
             count += 1
             return (count, loop.isCurrent)
         }
-        func isInterrupted() async -> Bool { await EventLoopTests.isInterrupted(on: loop) }
+        func waitForWork() async { await EventLoopTests.waitForWork(on: loop) }
     }
 
-    /// Whether other work runs between a check and the registration of the wait that depends on it.
-    private static func isInterrupted(on loop: EventLoop) async -> Bool {
+    /// The wake-up comes before the registration wherever the runtime enqueues the task first.
+    private static func waitForWork(on loop: EventLoop) async {
         let hasRun = Box(false)
-        loop.execute { hasRun.value = true }
-        return await withUnsafeContinuation { $0.resume(returning: hasRun.value) }
+        let waiter = Box<UnsafeContinuation<Void, Never>?>(nil)
+        loop.execute {
+            hasRun.value = true
+            waiter.value?.resume()
+        }
+        await suspend(unless: hasRun.value) {
+            #expect(loop.isCurrent)
+            waiter.value = $0
+        }
+        #expect(hasRun.value)
     }
 
-    @Test func `an await that does not wait lets no other work run`() async throws {
+    @Test(.timeLimit(.minutes(1)))
+    func `a wait misses no wake-up and registers on its loop, whoever calls`() async throws {
         let loop = loop
         let pinned = Pinned(loop)
-        #expect(try await !Machine.on(loop) { await Self.isInterrupted(on: loop) })
-        #expect(try await !Machine.on(loop) { await pinned.isInterrupted() })
-        #expect(try await !Machine.on(Machine.otherLoop) { await pinned.isInterrupted() })
-        #expect(await !pinned.isInterrupted())
+        try await Machine.on(loop) { await Self.waitForWork(on: loop) }
+        try await Machine.on(loop) { await pinned.waitForWork() }
+        try await Machine.on(Machine.otherLoop) { await pinned.waitForWork() }
+        await pinned.waitForWork()
     }
 
     @Test func `a task that yields lets other work run`() async throws {

@@ -159,21 +159,29 @@ package final class PartitionRestorer: LeadershipGate {
         }
 
         func commit(_ batches: [RecordBatch]) async throws(RaftError) {
+            guard !batches.isEmpty else { return }
+            try await commit(payloads: assignOffsets(to: batches))
+        }
+
+        private func assignOffsets(to batches: [RecordBatch]) -> [ByteSlice] {
             var next = partition.log.logEndOffset
+            let epoch = LeaderEpoch(Int32(truncatingIfNeeded: term.rawValue))
             for batch in batches {
-                let epoch = LeaderEpoch(Int32(truncatingIfNeeded: term.rawValue))
                 batch.assign(baseOffset: next, leaderEpoch: epoch)
                 next = batch.nextOffset
             }
-            try await commit(payloads: batches.map(\.bytes))
+            return batches.map(\.bytes)
         }
 
-        private func commit(payloads: [ByteSlice]) async throws(RaftError) {
-            guard let last = payloads.last else { return }
+        /// `payloads` is evaluated in the step that checks the term and proposes them.
+        private func commit(payloads: @autoclosure () -> [ByteSlice]) async throws(RaftError) {
             let replica = partition.replica
-            guard replica.takesProposals(in: term) else { throw .outcomeUnknown }
-            for payload in payloads.dropLast() { _ = try replica.propose(RaftPayload(payload)) }
-            _ = try await replica.proposeAndWait(RaftPayload(last))
+            _ = try await replica.applied { () throws(RaftError) in
+                guard replica.takesProposals(in: term) else { throw .outcomeUnknown }
+                var last: LogIndex?
+                for payload in payloads() { last = try replica.propose(RaftPayload(payload)) }
+                return last
+            }
         }
     }
 }

@@ -222,7 +222,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
     /// Makes the witnesses and a change durable, and only then shows the change to peers.
     @discardableResult
     private func store(_ change: (inout GenerationRecord) -> Void = { _ in }) async -> Bool {
-        while isStoring { await withUnsafeContinuation { waitingToStore.append($0) } }
+        while isStoring { await suspend(unless: !isStoring) { waitingToStore.append($0) } }
         guard stage != .stopped else { return false }
         var record = parts.admission.current.record
         change(&record)

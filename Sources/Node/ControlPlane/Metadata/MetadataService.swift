@@ -297,8 +297,7 @@ package actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
     private func wait(
         until isOver: @escaping (DecisionPipeline, _ end: Int64) -> Bool
     ) async {
-        guard untold != nil || !isOver(pipeline, appliedEnd) else { return }
-        await withUnsafeContinuation {
+        await suspend(unless: untold == nil && isOver(pipeline, appliedEnd)) {
             waiting.append(Waiting(isOver: isOver, continuation: $0))
         }
     }
@@ -447,9 +446,21 @@ package actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
             return error.code == .notController ? .notLeading(error) : .refused(error)
         }
         if !pending.records.isEmpty {
-            let epoch = partition?.leaderEpoch ?? -1
-            let (problem, offset) = await append(pending, until: point)
-            if let problem { return problem }
+            guard let partition else { preconditionFailure("a decision without a log") }
+            let epoch = partition.leaderEpoch ?? -1
+            // In the step of the decision, so that the log has the decisions in their order.
+            let append = append(pending.records, until: point)
+            if let refusal = append.result, refusal.error != .none {
+                pipeline.withdraw(pending)
+                // Its leadership goes to another: nothing was appended.
+                return refusal.error == .notLeaderOrFollower
+                    ? .notLeading(problem(refusal)) : .refused(problem(refusal))
+            }
+            let result = await append.wait()
+            guard result.error == .none else {
+                return partition.hasFailed ? .refused(problem(result)) : .unknown(problem(result))
+            }
+            let offset = result.baseOffset
             if point == .written, pipeline.state(of: pending.ticket) == .waiting {
                 early.add(offset: offset, epoch: epoch)
                 return answer(pending, position: -1)
@@ -480,30 +491,15 @@ package actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
         }
     }
 
-    /// Appends the records of a decision and waits until they are committed or written, at an
-    /// offset; what is in the way otherwise.
-    private func append(
-        _ pending: DecisionPipeline.Pending<MetadataAnswer>,
-        until point: AppendPoint
-    ) async -> (problem: MetadataAttempt?, offset: Int64) {
-        guard let partition else { preconditionFailure("a decision without a log") }
-        if pending.records.contains(where: \.holdsCredential) { protection?.protect() }
+    private func append(_ records: [MetadataRecord], until point: AppendPoint) -> PendingAppend {
+        if records.contains(where: \.holdsCredential) { protection?.protect() }
         var builder = RecordBatchBuilder(baseTimestamp: clock.wallMilliseconds)
-        for record in pending.records { builder.append(key: nil, value: record.encoded()) }
-        let append = replicatedLog.append(
+        for record in records { builder.append(key: nil, value: record.encoded()) }
+        return replicatedLog.append(
             [builder.finish()],
             until: point,
             timeoutMilliseconds: Int32(Self.patience / 1_000_000)
         )
-        if let refusal = append.result, refusal.error != .none {
-            pipeline.withdraw(pending)
-            // Its leadership goes to another: nothing was appended.
-            if refusal.error == .notLeaderOrFollower { return (.notLeading(problem(refusal)), -1) }
-            return (.refused(problem(refusal)), -1)
-        }
-        let result = await append.wait()
-        guard result.error != .none else { return (nil, result.baseOffset) }
-        return (partition.hasFailed ? .refused(problem(result)) : .unknown(problem(result)), -1)
     }
 
     private func problem(_ result: AppendResult) -> MetadataProblem {

@@ -11,14 +11,14 @@ enum MetadataSnapshots {
     /// - Returns: The snapshot's offset, once it is committed.
     static func write(in metadata: isolated MetadataService) async -> Int64? {
         let began = metadata.clock.monotonicNanoseconds
-        let position = MetadataSnapshot.Position(
-            index: UInt64(metadata.appliedEnd),
-            term: UInt64(max(0, metadata.partition?.leaderEpoch ?? 0))
-        )
         var start: Int64 = -1
         let attempt = await metadata.decide(
             { controller in
-                Decision(
+                let position = MetadataSnapshot.Position(
+                    index: UInt64(metadata.appliedEnd),
+                    term: UInt64(max(0, metadata.partition?.leaderEpoch ?? 0))
+                )
+                return Decision(
                     records: MetadataRecord.snapshot(of: controller.decided, at: position),
                     answer: .outcomes([])
                 )

@@ -149,14 +149,14 @@ private struct ReplicaSteps: Sendable {
         let image = metadata.image
         guard let known = image.partition(ofGroup: group), let id = image.name(ofGroup: group),
             let election = known.assignment.election, !election.isPending,
-            election.stale.contains(nodeID),
-            shard.partition(id) == nil
+            election.stale.contains(nodeID)
         else { return nil }
         let end = LogPosition(
             term: Term(UInt64(clamping: known.leadership.epoch)),
             index: LogIndex(known.assignment.settledIndex)
         )
         let isDurable: Bool = await withUnsafeContinuation { continuation in
+            guard shard.partition(id) == nil else { return continuation.resume(returning: false) }
             shard.manager.discardReplica(of: group, before: end) {
                 continuation.resume(returning: $0)
             }

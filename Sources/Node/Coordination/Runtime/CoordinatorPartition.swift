@@ -128,19 +128,20 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         from client: (connection: any RequestOrigin, key: String)?,
         _ body: (Shard, ReplyToken, _ now: Int64) -> Shard.Effects
     ) async -> Shard.Reply? {
-        guard writer != nil else { return nil }
-        let token = ReplyToken(nextToken)
-        nextToken += 1
-        let watch = client.map { [driver] connection, key in
-            connection.onEnd { [self] in
-                loop.execute {
-                    self.run { driver.clientDisconnected(token, key: key, in: $0, now: $1) }
-                }
-            }
-        }
+        var watch: Int?
         defer { if let watch { client?.connection.forget(watch) } }
         return await withUnsafeContinuation { continuation in
+            guard writer != nil else { return continuation.resume(returning: nil) }
+            let token = ReplyToken(nextToken)
+            nextToken += 1
             waiting[token] = continuation
+            watch = client.flatMap { [driver] connection, key in
+                connection.onEnd { [self] in
+                    loop.execute {
+                        self.run { driver.clientDisconnected(token, key: key, in: $0, now: $1) }
+                    }
+                }
+            }
             run { body($0, token, $1) }
         }
     }
@@ -151,7 +152,11 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         let effects = body(shard, now)
         reply(effects)
         for write in effects.writes {
-            Task.immediate(executorPreference: loop) { await self.append(write, with: writer) }
+            writer.append(write) { [self] pending in
+                Task.immediate(executorPreference: loop) {
+                    await self.finish(write, pending, of: writer)
+                }
+            }
         }
         for action in effects.actions {
             guard let runtime else { break }
@@ -167,8 +172,12 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         }
     }
 
-    private func append(_ write: CoordinatorWrite, with writer: CoordinatorWriter) async {
-        let error = await writer.append(write)
+    private func finish(
+        _ write: CoordinatorWrite,
+        _ pending: PendingAppend?,
+        of writer: CoordinatorWriter
+    ) async {
+        let error = await writer.outcome(of: write, pending)
         // A refusal comes without suspending, and the shard may respond with its next write at once.
         // Without the delay that recurses, and no timer or message can end the refusals.
         if error != .none, write.kind == .sequential {

@@ -32,8 +32,7 @@ final class CoordinatorWriter: @unchecked Sendable {
     private let clock: any Clock
     private var mode = Mode.open
     private var inFlight = 0
-    private var held: [(write: CoordinatorWrite, done: UnsafeContinuation<PendingAppend?, Never>)] =
-        []
+    private var held: [(write: CoordinatorWrite, proposed: (PendingAppend?) -> Void)] = []
     /// Writes that were reported as failed may still be committed below this offset.
     private var unsettledEnd: Int64 = 0
 
@@ -47,20 +46,23 @@ final class CoordinatorWriter: @unchecked Sendable {
     func close() {
         if case .draining(let snapshot) = mode { snapshot?.resume() }
         mode = .closed
-        for entry in held { entry.done.resume(returning: nil) }
-        held = []
+        for entry in exchange(&held, with: []) { entry.proposed(nil) }
     }
 
     // MARK: Writes
 
     /// Writes reach the log in the order of the calls.
-    func append(_ write: CoordinatorWrite) async -> ErrorCode {
-        let pending: PendingAppend? =
-            switch mode {
-            case .open: propose(write)
-            case .draining: await withUnsafeContinuation { held.append((write, $0)) }
-            case .closed: nil
-            }
+    ///
+    /// `proposed` is called once, maybe at once, and must pass its argument to ``outcome(of:_:)``.
+    func append(_ write: CoordinatorWrite, proposed: @escaping (PendingAppend?) -> Void) {
+        switch mode {
+        case .open: proposed(propose(write))
+        case .draining: held.append((write, proposed))
+        case .closed: proposed(nil)
+        }
+    }
+
+    func outcome(of write: CoordinatorWrite, _ pending: PendingAppend?) async -> ErrorCode {
         guard let pending else { return .notLeaderOrFollower }
         let error = await pending.wait().error
         if error != .none { unsettledEnd = log.partition?.nextOffset ?? 0 }
@@ -134,7 +136,9 @@ final class CoordinatorWriter: @unchecked Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .groupsNotAwaited { return true }
         #endif
-        if inFlight > 0 { await withUnsafeContinuation { mode = .draining($0) } }
+        await suspend(unless: inFlight == 0) {
+            if case .draining = mode { mode = .draining($0) } else { $0.resume() }
+        }
         guard case .draining = mode else { return false }
         guard log.end < unsettledEnd else { return true }
         reopen()
@@ -144,9 +148,9 @@ final class CoordinatorWriter: @unchecked Sendable {
     private func reopen() {
         guard case .draining = mode else { return }
         mode = .open
-        let released = held
-        held = []
-        for entry in released { entry.done.resume(returning: propose(entry.write)) }
+        // All are proposed first: a refusal may cause the next write at once.
+        let released = exchange(&held, with: []).map { ($0.proposed, propose($0.write)) }
+        for (proposed, pending) in released { proposed(pending) }
     }
 }
 

@@ -52,34 +52,32 @@ package struct MarkerAppender: NodeCallHandler {
         return PartitionsCall.encode(errors: await append(requests))
     }
 
-    /// Nothing suspends between the checks and the proposals.
+    /// The checks and the proposals are one synchronous step.
     private static func append(
         _ appends: [MarkerAppend],
         on shard: isolated PartitionShard
     ) async -> [(index: Int, error: ErrorCode)] {
         var results: [(index: Int, error: ErrorCode)] = []
-        var items: [AppendItem] = []
         var indexes: [Int] = []
         let now = shard.loop.clock.wallMilliseconds
-        for entry in appends {
-            if let error = markerError(for: entry.target, on: shard) {
-                results.append((entry.index, error))
-                continue
-            }
-            let reference = entry.target.partition
-            // A batch per partition: the offset is written into its bytes.
-            let batch = entry.request.marker.batch(timestamp: now)
-            items.append(
-                AppendItem(
+        let appended = await shard.append(
+            appends.compactMap { entry in
+                if let error = markerError(for: entry.target, on: shard) {
+                    results.append((entry.index, error))
+                    return nil
+                }
+                indexes.append(entry.index)
+                let reference = entry.target.partition
+                return AppendItem(
                     partition: reference.id,
                     groupID: reference.groupID,
-                    batch: batch,
+                    // A batch per partition: the offset is written into its bytes.
+                    batch: entry.request.marker.batch(timestamp: now),
                     bumpsEpoch: entry.request.bumpsEpoch
                 )
-            )
-            indexes.append(entry.index)
-        }
-        let appended = await shard.append(items, timeoutMilliseconds: timeoutMilliseconds)
+            },
+            timeoutMilliseconds: timeoutMilliseconds
+        )
         for (index, result) in zip(indexes, appended) { results.append((index, result.error)) }
         return results
     }

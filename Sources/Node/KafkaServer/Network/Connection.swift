@@ -186,9 +186,7 @@ actor Connection: LoopActor, ResponseOwner {
     private func renew(_ session: SaslSession, from handshake: ByteSlice) async -> Bool {
         // The handshake is not counted as memory, so one that the login would refuse does not wait.
         let waits = handshake.count <= SaslLogin.maxSmallFrameBytes
-        while waits && (firstSlot < slots.count || output.bytes > 0) && !isEnding {
-            await withUnsafeContinuation { waitingReader = ($0, nil) }
-        }
+        if waits { await pauseReader(while: firstSlot < slots.count || output.bytes > 0) }
         return isEnding ? false : await session.authenticate(from: handshake)
     }
 
@@ -288,19 +286,24 @@ actor Connection: LoopActor, ResponseOwner {
         router.budget.add(frame.count)
         waitingBytes = frame.count
         if holdsLargeRequests { watchForStall(after: slots[firstSlot]) }
-        while !mayStart(api) && !isEnding {
-            await withUnsafeContinuation { waitingReader = ($0, api) }
-        }
+        await pauseReader(while: !mayStart(api), before: api)
         waitingBytes = 0
         router.budget.add(-frame.count)
     }
 
     /// Reads no further while too much is in progress or unsent, or the node is short of memory.
     private func waitForRoom() async {
-        while !hasRoom && !isEnding {
-            await withUnsafeContinuation { waitingReader = ($0, nil) }
-        }
+        await pauseReader(while: !hasRoom)
         await router.budget.waitForRoom()
+    }
+
+    private func pauseReader(
+        while mustWait: @autoclosure () -> Bool,
+        before api: Int16? = nil
+    ) async {
+        while mustWait() && !isEnding {
+            await suspend(unless: !mustWait() || isEnding) { waitingReader = ($0, api) }
+        }
     }
 
     private func resumeReader() {
@@ -380,11 +383,13 @@ actor Connection: LoopActor, ResponseOwner {
         output.wrote(written)
     }
 
+    private var hasAnsweredAll: Bool { isEnding && firstSlot == slots.count }
+
     private func writeResponses() async {
         while true {
             if output.isEmpty {
-                if isEnding && firstSlot == slots.count { return }
-                await withUnsafeContinuation { waitingWriter = $0 }
+                if hasAnsweredAll { return }
+                await suspend(unless: !output.isEmpty || hasAnsweredAll) { waitingWriter = $0 }
                 continue
             }
             do {

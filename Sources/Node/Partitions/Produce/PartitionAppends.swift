@@ -21,6 +21,9 @@ package struct AppendItem: Sendable {
     /// Whether a marker has the epoch after its transaction's (KIP-890).
     var bumpsEpoch = false
     var isFromRegistry = false
+    /// With it, the batch is appended only at that offset, which counts uncommitted records too.
+    /// If the log ends elsewhere, the result is `offsetOutOfRange`.
+    var expectedEnd: Int64?
 
     package init(
         partition: TopicPartition,
@@ -43,13 +46,15 @@ package struct AppendItem: Sendable {
 
 extension PartitionShard {
     /// Appends batches in their order; returns once all are where `point` says.
+    ///
+    /// `items` is evaluated in the synchronous step that appends them, so what it checks still holds.
     package func append(
-        _ items: [AppendItem],
+        _ items: @autoclosure () -> [AppendItem],
         until point: AppendPoint = .committed,
         timeoutMilliseconds: Int32
     ) async -> [AppendResult] {
         await withUnsafeContinuation { continuation in
-            let call = AppendCall(items, from: loop, to: self)
+            let call = AppendCall(items(), from: loop, to: self)
             call.start(until: point, timeoutMilliseconds: timeoutMilliseconds) {
                 continuation.resume(returning: $0.results)
             }
@@ -114,6 +119,11 @@ extension PartitionShard {
         }
         if partition.configuration.holdsSchemas, !entry.item.isFromRegistry, !batch.isControl {
             return entry.wait.settle(entry.slot, Self.registryOnly.result)
+        }
+        if let end = entry.item.expectedEnd, partition.leaderEpoch != nil,
+            partition.nextOffset != end
+        {
+            return entry.wait.settle(entry.slot, AppendResult(error: .offsetOutOfRange))
         }
         // Who does not lead says so, and where to go: there may be room.
         if partition.leaderEpoch != nil,

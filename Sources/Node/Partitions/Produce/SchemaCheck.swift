@@ -3,6 +3,7 @@ import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import NodeCore
+import Platform
 
 /// What this node knows of the schema registry; called on loops and on codec workers.
 package protocol SchemaValidating: AnyObject, Sendable {
@@ -51,15 +52,16 @@ extension PartitionShard {
         at end: Int64,
         timeoutMilliseconds: Int32
     ) async -> AppendResult? {
-        guard partition.nextOffset == end else { return nil }
         var item = AppendItem(partition: partition.id, groupID: partition.groupID, batch: batch)
         item.isFromRegistry = true
-        // The batch is proposed before anything suspends, so no other can come between.
-        return await withUnsafeContinuation { continuation in
-            let call = AppendCall([item], from: loop, to: self)
-            call.start(until: .committed, timeoutMilliseconds: timeoutMilliseconds) {
-                continuation.resume(returning: $0.results[0])
-            }
+        item.expectedEnd = end
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .schemaIDRace {
+            guard partition.nextOffset == end else { return nil }
+            item.expectedEnd = nil
         }
+        #endif
+        let result = await append([item], timeoutMilliseconds: timeoutMilliseconds)[0]
+        return result.error == .offsetOutOfRange ? nil : result
     }
 }

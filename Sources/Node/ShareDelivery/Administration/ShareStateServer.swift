@@ -111,12 +111,14 @@ struct ShareStateServer: NodeCallHandler {
         _ command: ShareCommand,
         to partition: Partition
     ) async throws(ShareError) {
-        // A restored partition takes no entry before it serves.
-        guard partition.leaderEpoch != nil else { throw ShareError(.notLeaderOrFollower) }
         do {
-            _ = try await partition.replica.proposeAndWait(
-                RaftPayload(PartitionCommand.share(command).encoded())
-            )
+            _ = try await partition.replica.applied { () throws(RaftError) in
+                // A restored partition takes no entry before it serves.
+                guard partition.leaderEpoch != nil else { throw .notLeader(leader: nil) }
+                return try partition.replica.propose(
+                    RaftPayload(PartitionCommand.share(command).encoded())
+                )
+            }
         } catch {
             throw ShareError(AppendProblem(proposing: error).code)
         }

@@ -20,7 +20,9 @@ final class LeaderCache: @unchecked Sendable {
 
     /// Waits out the retry backoff, then reads the metadata again.
     func refresh() async {
-        guard waiters == nil else { return await withUnsafeContinuation { waiters?.append($0) } }
+        guard waiters == nil else {
+            return await suspend(unless: waiters == nil) { waiters?.append($0) }
+        }
         waiters = []
         await cluster.backOff()
         // After a failure the callers try the old leaders, and their retry timeout bounds that.

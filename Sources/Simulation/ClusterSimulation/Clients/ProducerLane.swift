@@ -91,11 +91,7 @@ final class ProducerLane: @unchecked Sendable {
     }
 
     private func waitUntil(_ isSo: () -> Bool) async {
-        while !isSo() {
-            await withUnsafeContinuation {
-                if isSo() { $0.resume() } else { change = $0 }
-            }
-        }
+        while !isSo() { await suspend(unless: isSo()) { change = $0 } }
     }
 
     private func changed() {

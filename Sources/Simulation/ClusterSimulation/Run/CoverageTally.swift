@@ -6,6 +6,7 @@ import ObjectStorage
 import Platform
 import RaftRuntime
 import ShareDelivery
+import Simulator
 import WriteAheadLog
 
 extension CoverageMark {
@@ -13,7 +14,7 @@ extension CoverageMark {
     static var tally: [(mark: CoverageMark, count: Int)] {
         let modules = [
             writeAheadLogMarks, raftRuntimeMarks, logStorageMarks, clusterMetadataMarks,
-            coordinatorsMarks, objectStorageMarks, nodeMarks, shareDeliveryMarks,
+            coordinatorsMarks, objectStorageMarks, nodeMarks, shareDeliveryMarks, simulatorMarks,
         ]
         return modules.joined().map { ($0, $0.count) }
     }
