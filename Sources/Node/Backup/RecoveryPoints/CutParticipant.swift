@@ -50,7 +50,7 @@ actor CutParticipant: LoopActor {
         idleTimer = loop.schedule(after: Self.idleTimeout) { [weak self] in
             self?.onLoop { $0.endCurrent() }
         }
-        if current?.response == .running { await waitForResponse() }
+        await waitForResponse()
         guard let current, current.cut == request.cut, current.step == request.step else {
             return Self.outdated
         }
@@ -85,6 +85,7 @@ actor CutParticipant: LoopActor {
     }
 
     private func waitForResponse() async {
+        guard current?.response == .running else { return }
         let signal = Signal()
         waiter = signal
         let timer = loop.schedule(after: Self.responseTime) { signal.fire() }

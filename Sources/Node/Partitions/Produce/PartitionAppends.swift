@@ -22,6 +22,7 @@ package struct AppendItem: Sendable {
     var bumpsEpoch = false
     var isFromRegistry = false
     /// With it, the batch is appended only at that offset, which counts uncommitted records too.
+    ///
     /// If the log ends elsewhere, the result is `offsetOutOfRange`.
     var expectedEnd: Int64?
 
