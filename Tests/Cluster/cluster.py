@@ -426,7 +426,7 @@ class Cluster:
 def stand_alone(cluster):
     for node in cluster.nodes:
         node.command = lambda node=node: [
-            *cluster.prefix(node), SERVER, "standalone",
+            *cluster.prefix(node), *node.wrapper, SERVER, "standalone",
             "--node-id", str(node.number), "--listen-addr", node.address,
             "--admin-addr", node.admin_address, "--data-dir", str(node.data_dir),
             *cluster.options, *node.extra,

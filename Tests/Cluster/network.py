@@ -119,6 +119,14 @@ class Network:
         """The address at which a node reaches this process."""
         return f"10.91.{node}.1"
 
+    def shared_host(self):
+        """Gives this process one address that every node reaches, and returns it."""
+        host = "10.92.0.1"
+        run("ip", "addr", "replace", f"{host}/32", "dev", "lo")
+        for node in self.nodes:
+            run(*self.prefix(node), "ip", "route", "replace", host, "via", self.gateway(node))
+        return host
+
     def tell(self, **rule):
         """Changes the links and returns once that is so."""
         self.switch.stdin.write(json.dumps(rule) + "\n")

@@ -28,10 +28,12 @@ PATHS = [
     "/metrics", "/readyz/replicas", "/admin/cluster/health", "/admin/cluster/partitions",
     "/api/v1/overview", "/api/v1/nodes", "/api/v1/topics", "/api/v1/topics/events",
     "/api/v1/groups", "/api/v1/group?id=events", "/api/v1/tiering", "/api/v1/recovery-points",
+    "/api/v1/group?id=jobs", "/admin/links/standby",
 ]
 # Work in the background, which the clients' progress does not prove.
 COUNTERS = ["chronik_cleaner_passes_total", "chronik_tiering_uploaded_bytes_total",
-            "chronik_remote_fetched_bytes_total", "chronik_recovery_points_total"]
+            "chronik_remote_fetched_bytes_total", "chronik_recovery_points_total",
+            "chronik_share_group_dead_letters_total", "chronik_share_group_redeliveries_total"]
 
 
 class Sanitizer:
@@ -131,14 +133,16 @@ def test_three_nodes_under_load_and_faults_have_no_race(cluster_factory, network
     cluster = cluster_factory(network=network, options=as_options([
         *SETTINGS, f"raft.tls.cert.file={identity.certificate}",
         f"raft.tls.key.file={identity.key}", f"raft.tls.ca.file={authority.certificate}"]))
-    for node in cluster.nodes:
+    source = cluster_factory(count=1)
+    nodes = cluster.nodes + source.nodes
+    for node in nodes:
         node.wrapper = sanitizer.wrapper
     try:
-        CoveringSoak(cluster, bucket, seed, SECONDS).run()
-        assert [node.terminate(180) for node in cluster.nodes] == [0, 0, 0]
+        CoveringSoak(cluster, source, bucket, seed, SECONDS).run()
+        assert [node.terminate(180) for node in nodes] == [0, 0, 0, 0]
     finally:
         # Also after a finding, which a race may explain.
         if reports := sanitizer.reports():
             pytest.fail(reports)
-    assert all("event-loops=4" in node.log() for node in cluster.nodes)
-    assert sanitizer.processes() == sum(node.incarnation for node in cluster.nodes)
+    assert all("event-loops=4" in node.log() for node in nodes)
+    assert sanitizer.processes() == sum(node.incarnation for node in nodes)

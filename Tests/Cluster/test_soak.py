@@ -7,11 +7,15 @@ import struct
 import pytest
 
 import event_loops
+import record_batches
 from cluster import say
 from load import setting
 from soak import growth
 from soak.checks import Finding, StreamCheck, TransactionCheck, check_table, stream_value
+from soak.jobs import QueueCheck
+from soak.mirror import compare_batches
 from soak.run import Soak
+from soak.schemas import RegistryCheck
 
 SECONDS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0)) * 3600 or 10
 MIB = growth.MIB
@@ -22,7 +26,7 @@ def test_the_soak_ends_without_a_finding_or_growth(cluster_factory, network_fact
     say(f"CHRONIK_SEED={seed}")
     cluster = cluster_factory(network=network_factory(seed=seed))
     say(event_loops.summary())
-    assert Soak(cluster, bucket, seed, SECONDS).run() == []
+    assert Soak(cluster, cluster_factory(count=1), bucket, seed, SECONDS).run() == []
 
 
 def stream_read_to(end):
@@ -102,6 +106,77 @@ def test_the_check_of_a_compacted_topic_finds_lost_and_returning_values():
     for records in [[], [(b"a", old)], [(b"a", new), (b"b", old)], [(b"a", new)] * 2]:
         with pytest.raises(Finding):
             check_table({b"a": new}, records)
+
+
+def work_on(check, worker, offset, is_confirmed=True):
+    check.deliver(worker, (0, offset), is_accepted=True)
+    check.confirm(worker, [(0, offset)] * is_confirmed)
+
+
+def queue_settled_to(end):
+    check = QueueCheck(partitions=1, workers=2)
+    for offset in range(end):
+        work_on(check, offset % 2, offset)
+        check.report({0: offset + 1})
+    return check
+
+
+@pytest.mark.parametrize("violation", [
+    pytest.param(lambda check: work_on(check, 0, 0), id="a forgotten job returns"),
+    pytest.param(lambda check: work_on(check, 0, 4, False), id="an accepted job returns"),
+    pytest.param(lambda check: work_on(check, 1, 4), id="two acceptances are confirmed"),
+    pytest.param(lambda check: (check.read_letter((0, 5)), work_on(check, 0, 5)),
+                 id="a dead letter's job is accepted"),
+    pytest.param(lambda check: check.read_letter((0, 4)), id="an accepted job has a letter"),
+    pytest.param(lambda check: (check.report({0: 6}), check.finish(6)), id="a job is skipped"),
+    pytest.param(lambda check: [check.report({0: 6}) for _ in range(check.LETTER_REPORTS + 1)],
+                 id="a letter never comes"),
+    pytest.param(lambda check: check.finish(6), id="a job is never settled"),
+])
+def test_the_check_of_a_queue_finds(violation):
+    check = queue_settled_to(5)
+    check.finish(5)
+    with pytest.raises(Finding):
+        violation(check)
+
+
+def test_the_check_of_a_queue_allows_late_events_and_forgets_settled_jobs():
+    check = queue_settled_to(1_001)
+    # Worker 1 asked before worker 0's acceptance was confirmed.
+    work_on(check, 1, 1_000, is_confirmed=False)
+    work_on(check, 0, 1_001, is_confirmed=False)
+    check.report({0: 1_003})
+    check.read_letter((0, 1_002))
+    check.finish(1_003)
+    assert len(check.jobs) == 2
+
+
+def test_a_mirror_may_differ_from_its_source_only_in_the_leader_epoch():
+    def batches(base=0, value=b"a", **fields):
+        return [record_batches.parse(record_batches.encode(base, [value], **fields))]
+
+    compare_batches("mirrored", batches(), batches(epoch=7))
+    for mirror in ([], batches(base=1), batches(value=b"b"), batches(key=b"k"), batches() * 2):
+        with pytest.raises(Finding):
+            compare_batches("mirrored", batches(), mirror)
+
+
+@pytest.mark.parametrize("violation", [
+    pytest.param(lambda check: check.register("c", 2, "third", 0), id="one id for two schemas"),
+    pytest.param(lambda check: check.register("c", 1, "third", check.highest_deleted),
+                 id="a deleted schema's id is given again"),
+    pytest.param(lambda check: check.read("b", (2, "second"), None), id="a registration is lost"),
+    pytest.param(lambda check: check.read("b", (2, "second"), (2, "first")), id="another schema"),
+])
+def test_the_check_of_the_registry_finds(violation):
+    check = RegistryCheck()
+    check.register("a", 1, "first", 0)
+    check.register("b", 2, "second", 0)
+    check.delete("a")
+    check.read("a", (1, "first"), None)
+    check.read("b", (2, "second"), (2, "second"))
+    with pytest.raises(Finding):
+        violation(check)
 
 
 @pytest.mark.parametrize("shape, grows", [

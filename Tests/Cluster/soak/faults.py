@@ -8,11 +8,11 @@ from soak.checks import require
 class Faults:
     """The last node is never restarted, since a restart would hide what it leaks."""
 
-    def __init__(self, cluster, relays, random):
+    def __init__(self, cluster, source, relays, random):
         self.cluster, self.network, self.relays = cluster, cluster.network, relays
-        self.random = random
+        self.source, self.random = source, random
         self.kinds = [self.kill, self.restart, self.pause, self.isolate, self.cut_one_way,
-                      self.lose_packets, self.kill_majority, self.cut_off_store]
+                      self.lose_packets, self.kill_majority, self.cut_off_store, self.kill_source]
         self.left = []
 
     def draw(self):
@@ -35,6 +35,12 @@ class Faults:
         yield nodes
         for node in nodes:
             node.start(*node.extra)
+
+    @contextlib.contextmanager
+    def kill_source(self):
+        self.source.kill()
+        yield "the link's source"
+        self.source.start(*self.source.extra)
 
     @contextlib.contextmanager
     def restart(self):

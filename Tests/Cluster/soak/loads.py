@@ -18,7 +18,9 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from cluster import eventually
+import record_batches
+from cluster import NotServed, eventually
+from kafka_wire import NONE
 from soak.checks import (
     POOL,
     Finding,
@@ -39,21 +41,27 @@ class Load:
         self.cluster, self.name = cluster, name
         self.done = 0
         self.failure = None
-        self.threads = []
+        self.threads, self.writing_threads = [], []
         self.writing, self.reading = threading.Event(), threading.Event()
         self.common = {
             "bootstrap.servers": cluster.bootstrap, "client.id": f"soak-{name}", "log_level": 0,
             "reconnect.backoff.max.ms": 500, "socket.timeout.ms": 20_000,
         }
 
-    def create_topic(self, **config):
+    @property
+    def writers(self):
+        """The settings of the clients that create and write the load's topic."""
+        return self.common
+
+    def create_topic(self, name=None, replicas=3, **config):
+        name = name or self.name
         config = {key.replace("_", "."): str(value) for key, value in config.items()}
-        admin = AdminClient(self.common)
-        topic = NewTopic(self.name, PARTITIONS, 3, config=config)
-        admin.create_topics([topic], operation_timeout=SECONDS)[self.name].result(SECONDS)
+        admin = AdminClient(self.writers)
+        topic = NewTopic(name, PARTITIONS, replicas, config=config)
+        admin.create_topics([topic], operation_timeout=SECONDS)[name].result(SECONDS)
 
     def make_producer(self, **config):
-        return Producer({**self.common, "enable.idempotence": True, "message.timeout.ms": 0,
+        return Producer({**self.writers, "enable.idempotence": True, "message.timeout.ms": 0,
                          "queue.buffering.max.messages": 2_000, **config})
 
     def make_consumer(self, **config):
@@ -63,8 +71,8 @@ class Load:
             "fetch.queue.backoff.ms": 50, **config,
         })
 
-    def from_the_start(self):
-        return [TopicPartition(self.name, n, OFFSET_BEGINNING) for n in range(PARTITIONS)]
+    def from_the_start(self, topic=None):
+        return [TopicPartition(topic or self.name, n, OFFSET_BEGINNING) for n in range(PARTITIONS)]
 
     def repeat(self, step, until, interval):
         def run():
@@ -75,6 +83,7 @@ class Load:
                 self.failure = error
 
         self.threads.append(threading.Thread(target=run, daemon=True))
+        self.writing_threads += self.threads[-1:] if until is self.writing else []
         self.threads[-1].start()
 
     def check(self):
@@ -93,9 +102,8 @@ class Load:
         return "\n".join("".join(traceback.format_stack(frame)) for frame in running)
 
     def stop_writing(self):
-        """The first thread of every load is the one that writes."""
         self.writing.set()
-        self.wait(lambda: not self.threads[0].is_alive(), "stops writing")
+        self.wait(lambda: not any(one.is_alive() for one in self.writing_threads), "stops writing")
 
     def stop(self):
         self.writing.set()
@@ -169,6 +177,32 @@ class Stream(Load):
             for place in places and self.consumer.commit(offsets=places, asynchronous=False):
                 if not place.error:
                     self.checks[place.partition].committed = place.offset
+
+    def compare(self, node, check):
+        """The node has the newest acknowledged records, whether it leads or not; returns them."""
+        end = check.acknowledged
+        batches = self.batches(node, check, max(0, end - 100), end)
+        for batch in batches:
+            for offset, _, value in batch.records():
+                check.holds(offset, value)
+        return batches
+
+    def batches(self, node, check, start, end):
+        def fetch():
+            with node.reader() as reader:
+                fetched = reader.fetch(self.name, check.partition, start, max_bytes=1 << 20)
+            if fetched.error != NONE or fetched.high < end:
+                raise NotServed(f"error {fetched.error}, high watermark {fetched.high}")
+            return fetched
+
+        found = []
+        while start < end:
+            fetched = eventually(fetch, f"{node} has {check.name} up to {end}", SECONDS)
+            batches = record_batches.split(fetched.records)
+            require(batches, f"{node} gives nothing of {check.name} at {start}, below {end}")
+            found += [batch for batch in batches if batch.base < end]
+            start = found[-1].last + 1
+        return found
 
     def finish(self):
         self.stop_writing()
@@ -360,16 +394,3 @@ class Churn(Load):
 
     def finish(self):
         self.stop_writing()
-
-
-def start_loads(cluster, seed):
-    return [
-        Stream(cluster, "events", "consumer", "none", retention_bytes=16 * MIB,
-               segment_bytes=2 * MIB),
-        # Its consumer is further behind than the disks reach, and so reads from the bucket.
-        Stream(cluster, "archive", "classic", "lz4", lag=9_000, retention_bytes=16 * MIB,
-               segment_bytes=MIB // 2, remote_storage_enable="true", local_retention_bytes=MIB),
-        Transactions(cluster, "payments", seed),
-        Table(cluster, "accounts", seed),
-        Churn(cluster, "churn"),
-    ]

@@ -7,14 +7,14 @@ import pathlib
 import random
 import time
 
-import record_batches
-from cluster import NotServed, eventually, say
-from kafka_wire import NONE
+from cluster import say, stand_alone
 from load import setting
-from soak import growth
+from soak import growth, schemas
 from soak.checks import require
 from soak.faults import Faults
-from soak.loads import SECONDS, Stream, start_loads
+from soak.jobs import Queue
+from soak.loads import MIB, SECONDS, Churn, Stream, Table, Transactions
+from soak.mirror import Mirror
 from soak.store_relay import StoreRelay
 from tiering import as_options, file_bytes, wait_for_no_problem
 
@@ -39,7 +39,12 @@ SETTINGS = {
     "object.store.recovery.interval.ms": "30s",
     "object.store.recovery.points": 3,
     "object.store.takeover.silence.ms": "30s",
+    "group.share.min.heartbeat.interval.ms": "1s",
+    "group.share.heartbeat.interval.ms": "1s",
+    "group.share.min.record.lock.duration.ms": "5s",
+    "link.sync.interval.ms": "1s",
 }
+SOURCE_SETTINGS = ["offsets.topic.num.partitions=1", "log.retention.check.interval.ms=2s"]
 # The logs of the internal topics shrink by segments of 16 MiB, which this load fills in an hour.
 # In a shorter run they look like growth.
 VERDICT_SECONDS = 7_200
@@ -62,8 +67,27 @@ def resources(node):
     }
 
 
+def start_loads(cluster, source, seed):
+    return [
+        Stream(cluster, "events", "consumer", "none", retention_bytes=16 * MIB,
+               segment_bytes=2 * MIB),
+        # Its consumer is further behind than the disks reach, and so reads from the bucket.
+        Stream(cluster, "archive", "classic", "lz4", lag=9_000, retention_bytes=16 * MIB,
+               segment_bytes=MIB // 2, remote_storage_enable="true", local_retention_bytes=MIB),
+        Transactions(cluster, "payments", seed),
+        Table(cluster, "accounts", seed),
+        Churn(cluster, "churn"),
+        Queue(cluster, "jobs"),
+        Mirror(cluster, "mirrored", source),
+        schemas.Schemas(cluster, "schemas", seed),
+    ]
+
+
 class Soak:
-    def __init__(self, cluster, bucket, seed, seconds):
+    """`source` is a cluster of one node on loopback, which becomes the source of the link."""
+
+    def __init__(self, cluster, source, bucket, seed, seconds):
+        (self.source,) = stand_alone(source).nodes
         self.cluster, self.bucket, self.seed, self.seconds = cluster, bucket, seed, seconds
         self.random = random.Random(seed)
         self.samples = collections.defaultdict(list)
@@ -80,7 +104,7 @@ class Soak:
         """Raises a finding, or returns what grows."""
         try:
             self.start()
-            faults = Faults(self.cluster, self.relays, self.random)
+            faults = Faults(self.cluster, self.source, self.relays, self.random)
             # Short runs get short faults, so that they see several.
             scale = min(1, self.seconds / 300)
             while self.goes_on(faults):
@@ -110,9 +134,13 @@ class Soak:
         for node in self.cluster.nodes:
             relay = StoreRelay(self.cluster.network.gateway(node.number), self.bucket.endpoint)
             self.relays.append(relay)
-            node.start(*settings, *self.bucket.options(relay.endpoint))
+            registry = f"{self.cluster.network.client_host(node.number)}:{schemas.PORT}"
+            node.start(*settings, "--schema-registry-addr", registry,
+                       *self.bucket.options(relay.endpoint))
+        self.source.address = f"{self.cluster.network.shared_host()}:9092"
+        self.source.start(*as_options(SOURCE_SETTINGS))
         self.wait_healthy()
-        self.loads = start_loads(self.cluster, self.seed)
+        self.loads = start_loads(self.cluster, self.source, self.seed)
         self.began = time.monotonic()
 
     def say(self, text):
@@ -144,7 +172,7 @@ class Soak:
         self.samples["cluster", "groups"].append(groups)
 
     def wait_healthy(self):
-        for node in self.cluster.nodes:
+        for node in (*self.cluster.nodes, self.source):
             node.wait_ready(SECONDS)
         self.cluster.wait_healthy(SECONDS)
 
@@ -157,33 +185,17 @@ class Soak:
         self.compare_replicas()
         for node in self.cluster.nodes:
             wait_for_no_problem(node)
-        crashes = self.cluster.crashes()
+        crashes = self.cluster.crashes() + self.source.cluster.crashes()
         require(not crashes, f"a node crashed: {crashes[:3]}")
 
     def wait_for_more(self, load, progress):
         load.wait(lambda: self.check() or load.done > progress, "goes on")
 
     def compare_replicas(self):
-        """Every node has the newest acknowledged records, whether it leads or not."""
         for load in self.loads:
             for check in load.checks if isinstance(load, Stream) else []:
                 for node in self.cluster.nodes:
-                    self.read_replica(node, load.name, check)
-
-    def read_replica(self, node, topic, check):
-        end = check.acknowledged
-
-        def newest():
-            with node.reader() as reader:
-                fetched = reader.fetch(topic, check.partition, max(0, end - 100), max_bytes=1 << 20)
-            if fetched.error != NONE or fetched.high < end:
-                raise NotServed(f"error {fetched.error}, high watermark {fetched.high}")
-            return fetched
-
-        fetched = eventually(newest, f"{node} has {check.name} up to {end}", SECONDS)
-        for batch in record_batches.split(fetched.records):
-            for offset, _, value in batch.records():
-                check.holds(offset, value)
+                    load.compare(node, check)
 
     def verdict(self):
         self.say(f"no finding in {self.fault_counts.total()} faults: {dict(self.fault_counts)}")
@@ -194,7 +206,7 @@ class Soak:
                  if growth.slows_down(totals)]
         for (subject, kind), samples in self.samples.items():
             trend = growth.trend(kind, samples)
-            unit, name = (growth.MIB, " MiB") if kind in ("memory", "disk") else (1, "")
+            unit, name = (MIB, " MiB") if kind in ("memory", "disk") else (1, "")
             medians = " ".join(f"{median / unit:8.1f}" for median in trend.medians)
             say(f"{subject:7} {kind + name:12} {medians}  {'GROWS' if trend.grows else 'steady'}")
             if trend.grows:
