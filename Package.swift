@@ -118,7 +118,8 @@ let package = Package(
         publicModule("Platform", in: .base, ["Bytes", "CLibUV", "CISAL", "CLinux"]),
         module("Arguments", in: .base, ["Platform"]),
         module("KafkaWire", in: .kafka, ["Bytes"]),
-        module("KafkaMessages", in: .kafka, ["KafkaWire"]),
+        module("RecordMessages", in: .kafka, ["KafkaWire"]),
+        module("KafkaMessages", in: .kafka, ["RecordMessages"]),
         module("Compression", in: .kafka, ["Bytes", "CCodecs"]),
         module("KafkaProtocol", in: .kafka, ["Platform", "Compression"]),
         module("Cryptography", in: .security, ["Platform", "COpenSSL"]),
@@ -175,7 +176,8 @@ let package = Package(
         module("Registry", in: .node, ["ControlPlane", "SchemaRegistry"]),
         module("Links", in: .node, ["Coordination", "Mirroring"]),
         module("Backup", in: .node, ["Coordination", "LogMaintenance"]),
-        module("KafkaAPIs", in: .node, ["ClientMetrics", "KafkaServer", "Coordination"]),
+        module("RecordAPIs", in: .node, ["KafkaServer", "ControlPlane"]),
+        module("KafkaAPIs", in: .node, ["ClientMetrics", "RecordAPIs", "Coordination"]),
         module(
             "Operations",
             in: .node,
@@ -334,15 +336,16 @@ for target in package.targets {
     target.dependencies = names.sorted().map { .byName(name: $0) }
 }
 
-@MainActor func compile(_ names: [String], with flags: [String]) {
-    for target in package.targets where names.contains(target.name) {
-        target.swiftSettings?.append(.unsafeFlags(flags))
-    }
-}
+/// The modules whose code runs for each produce or fetch: docs/decisions/0093-one-quick-build.md.
+let dataPath: Set = [
+    "Bytes", "Platform", "KafkaWire", "RecordMessages", "Compression", "KafkaProtocol", "Raft",
+    "WriteAheadLog", "RaftRuntime", "RaftTransport", "TLS", "LogStorage", "NodeCore", "Partitions",
+    "KafkaServer", "RecordAPIs",
+]
 
 // Only the Makefile sets this, so a package that embeds the library meets no unsafe flags.
 switch Context.environment["CHRONIK_BUILD"] {
-case "programs":
+case "release":
     // One invocation builds either one product or every target.
     let unused = [
         "kafka-codegen", "codec-probe", "schema-probe", "grpc-probe", "replicated-kv",
@@ -350,13 +353,15 @@ case "programs":
     ]
     package.targets.removeAll { $0.isTest || unused.contains($0.name) }
     package.products.removeAll { unused.contains($0.name) }
-    // No record passes through these, and optimizing takes over two thirds of the compiler's time.
-    compile(["Configuration", "Links", "RaftScript"], with: ["-Onone"])
-case "tests":
-    // Small modules that seldom change, and in which the tests would spend half of their time.
-    compile(
-        ["Bytes", "Platform", "Simulator", "Raft", "WriteAheadLog", "KafkaWire", "KafkaProtocol"],
-        with: ["-O", "-wmo", "-num-threads", "2", "-disable-batch-mode"]
-    )
+case "quick":
+    // Optimizing takes three quarters of the compiler's time.
+    let optimized = dataPath.union(["Simulator"])
+    for target in package.targets {
+        let flags = optimized.contains(target.name) ? ["-cross-module-optimization"] : ["-Onone"]
+        target.swiftSettings?.append(.unsafeFlags(flags))
+        if ["CTOML", "CProtobuf"].contains(target.name) {
+            target.cxxSettings = [.unsafeFlags(["-O0"])]
+        }
+    }
 default: break
 }

@@ -6,6 +6,7 @@ import KafkaMessages
 import KafkaServer
 import NodeCore
 import Platform
+import RecordAPIs
 import Security
 import ShareDelivery
 

@@ -2,23 +2,33 @@ import Foundation
 
 /// Reads folders of message schemas and writes a Swift file for each message that is wanted.
 ///
-/// With `--samples` it writes another for each, which fills the message for tests.
+/// With `--samples` it writes another for each, which fills the message for tests. With `--records`
+/// the files that a produce or a fetch needs go to a folder of their own.
 @main
 enum Generator {
+    private static let recordFiles = Set(
+        [
+            "APIKey", "RequestHeader", "ResponseHeader", "ProduceRequest", "ProduceResponse",
+            "FetchRequest", "FetchResponse",
+        ].map { $0 + ".swift" }
+    )
+
     static func main() {
         var arguments = Array(CommandLine.arguments.dropFirst())
-        var samples: String?
-        if let place = arguments.firstIndex(of: "--samples"), place + 1 < arguments.count {
-            samples = arguments[place + 1]
-            arguments.removeSubrange(place...place + 1)
-        }
+        let samples = take("--samples", from: &arguments)
+        let records = take("--records", from: &arguments)
         guard arguments.count >= 2, let output = arguments.last else {
-            report("usage: kafka-codegen SCHEMA_DIR... OUTPUT_DIR [--samples DIR]")
+            report("usage: kafka-codegen SCHEMA_DIR... OUTPUT_DIR [--records DIR] [--samples DIR]")
             exit(2)
         }
         do {
             let schemas = try wantedSchemas(in: arguments.dropLast())
-            try write(messages(schemas), to: output)
+            var files = messages(schemas)
+            if let records {
+                try write(files.filter { recordFiles.contains($0.name) }, to: records)
+                files.removeAll { recordFiles.contains($0.name) }
+            }
+            try write(files, to: output)
             if let samples {
                 try write(
                     schemas.map { ($0.name + "Sample.swift", SampleWriter(schema: $0).swift()) },
@@ -29,6 +39,15 @@ enum Generator {
             report("kafka-codegen: \(error)")
             exit(1)
         }
+    }
+
+    /// Removes an option and its value from the arguments, and returns the value.
+    private static func take(_ option: String, from arguments: inout [String]) -> String? {
+        guard let index = arguments.firstIndex(of: option), index + 1 < arguments.count else {
+            return nil
+        }
+        defer { arguments.removeSubrange(index...index + 1) }
+        return arguments[index + 1]
     }
 
     private static func report(_ text: String) {
@@ -63,7 +82,7 @@ enum Generator {
 
     private static func messages(_ schemas: [Schema]) -> [(name: String, text: String)] {
         [
-            ("APIKey.swift", APIKeyWriter.swift(schemas.filter { $0.kind == .request })),
+            ("APIKey.swift", APIKeyWriter(schemas).swift()),
             ("MessageCatalog.swift", catalog(schemas)),
         ] + schemas.map { ($0.name + ".swift", MessageWriter($0).swift()) }
     }
@@ -78,6 +97,8 @@ enum Generator {
             for schema in schemas { out.line("    \(schema.name).self,") }
             out.line("]")
         }
+        out.line()
+        APIKeyWriter(schemas).writeValidVersions(&out)
         return out.text
     }
 

@@ -1,7 +1,7 @@
 /// Writes the Swift of one message.
 struct MessageWriter {
     let schema: Schema
-    private let flexibleCondition: String
+    let flexibleCondition: String
 
     init(_ schema: Schema) {
         self.schema = schema

@@ -3,6 +3,7 @@ import KafkaMessages
 
 @testable import KafkaAPIs
 @testable import KafkaServer
+@testable import RecordAPIs
 
 /// A request's type without its type: decoded alone, or in a frame through the broker's router.
 struct RequestType: Sendable {

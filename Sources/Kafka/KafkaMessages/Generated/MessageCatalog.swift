@@ -202,3 +202,82 @@ package enum MessageCatalog {
         WriteTxnMarkersResponse.self,
     ]
 }
+
+extension APIKey {
+    package var validVersions: ClosedRange<Int16> {
+        switch self {
+            case .produce: ProduceRequest.validVersions
+            case .fetch: FetchRequest.validVersions
+            case .listOffsets: ListOffsetsRequest.validVersions
+            case .metadata: MetadataRequest.validVersions
+            case .offsetCommit: OffsetCommitRequest.validVersions
+            case .offsetFetch: OffsetFetchRequest.validVersions
+            case .findCoordinator: FindCoordinatorRequest.validVersions
+            case .joinGroup: JoinGroupRequest.validVersions
+            case .heartbeat: HeartbeatRequest.validVersions
+            case .leaveGroup: LeaveGroupRequest.validVersions
+            case .syncGroup: SyncGroupRequest.validVersions
+            case .describeGroups: DescribeGroupsRequest.validVersions
+            case .listGroups: ListGroupsRequest.validVersions
+            case .saslHandshake: SaslHandshakeRequest.validVersions
+            case .apiVersions: ApiVersionsRequest.validVersions
+            case .createTopics: CreateTopicsRequest.validVersions
+            case .deleteTopics: DeleteTopicsRequest.validVersions
+            case .deleteRecords: DeleteRecordsRequest.validVersions
+            case .initProducerId: InitProducerIdRequest.validVersions
+            case .offsetForLeaderEpoch: OffsetForLeaderEpochRequest.validVersions
+            case .addPartitionsToTxn: AddPartitionsToTxnRequest.validVersions
+            case .addOffsetsToTxn: AddOffsetsToTxnRequest.validVersions
+            case .endTxn: EndTxnRequest.validVersions
+            case .writeTxnMarkers: WriteTxnMarkersRequest.validVersions
+            case .txnOffsetCommit: TxnOffsetCommitRequest.validVersions
+            case .describeAcls: DescribeAclsRequest.validVersions
+            case .createAcls: CreateAclsRequest.validVersions
+            case .deleteAcls: DeleteAclsRequest.validVersions
+            case .describeConfigs: DescribeConfigsRequest.validVersions
+            case .alterConfigs: AlterConfigsRequest.validVersions
+            case .alterReplicaLogDirs: AlterReplicaLogDirsRequest.validVersions
+            case .describeLogDirs: DescribeLogDirsRequest.validVersions
+            case .saslAuthenticate: SaslAuthenticateRequest.validVersions
+            case .createPartitions: CreatePartitionsRequest.validVersions
+            case .createDelegationToken: CreateDelegationTokenRequest.validVersions
+            case .renewDelegationToken: RenewDelegationTokenRequest.validVersions
+            case .expireDelegationToken: ExpireDelegationTokenRequest.validVersions
+            case .describeDelegationToken: DescribeDelegationTokenRequest.validVersions
+            case .deleteGroups: DeleteGroupsRequest.validVersions
+            case .electLeaders: ElectLeadersRequest.validVersions
+            case .incrementalAlterConfigs: IncrementalAlterConfigsRequest.validVersions
+            case .alterPartitionReassignments: AlterPartitionReassignmentsRequest.validVersions
+            case .listPartitionReassignments: ListPartitionReassignmentsRequest.validVersions
+            case .offsetDelete: OffsetDeleteRequest.validVersions
+            case .describeClientQuotas: DescribeClientQuotasRequest.validVersions
+            case .alterClientQuotas: AlterClientQuotasRequest.validVersions
+            case .describeUserScramCredentials: DescribeUserScramCredentialsRequest.validVersions
+            case .alterUserScramCredentials: AlterUserScramCredentialsRequest.validVersions
+            case .describeQuorum: DescribeQuorumRequest.validVersions
+            case .updateFeatures: UpdateFeaturesRequest.validVersions
+            case .describeCluster: DescribeClusterRequest.validVersions
+            case .describeProducers: DescribeProducersRequest.validVersions
+            case .unregisterBroker: UnregisterBrokerRequest.validVersions
+            case .describeTransactions: DescribeTransactionsRequest.validVersions
+            case .listTransactions: ListTransactionsRequest.validVersions
+            case .consumerGroupHeartbeat: ConsumerGroupHeartbeatRequest.validVersions
+            case .consumerGroupDescribe: ConsumerGroupDescribeRequest.validVersions
+            case .getTelemetrySubscriptions: GetTelemetrySubscriptionsRequest.validVersions
+            case .pushTelemetry: PushTelemetryRequest.validVersions
+            case .listConfigResources: ListConfigResourcesRequest.validVersions
+            case .describeTopicPartitions: DescribeTopicPartitionsRequest.validVersions
+            case .shareGroupHeartbeat: ShareGroupHeartbeatRequest.validVersions
+            case .shareGroupDescribe: ShareGroupDescribeRequest.validVersions
+            case .shareFetch: ShareFetchRequest.validVersions
+            case .shareAcknowledge: ShareAcknowledgeRequest.validVersions
+            case .addRaftVoter: AddRaftVoterRequest.validVersions
+            case .removeRaftVoter: RemoveRaftVoterRequest.validVersions
+            case .streamsGroupHeartbeat: StreamsGroupHeartbeatRequest.validVersions
+            case .streamsGroupDescribe: StreamsGroupDescribeRequest.validVersions
+            case .describeShareGroupOffsets: DescribeShareGroupOffsetsRequest.validVersions
+            case .alterShareGroupOffsets: AlterShareGroupOffsetsRequest.validVersions
+            case .deleteShareGroupOffsets: DeleteShareGroupOffsetsRequest.validVersions
+        }
+    }
+}

@@ -5,6 +5,7 @@ import KafkaProtocol
 import KafkaServer
 import Partitions
 import Platform
+import RecordAPIs
 
 /// AlterReplicaLogDirs: a node has one data directory, so naming it succeeds and nothing moves.
 struct AlterReplicaLogDirsHandler: RequestHandler {

@@ -3,6 +3,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 
 /// ApiVersions: what this broker speaks, which is exactly what works, and the feature level
 /// (KIP-35, KIP-511, KIP-584).

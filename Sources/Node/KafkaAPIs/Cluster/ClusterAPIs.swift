@@ -1,5 +1,6 @@
 import ControlPlane
 import NodeCore
+import RecordAPIs
 
 extension SupportedAPIs {
     static let clusterAPIs: [API] = [

@@ -1,22 +1,23 @@
 import KafkaMessages
 import NodeCore
+import RecordAPIs
 import Security
 
 // What the requests about the cluster as a whole need.
 
 /// Nothing: a client asks before it logs in.
 extension ApiVersionsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
 }
 
 /// Nothing: Metadata names the same brokers to every client.
 extension DescribeClusterRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
 }
 
 /// Describe on the cluster.
 extension DescribeLogDirsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         // Before version 3 a refusal is a response without directories.
         require(access.denial(of: .describe, on: .cluster), DescribeLogDirsResponse()) {
             if version >= 3 { $0.errorCode = $1.code }
@@ -26,7 +27,7 @@ extension DescribeLogDirsRequest: AuthorizedRequest {
 
 /// Describe on the cluster.
 extension DescribeQuorumRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .describe, on: .cluster), DescribeQuorumResponse()) {
             $0.errorCode = $1.code
             if version >= 2 { $0.errorMessage = $1.message }
@@ -36,7 +37,7 @@ extension DescribeQuorumRequest: AuthorizedRequest {
 
 /// Alter on the cluster.
 extension ElectLeadersRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .alter, on: .cluster), ElectLeadersResponse()) {
             response,
             denial in
@@ -55,7 +56,7 @@ extension ElectLeadersRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: ElectLeadersResponse) -> [AdministrativeChange] {
+    package func changes(_ response: ElectLeadersResponse) -> [AdministrativeChange] {
         response.replicaElectionResults.flatMap { topic in
             topic.partitionResult.map { partition in
                 AdministrativeChange(
@@ -70,7 +71,7 @@ extension ElectLeadersRequest: AdministrativeRequest {
 
 /// Alter on the cluster.
 extension AlterPartitionReassignmentsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .alter, on: .cluster), Response()) { response, denial in
             (response.errorCode, response.errorMessage) = (denial.code, denial.message)
             response.responses = topics.map { topic in
@@ -87,7 +88,7 @@ extension AlterPartitionReassignmentsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: Response) -> [AdministrativeChange] {
+    package func changes(_ response: Response) -> [AdministrativeChange] {
         zip(topics, response.responses).flatMap { topic, results in
             zip(topic.partitions, results.partitions).map { asked, result in
                 AdministrativeChange(
@@ -103,7 +104,7 @@ extension AlterPartitionReassignmentsRequest: AdministrativeRequest {
 
 /// Describe on the cluster.
 extension ListPartitionReassignmentsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .describe, on: .cluster), Response()) {
             ($0.errorCode, $0.errorMessage) = ($1.code, $1.message)
         }
@@ -112,13 +113,13 @@ extension ListPartitionReassignmentsRequest: AuthorizedRequest {
 
 /// Alter on the cluster.
 extension UpdateFeaturesRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .alter, on: .cluster), UpdateFeaturesResponse()) {
             ($0.errorCode, $0.errorMessage) = ($1.code, $1.message)
         }
     }
 
-    func changes(_ response: UpdateFeaturesResponse) -> [AdministrativeChange] {
+    package func changes(_ response: UpdateFeaturesResponse) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
         return featureUpdates.reversed().distinct(by: \.feature).map {
             .init("feature:\($0.feature)", "level \($0.maxVersionLevel)", code: response.errorCode)
@@ -128,7 +129,7 @@ extension UpdateFeaturesRequest: AdministrativeRequest {
 
 /// Alter on the cluster; it changes nothing, so there is nothing to audit.
 extension AlterReplicaLogDirsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         guard let denial = access.denial(of: .alter, on: .cluster) else { return .allowed }
         return .refused(response { _, _, _ in denial.error })
     }
@@ -136,13 +137,13 @@ extension AlterReplicaLogDirsRequest: AuthorizedRequest {
 
 /// Alter on the cluster.
 extension UnregisterBrokerRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .alter, on: .cluster), UnregisterBrokerResponse()) {
             ($0.errorCode, $0.errorMessage) = ($1.code, $1.message)
         }
     }
 
-    func changes(_ response: UnregisterBrokerResponse) -> [AdministrativeChange] {
+    package func changes(_ response: UnregisterBrokerResponse) -> [AdministrativeChange] {
         [AdministrativeChange("broker:\(brokerId)", "unregister", code: response.errorCode)]
     }
 }

@@ -6,6 +6,7 @@ import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Platform
+import RecordAPIs
 
 /// DescribeCluster: the cluster's id and its brokers.
 struct DescribeClusterHandler: RequestHandler {

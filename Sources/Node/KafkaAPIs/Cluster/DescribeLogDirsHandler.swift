@@ -6,6 +6,7 @@ import KafkaServer
 import LogStorage
 import Partitions
 import Platform
+import RecordAPIs
 
 /// DescribeLogDirs: the data directory's volume, and the sizes of this node's replicas.
 struct DescribeLogDirsHandler: RequestHandler {

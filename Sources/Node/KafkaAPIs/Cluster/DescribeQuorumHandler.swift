@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 
 /// DescribeQuorum: leader, voters and learners of the metadata's Raft group (KIP-595, KIP-836).
 struct DescribeQuorumHandler: RequestHandler {

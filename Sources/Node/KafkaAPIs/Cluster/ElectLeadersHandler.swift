@@ -6,6 +6,7 @@ import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Platform
+import RecordAPIs
 
 /// ElectLeaders: transfers leadership to preferred replicas (KIP-183, KIP-460).
 ///

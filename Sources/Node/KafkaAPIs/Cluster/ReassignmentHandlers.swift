@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 
 /// AlterPartitionReassignments: other replicas for partitions, or a reassignment taken back

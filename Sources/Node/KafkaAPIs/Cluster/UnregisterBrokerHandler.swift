@@ -4,6 +4,7 @@ import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import RecordAPIs
 
 /// UnregisterBroker: removes a node that has no replicas, and is down or drained.
 ///

@@ -5,6 +5,7 @@ import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Platform
+import RecordAPIs
 
 /// UpdateFeatures: succeeds once the requested level is finalized, or says what prevents that
 /// (KIP-584, KIP-778).

@@ -3,6 +3,7 @@ import ControlPlane
 import KafkaServer
 import NodeCore
 import Platform
+import RecordAPIs
 import Synchronization
 
 /// Makes the clients of a node that hears no majority try another node.

@@ -1,3 +1,5 @@
+import RecordAPIs
+
 /// A lower bound of the size of a response that is being built.
 ///
 /// Stops a handler that gathers much per requested entry before it holds what could not be sent.

@@ -3,6 +3,7 @@ import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import RecordAPIs
 import Security
 
 /// IncrementalAlterConfigs: changes single keys (KIP-339).

@@ -1,4 +1,5 @@
 import NodeCore
+import RecordAPIs
 
 extension SupportedAPIs {
     static let configAPIs: [API] = [

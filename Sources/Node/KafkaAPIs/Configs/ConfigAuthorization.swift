@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import NodeCore
+import RecordAPIs
 import Security
 
 extension ConfigResource.Name {
@@ -54,7 +55,7 @@ extension ConfigChanges.Change {
 
 /// DescribeConfigs on each topic or group, and on the cluster for brokers and loggers.
 extension DescribeConfigsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.resources, DescribeConfigsResponse(), results: \.results) { asked in
             let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
             guard let denial = access.denial(of: .describeConfigs, on: name.aclResource) else {
@@ -70,7 +71,7 @@ extension DescribeConfigsRequest: AuthorizedRequest {
 
 /// AlterConfigs on each topic or group, and on the cluster for brokers.
 extension AlterConfigsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.resources, AlterConfigsResponse(), results: \.responses) { asked in
             let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
             guard let denial = AlterConfigsHandler.change(asked).denial(access) else { return nil }
@@ -81,7 +82,7 @@ extension AlterConfigsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: AlterConfigsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: AlterConfigsResponse) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
         return zip(resources, response.responses).flatMap { asked, result in
             AlterConfigsHandler.change(asked).audited(code: result.errorCode)
@@ -91,7 +92,7 @@ extension AlterConfigsRequest: AdministrativeRequest {
 
 /// AlterConfigs on each topic or group, and on the cluster for brokers and loggers.
 extension IncrementalAlterConfigsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.resources, IncrementalAlterConfigsResponse(), results: \.responses) { asked in
             let name = ConfigResource.Name(type: asked.resourceType, name: asked.resourceName)
             guard let denial = IncrementalAlterConfigsHandler.change(asked).denial(access) else {
@@ -104,7 +105,7 @@ extension IncrementalAlterConfigsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: IncrementalAlterConfigsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: IncrementalAlterConfigsResponse) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
         // ``ConfigChanges`` has audited log levels.
         return zip(resources, response.responses)
@@ -117,7 +118,7 @@ extension IncrementalAlterConfigsRequest: AdministrativeRequest {
 
 /// DescribeConfigs on the cluster.
 extension ListConfigResourcesRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .describeConfigs, on: .cluster), ListConfigResourcesResponse()) {
             $0.errorCode = $1.code
         }

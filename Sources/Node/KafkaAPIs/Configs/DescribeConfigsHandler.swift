@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 
 /// DescribeConfigs: every key of a resource, with its source and synonyms.

@@ -3,6 +3,7 @@ import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import RecordAPIs
 
 /// ListConfigResources: the resources that DescribeConfigs can describe (KIP-1142).
 ///

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 
 /// ConsumerGroupHeartbeat: membership and assignment in the consumer protocol (KIP-848).
 struct ConsumerGroupHeartbeatHandler: RequestHandler {

@@ -7,12 +7,15 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 import ShareDelivery
 
 /// Describe on each group, and on each topic.
 extension DescribeShareGroupOffsetsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        .checkedByHandler
+    }
 }
 
 /// DescribeShareGroupOffsets: the coordinator knows a group's partitions, and their leaders the offsets.

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 
 /// FindCoordinator: creates `__consumer_offsets` or `__transaction_state` when it is first needed.
 struct FindCoordinatorHandler: RequestHandler {

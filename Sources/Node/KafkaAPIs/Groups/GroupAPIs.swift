@@ -1,4 +1,5 @@
 import ControlPlane
+import RecordAPIs
 import ShareDelivery
 
 extension SupportedAPIs {

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 
 /// ListGroups: of every coordinator on this node.
 struct ListGroupsHandler: RequestHandler {

@@ -1,13 +1,14 @@
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import RecordAPIs
 import Security
 
 // What the requests about groups and their offsets need.
 
 /// Describe on each group or transactional id.
 extension FindCoordinatorRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         func denial(_ key: String) -> Denial? {
             switch keyType {
             case 0: access.denial(of: .describe, on: .group(key))
@@ -43,7 +44,7 @@ extension FindCoordinatorRequest: AuthorizedRequest {
 
 /// Read on the group.
 extension JoinGroupRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .read, on: .group(groupId)), JoinGroupResponse()) {
             $0.errorCode = $1.code
             $0.protocolName = version >= 7 ? nil : ""
@@ -53,7 +54,7 @@ extension JoinGroupRequest: AuthorizedRequest {
 
 /// Read on the group.
 extension SyncGroupRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .read, on: .group(groupId)), SyncGroupResponse()) {
             $0.errorCode = $1.code
         }
@@ -62,7 +63,7 @@ extension SyncGroupRequest: AuthorizedRequest {
 
 /// Read on the group.
 extension HeartbeatRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .read, on: .group(groupId)), HeartbeatResponse()) {
             $0.errorCode = $1.code
         }
@@ -71,7 +72,7 @@ extension HeartbeatRequest: AuthorizedRequest {
 
 /// Read on the group.
 extension LeaveGroupRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .read, on: .group(groupId)), LeaveGroupResponse()) {
             $0.errorCode = $1.code
         }
@@ -82,7 +83,7 @@ extension LeaveGroupRequest: AuthorizedRequest {
 ///
 /// A pattern matches only topics that its member may describe; the coordinator sees to that.
 extension ConsumerGroupHeartbeatRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         var denial = access.denial(of: .read, on: .group(groupId))
         for topic in subscribedTopicNames ?? [] where denial == nil {
             denial = access.denial(of: .describe, on: .topic(topic))
@@ -97,7 +98,7 @@ extension ConsumerGroupHeartbeatRequest: AuthorizedRequest {
 
 /// Lists the groups with Describe; Describe on the cluster stands for all.
 extension ListGroupsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         if access.allows(.describe, on: .cluster) { return .allowed }
         return .restricted(self) { response in
             response.groups.removeAll { !access.allows(.describe, on: .group($0.groupId)) }
@@ -107,7 +108,7 @@ extension ListGroupsRequest: AuthorizedRequest {
 
 /// Describe on each group.
 extension DescribeGroupsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.groups, DescribeGroupsResponse(), results: \.groups, oncePer: \.self) { id in
             guard let denial = access.denial(of: .describe, on: .group(id)) else { return nil }
             var refused = DescribeGroupsResponse.DescribedGroup()
@@ -121,7 +122,7 @@ extension DescribeGroupsRequest: AuthorizedRequest {
 extension ConsumerGroupDescribeRequest: AuthorizedRequest {
     private typealias Group = ConsumerGroupDescribeResponse.DescribedGroup
 
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.groupIds, ConsumerGroupDescribeResponse(), results: \.groups, oncePer: \.self) {
             id in
             access.denial(of: .describe, on: .group(id)).map { Self.refusal(of: id, $0) }
@@ -154,7 +155,7 @@ extension ConsumerGroupDescribeRequest: AuthorizedRequest {
 
 /// Delete on each group.
 extension DeleteGroupsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.groupsNames, DeleteGroupsResponse(), results: \.results, oncePer: \.self) { id in
             guard let denial = access.denial(of: .delete, on: .group(id)) else { return nil }
             var refused = DeleteGroupsResponse.DeletableGroupResult()
@@ -163,7 +164,7 @@ extension DeleteGroupsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: DeleteGroupsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: DeleteGroupsResponse) -> [AdministrativeChange] {
         response.results.map { .init("group:\($0.groupId)", "delete", code: $0.errorCode) }
     }
 }
@@ -174,7 +175,7 @@ extension DeleteGroupsRequest: AdministrativeRequest {
 extension OffsetCommitRequest: AuthorizedRequest {
     private typealias Refused = OffsetCommitResponse.OffsetCommitResponseTopic
 
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         if let denial = access.denial(of: .read, on: .group(groupId)) {
             var response = OffsetCommitResponse()
             response.topics = topics.map { Self.refusal(of: $0, denial.error) }
@@ -204,12 +205,14 @@ extension OffsetCommitRequest: AuthorizedRequest {
 
 /// Describe on each group, and on each topic.
 extension OffsetFetchRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        .checkedByHandler
+    }
 }
 
 /// Delete on the group, and Read on each topic.
 extension OffsetDeleteRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         if let denial = access.denial(of: .delete, on: .group(groupId)) {
             return require(denial, OffsetDeleteResponse()) { $0.errorCode = $1.code }
         }
@@ -227,7 +230,7 @@ extension OffsetDeleteRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: OffsetDeleteResponse) -> [AdministrativeChange] {
+    package func changes(_ response: OffsetDeleteResponse) -> [AdministrativeChange] {
         response.topics.compactMap { topic in
             let deleted = topic.partitions.filter { $0.errorCode == 0 }.map(\.partitionIndex)
             guard !deleted.isEmpty else { return nil }

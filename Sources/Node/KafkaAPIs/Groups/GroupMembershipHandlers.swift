@@ -5,6 +5,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import RecordAPIs
 
 /// JoinGroup: answers when the rebalance is over.
 struct JoinGroupHandler: RequestHandler {

@@ -5,6 +5,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import RecordAPIs
 
 /// OffsetCommit: durable before it is answered.
 struct OffsetCommitHandler: RequestHandler {

@@ -6,6 +6,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 
 /// OffsetFetch: of some partitions or all, of one group or from version 8 several.

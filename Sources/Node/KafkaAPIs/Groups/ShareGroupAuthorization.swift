@@ -2,13 +2,14 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import RecordAPIs
 import Security
 
 // What the requests to the coordinator of a share group need.
 
 /// Read on the group, and Describe on each topic that it names.
 extension ShareGroupHeartbeatRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         var denial = access.denial(of: .read, on: .group(groupId))
         for topic in subscribedTopicNames ?? [] where denial == nil {
             denial = access.denial(of: .describe, on: .topic(topic))
@@ -23,7 +24,7 @@ extension ShareGroupHeartbeatRequest: AuthorizedRequest {
 extension ShareGroupDescribeRequest: AuthorizedRequest {
     private typealias Group = ShareGroupDescribeResponse.DescribedGroup
 
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.groupIds, ShareGroupDescribeResponse(), results: \.groups, oncePer: \.self) {
             id in
             access.denial(of: .describe, on: .group(id)).map { Self.refusal(of: id, $0) }
@@ -53,7 +54,7 @@ extension ShareGroupDescribeRequest: AuthorizedRequest {
 
 /// Read on the group, and on each topic.
 extension AlterShareGroupOffsetsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         if let denial = access.denial(of: .read, on: .group(groupId)) {
             return .refused(AlterShareGroupOffsetsResponse(denial.error, denial.message))
         }
@@ -75,7 +76,7 @@ extension AlterShareGroupOffsetsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: AlterShareGroupOffsetsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: AlterShareGroupOffsetsResponse) -> [AdministrativeChange] {
         zip(topics, response.responses).flatMap { topic, results in
             zip(topic.partitions, results.partitions).map { asked, result in
                 AdministrativeChange(
@@ -90,7 +91,7 @@ extension AlterShareGroupOffsetsRequest: AdministrativeRequest {
 
 /// Delete on the group, and Read on each topic.
 extension DeleteShareGroupOffsetsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         if let denial = access.denial(of: .delete, on: .group(groupId)) {
             return .refused(DeleteShareGroupOffsetsResponse(denial.error, denial.message))
         }
@@ -106,7 +107,7 @@ extension DeleteShareGroupOffsetsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: DeleteShareGroupOffsetsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: DeleteShareGroupOffsetsResponse) -> [AdministrativeChange] {
         response.responses.map {
             .init("group:\(groupId)", "delete the offsets of \($0.topicName)", code: $0.errorCode)
         }

@@ -6,6 +6,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 
 extension FeatureLevels {
     /// Why share groups cannot be used yet: an older node would skip their records.

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 
 /// StreamsGroupHeartbeat: membership and the assignment of tasks in Kafka Streams (KIP-1071).
@@ -134,7 +135,7 @@ extension Access {
 ///
 /// An internal topic is created only for a member that may create it; the handler sees to that.
 extension StreamsGroupHeartbeatRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         let topics = (topology?.subtopologies ?? []).flatMap {
             $0.sourceTopics + $0.repartitionSinkTopics
                 + ($0.repartitionSourceTopics + $0.stateChangelogTopics).map(\.name)
@@ -151,7 +152,7 @@ extension StreamsGroupHeartbeatRequest: AuthorizedRequest {
 extension StreamsGroupDescribeRequest: AuthorizedRequest {
     private typealias Group = StreamsGroupDescribeResponse.DescribedGroup
 
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.groupIds, StreamsGroupDescribeResponse(), results: \.groups, oncePer: \.self) {
             id in
             access.denial(of: .describe, on: .group(id)).map { Group(id, $0.error, $0.message) }

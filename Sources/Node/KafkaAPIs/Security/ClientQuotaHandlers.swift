@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 
 /// DescribeClientQuotas: the quotas that are set for the entities that match a filter.
 struct DescribeClientQuotasHandler: RequestHandler {

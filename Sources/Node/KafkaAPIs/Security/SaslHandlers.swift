@@ -1,6 +1,7 @@
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import RecordAPIs
 import Security
 
 /// SaslHandshake where no login can begin; a ``SaslLogin`` reads its own requests.

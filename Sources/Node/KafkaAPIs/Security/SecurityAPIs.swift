@@ -1,3 +1,5 @@
+import RecordAPIs
+
 extension SupportedAPIs {
     static let securityAPIs: [API] = [
         API { DescribeAclsHandler(store: $0.securityStore) },

@@ -1,25 +1,26 @@
 import ClusterMetadata
 import KafkaMessages
 import NodeCore
+import RecordAPIs
 import Security
 
 // What the requests about logins, users, ACLs and quotas need.
 
 /// Nothing: it is part of a login.
 extension SaslHandshakeRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
 }
 
 /// Nothing: it is part of a login.
 extension SaslAuthenticateRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
 }
 
 // MARK: ACLs
 
 /// Describe on the cluster.
 extension DescribeAclsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .describe, on: .cluster), DescribeAclsResponse()) {
             ($0.errorCode, $0.errorMessage) = ($1.code, $1.message)
         }
@@ -28,7 +29,7 @@ extension DescribeAclsRequest: AuthorizedRequest {
 
 /// Alter on the cluster.
 extension CreateAclsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .alter, on: .cluster), CreateAclsResponse()) { response, denial in
             var refused = CreateAclsResponse.AclCreationResult()
             (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
@@ -36,7 +37,7 @@ extension CreateAclsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: CreateAclsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: CreateAclsResponse) -> [AdministrativeChange] {
         zip(creations, response.results).map { acl, result in
             AdministrativeChange(
                 "create",
@@ -50,7 +51,7 @@ extension CreateAclsRequest: AdministrativeRequest {
 
 /// Alter on the cluster.
 extension DeleteAclsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .alter, on: .cluster), DeleteAclsResponse()) { response, denial in
             var refused = DeleteAclsResponse.DeleteAclsFilterResult()
             (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)
@@ -58,7 +59,7 @@ extension DeleteAclsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: DeleteAclsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: DeleteAclsResponse) -> [AdministrativeChange] {
         zip(filters, response.filterResults).flatMap { filter, result in
             guard result.errorCode == 0 else {
                 // After a timeout only the filter says what may be gone.
@@ -110,7 +111,7 @@ extension AdministrativeChange {
 
 /// Describe on the cluster.
 extension DescribeUserScramCredentialsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .describe, on: .cluster), Response()) { response, denial in
             (response.errorCode, response.errorMessage) = (denial.code, denial.message)
             response.results = (users ?? []).map { user in
@@ -125,7 +126,7 @@ extension DescribeUserScramCredentialsRequest: AuthorizedRequest {
 
 /// Alter on the cluster.
 extension AlterUserScramCredentialsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .alter, on: .cluster), Response()) { response, denial in
             let users = (deletions.map(\.name) + upsertions.map(\.name)).distinct(by: \.self)
             response.results = users.map { user in
@@ -137,7 +138,7 @@ extension AlterUserScramCredentialsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: Response) -> [AdministrativeChange] {
+    package func changes(_ response: Response) -> [AdministrativeChange] {
         let codes = Dictionary(response.results.map { ($0.user, $0.errorCode) }) { first, _ in first
         }
         func change(_ verb: String, _ user: String, _ mechanism: Int8) -> AdministrativeChange? {
@@ -155,7 +156,7 @@ extension AlterUserScramCredentialsRequest: AdministrativeRequest {
 
 /// DescribeConfigs on the cluster.
 extension DescribeClientQuotasRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .describeConfigs, on: .cluster), DescribeClientQuotasResponse()) {
             ($0.errorCode, $0.errorMessage, $0.entries) = ($1.code, $1.message, nil)
         }
@@ -164,7 +165,7 @@ extension DescribeClientQuotasRequest: AuthorizedRequest {
 
 /// AlterConfigs on the cluster.
 extension AlterClientQuotasRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .alterConfigs, on: .cluster), Response()) { response, denial in
             response.entries = entries.map { entry in
                 var refused = Response.EntryData()
@@ -179,7 +180,7 @@ extension AlterClientQuotasRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: Response) -> [AdministrativeChange] {
+    package func changes(_ response: Response) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
         return zip(entries, response.entries).map { entry, result in
             let parts = entry.entity.map { "\($0.entityType)=\($0.entityName ?? "<default>")" }

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 
 /// DescribeUserScramCredentials: users with their mechanisms and iterations, never a salt or a key.

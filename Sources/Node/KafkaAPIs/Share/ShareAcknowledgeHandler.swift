@@ -2,6 +2,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import ShareDelivery
 
 /// ShareAcknowledge: ends or renews locks, and answers once that is committed (KIP-932).

@@ -4,6 +4,7 @@ import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Platform
+import RecordAPIs
 import ShareDelivery
 
 /// ShareFetch: commits the acknowledgements that it carries, then acquires records (KIP-932).

@@ -5,6 +5,7 @@ import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Platform
+import RecordAPIs
 import Security
 import ShareDelivery
 

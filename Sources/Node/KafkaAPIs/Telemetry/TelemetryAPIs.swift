@@ -1,5 +1,6 @@
 import KafkaMessages
 import NodeCore
+import RecordAPIs
 
 extension SupportedAPIs {
     static let telemetryAPIs: [API] = [
@@ -12,10 +13,10 @@ extension SupportedAPIs {
 
 /// No ACL, as in Kafka: a client learns only what it is to push.
 extension GetTelemetrySubscriptionsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
 }
 
 /// No ACL, as in Kafka: the subscriptions say whose metrics are kept.
 extension NullablePushRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .allowed }
 }

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import Platform
+import RecordAPIs
 import Security
 import Synchronization
 

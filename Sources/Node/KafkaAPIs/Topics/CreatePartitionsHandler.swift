@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 
 /// CreatePartitions: adds partitions to a topic; there is no taking them away.

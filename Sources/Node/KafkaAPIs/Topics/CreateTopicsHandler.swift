@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 
 /// CreateTopics: answers once the topics' partitions have leaders.

@@ -4,6 +4,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 import Security
 
 /// DescribeTopicPartitions: topics in the order of their names, a page at a time (KIP-966).

@@ -5,6 +5,7 @@ import KafkaProtocol
 import KafkaServer
 import NodeCore
 import Platform
+import RecordAPIs
 import Security
 
 /// Metadata: brokers, topics, partitions and who leads them; makes a topic that is asked for and

@@ -1,6 +1,7 @@
 import ClusterMetadata
 import ControlPlane
 import KafkaProtocol
+import RecordAPIs
 
 /// What Metadata and DescribeTopicPartitions say of a partition.
 struct PartitionDescription {

@@ -1,18 +1,23 @@
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import RecordAPIs
 import Security
 
 // What the requests about topics need.
 
 /// Describe on each topic, and Create on it or on the cluster to have it created.
 extension MetadataRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        .checkedByHandler
+    }
 }
 
 /// Describe on each topic.
 extension DescribeTopicPartitionsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        .checkedByHandler
+    }
 }
 
 extension Access {
@@ -26,7 +31,7 @@ extension Access {
 extension CreateTopicsRequest: AdministrativeRequest {
     private typealias Result = CreateTopicsResponse.CreatableTopicResult
 
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.topics, CreateTopicsResponse(), results: \.topics, oncePer: \.name) { topic in
             guard let denial = access.denial(ofCreating: topic.name) else { return nil }
             var refused = Result()
@@ -47,7 +52,7 @@ extension CreateTopicsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: CreateTopicsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: CreateTopicsResponse) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
         return response.topics.map { .init("topic:\($0.name)", "create", code: $0.errorCode) }
     }
@@ -55,9 +60,11 @@ extension CreateTopicsRequest: AdministrativeRequest {
 
 /// Delete on each topic or on the cluster; which error a refusal has depends on Describe.
 extension DeleteTopicsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        .checkedByHandler
+    }
 
-    func changes(_ response: DeleteTopicsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: DeleteTopicsResponse) -> [AdministrativeChange] {
         response.responses.compactMap { result in
             result.name.map { .init("topic:\($0)", "delete", code: result.errorCode) }
         }
@@ -66,7 +73,7 @@ extension DeleteTopicsRequest: AdministrativeRequest {
 
 /// Alter on each topic.
 extension CreatePartitionsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.topics, CreatePartitionsResponse(), results: \.results, oncePer: \.name) {
             guard let denial = access.denial(of: .alter, on: .topic($0.name)) else { return nil }
             var refused = CreatePartitionsResponse.CreatePartitionsTopicResult()
@@ -76,7 +83,7 @@ extension CreatePartitionsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: CreatePartitionsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: CreatePartitionsResponse) -> [AdministrativeChange] {
         guard !validateOnly else { return [] }
         return zip(topics.distinct(by: \.name), response.results).map { topic, result in
             .init(

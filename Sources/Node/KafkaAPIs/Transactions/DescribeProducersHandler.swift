@@ -6,6 +6,7 @@ import KafkaServer
 import LogStorage
 import NodeCore
 import Partitions
+import RecordAPIs
 
 /// DescribeProducers: the producers that this node's replica of a partition knows (KIP-664).
 ///

@@ -5,6 +5,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import RecordAPIs
 
 /// InitProducerId: a new id for an idempotent producer, or the next epoch of a transactional one.
 struct InitProducerIdHandler: RequestHandler {

@@ -1,3 +1,5 @@
+import RecordAPIs
+
 extension SupportedAPIs {
     static let transactionAPIs: [API] = [
         API { DescribeProducersHandler(cache: $0.cache) },

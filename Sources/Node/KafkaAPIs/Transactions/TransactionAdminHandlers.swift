@@ -6,6 +6,7 @@ import KafkaServer
 import NodeCore
 import Patterns
 import Platform
+import RecordAPIs
 
 /// DescribeTransactions: the state and partitions of each id's latest transaction.
 struct DescribeTransactionsHandler: RequestHandler {

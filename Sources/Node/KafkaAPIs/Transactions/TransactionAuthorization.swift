@@ -1,13 +1,14 @@
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
+import RecordAPIs
 import Security
 
 // What the requests of idempotent and transactional producers need.
 
 /// Write on the transactional id; without one, IdempotentWrite or Write on any topic (KIP-679).
 extension InitProducerIdRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         var denial: Denial?
         if let transactionalId {
             denial = access.denial(of: .write, on: .transactionalID(transactionalId))
@@ -22,7 +23,7 @@ extension InitProducerIdRequest: AuthorizedRequest {
 
 /// Write on the transactional id and on each topic; ClusterAction for the versions of brokers.
 extension AddPartitionsToTxnRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         guard version < 4 else {
             let denial = access.denial(of: .clusterAction, on: .cluster)
             return require(denial, AddPartitionsToTxnResponse()) { $0.errorCode = $1.code }
@@ -47,7 +48,7 @@ extension AddPartitionsToTxnRequest: AuthorizedRequest {
 
 /// Write on the transactional id, and Read on the group.
 extension AddOffsetsToTxnRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         let denial =
             access.denial(of: .write, on: .transactionalID(transactionalId))
             ?? access.denial(of: .read, on: .group(groupId))
@@ -59,7 +60,7 @@ extension AddOffsetsToTxnRequest: AuthorizedRequest {
 extension TxnOffsetCommitRequest: AuthorizedRequest {
     private typealias Refused = TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic
 
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         if let denial = access.denial(of: .write, on: .transactionalID(transactionalId))
             ?? access.denial(of: .read, on: .group(groupId))
         {
@@ -87,7 +88,7 @@ extension TxnOffsetCommitRequest: AuthorizedRequest {
 
 /// Write on the transactional id.
 extension EndTxnRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         require(access.denial(of: .write, on: .transactionalID(transactionalId)), EndTxnResponse())
         {
             $0.errorCode = $1.code
@@ -97,7 +98,7 @@ extension EndTxnRequest: AuthorizedRequest {
 
 /// Alter or ClusterAction on the cluster.
 extension WriteTxnMarkersRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         if access.allows(.alter, on: .cluster) { return .allowed }
         return require(access.denial(of: .clusterAction, on: .cluster), WriteTxnMarkersResponse()) {
             response,
@@ -112,7 +113,7 @@ extension WriteTxnMarkersRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: WriteTxnMarkersResponse) -> [AdministrativeChange] {
+    package func changes(_ response: WriteTxnMarkersResponse) -> [AdministrativeChange] {
         zip(markers, response.markers).flatMap { marker, result in
             let verb = marker.transactionResult ? "commit" : "abort"
             return result.topics.flatMap { topic in
@@ -131,7 +132,7 @@ extension WriteTxnMarkersRequest: AdministrativeRequest {
 
 /// Describe on each transactional id; its topics without Describe are left out.
 extension DescribeTransactionsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(
             \.transactionalIds,
             DescribeTransactionsResponse(),
@@ -157,7 +158,7 @@ extension DescribeTransactionsRequest: AuthorizedRequest {
 
 /// Lists the transactional ids with Describe.
 extension ListTransactionsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         .restricted(self) { response in
             response.transactionStates.removeAll {
                 !access.allows(.describe, on: .transactionalID($0.transactionalId))
@@ -168,7 +169,7 @@ extension ListTransactionsRequest: AuthorizedRequest {
 
 /// Read on each topic.
 extension DescribeProducersRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.topics, DescribeProducersResponse(), results: \.topics) { topic in
             guard let denial = access.denial(of: .read, on: .topic(topic.name)) else { return nil }
             var refused = DescribeProducersResponse.TopicResponse()

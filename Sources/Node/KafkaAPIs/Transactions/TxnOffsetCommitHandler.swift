@@ -5,6 +5,7 @@ import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import RecordAPIs
 
 /// TxnOffsetCommit: offsets that count once the producer's transaction commits.
 struct TxnOffsetCommitHandler: RequestHandler {

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import RecordAPIs
 
 /// WriteTxnMarkers: ends a transaction in partitions that this node leads (KIP-664).
 ///

@@ -12,6 +12,7 @@ import Testing
 @testable import NodeCore
 @testable import Operations
 @testable import Partitions
+@testable import RecordAPIs
 
 /// Nodes of one cluster with unequal security settings.
 @Suite struct ClusterPolicyTests {

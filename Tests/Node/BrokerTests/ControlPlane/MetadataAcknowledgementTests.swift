@@ -8,6 +8,7 @@ import Testing
 @testable import Broker
 @testable import ControlPlane
 @testable import KafkaAPIs
+@testable import RecordAPIs
 
 /// When a change of the metadata is acknowledged, and what becomes of it.
 @Suite struct MetadataAcknowledgementTests {

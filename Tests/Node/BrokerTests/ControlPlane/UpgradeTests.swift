@@ -8,6 +8,7 @@ import Testing
 @testable import Broker
 @testable import KafkaAPIs
 @testable import NodeCore
+@testable import RecordAPIs
 
 /// The feature level of whole nodes: finalized, held back, shown and enforced.
 @Suite struct UpgradeTests {

@@ -8,6 +8,7 @@ import Testing
 @testable import KafkaAPIs
 @testable import KafkaServer
 @testable import Partitions
+@testable import RecordAPIs
 
 /// Incremental fetches, as KIP-227 has them.
 @Suite struct FetchSessionsTests {

@@ -8,6 +8,7 @@ import Testing
 
 @testable import KafkaAPIs
 @testable import NodeCore
+@testable import RecordAPIs
 
 /// What is under way to other nodes, and what waits.
 @Suite struct ProxyWindowTests {

@@ -2,6 +2,7 @@ import Platform
 import Testing
 
 @testable import KafkaAPIs
+@testable import RecordAPIs
 
 /// Consumers that are sent to a follower near them, and come back from there.
 @Suite struct ReferralsTests {

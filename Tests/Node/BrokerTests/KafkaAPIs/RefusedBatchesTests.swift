@@ -7,6 +7,7 @@ import Testing
 
 @testable import KafkaAPIs
 @testable import Partitions
+@testable import RecordAPIs
 
 /// What a batch gets that was in flight behind one that its producer will send again.
 @Suite struct RefusedBatchesTests {

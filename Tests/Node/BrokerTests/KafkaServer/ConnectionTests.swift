@@ -9,6 +9,7 @@ import Testing
 @testable import KafkaAPIs
 @testable import KafkaServer
 @testable import NodeCore
+@testable import RecordAPIs
 
 /// Holds requests back until a test lets them go.
 private final class Gate: Sendable {

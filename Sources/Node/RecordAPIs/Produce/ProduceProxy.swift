@@ -18,8 +18,8 @@ import RaftRuntime
 /// To each node only so many calls and bytes are under way; what comes on top waits in its order,
 /// and its client sends no more than it does without answers. A node that was asked appends or
 /// refuses, and never passes on.
-actor ProduceProxy: LoopActor {
-    struct Limits: Sendable {
+package actor ProduceProxy: LoopActor {
+    package struct Limits: Sendable {
         /// Of all calls that a node serves another at once, half.
         var calls = 128
         var bytes = 8 << 20
@@ -37,7 +37,7 @@ actor ProduceProxy: LoopActor {
     private static let grace = Int64.milliseconds(250)
 
     nonisolated let limits: Limits
-    nonisolated let loop: EventLoop
+    package nonisolated let loop: EventLoop
 
     private let calls: any NodeCalls
     private let hears: @Sendable (Int32) -> Bool
@@ -45,7 +45,7 @@ actor ProduceProxy: LoopActor {
     private var lanes: [Int32: Lane] = [:]
 
     /// Calls are made on `loop`; `hears` tells whether a node is heard of.
-    init(
+    package init(
         loop: EventLoop,
         calls: any NodeCalls,
         metrics: ProxyMetrics,
@@ -286,12 +286,12 @@ enum ForwardedProduce {
 }
 
 /// What a node passed on to others.
-struct ProxyMetrics: Sendable {
+package struct ProxyMetrics: Sendable {
     let requests: Counter
     let bytes: Counter
     let failures: Counter
 
-    init(in registry: MetricsRegistry) {
+    package init(in registry: MetricsRegistry) {
         requests = registry.counter(
             "chronik_produce_proxied_requests_total",
             "Parts of produce requests forwarded to the leader."

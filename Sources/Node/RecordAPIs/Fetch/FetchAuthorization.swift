@@ -73,5 +73,7 @@ extension FetchPlan.Partition {
 
 /// Read on each topic of the fetch's session, or ClusterAction to fetch as a replica.
 extension FetchRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> { .checkedByHandler }
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+        .checkedByHandler
+    }
 }

@@ -3,9 +3,9 @@ import KafkaMessages
 import NodeCore
 
 /// What a client that came to the wrong node is told, so that it need not ask again (KIP-951).
-enum LeaderHints {
+package enum LeaderHints {
     /// Where the brokers that lead are, each once; `addresses` is looked at only if there are any.
-    static func endpoints<Outcome, Endpoint: LeaderEndpoint>(
+    package static func endpoints<Outcome, Endpoint: LeaderEndpoint>(
         at addresses: @autoclosure () -> ClientAddresses?,
         among outcomes: some Sequence<Outcome>,
         leader: (Outcome) -> KnownLeader?
@@ -29,7 +29,7 @@ enum LeaderHints {
 }
 
 /// What produce and fetch tell of a broker that leads.
-protocol LeaderEndpoint {
+package protocol LeaderEndpoint {
     init()
     var nodeId: Int32 { get set }
     var host: String { get set }

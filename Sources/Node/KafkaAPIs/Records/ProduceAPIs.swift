@@ -1,6 +1,7 @@
 import NodeCore
 import Partitions
 import Platform
+import RecordAPIs
 
 extension SupportedAPIs {
     static let produceAPIs: [API] = [

@@ -1,10 +1,11 @@
 import KafkaMessages
 import NodeCore
+import RecordAPIs
 import Security
 
 /// Describe on each topic.
 extension ListOffsetsRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.topics, ListOffsetsResponse(), results: \.topics) { topic in
             guard let denial = access.denial(of: .describe, on: .topic(topic.name)) else {
                 return nil
@@ -24,7 +25,7 @@ extension ListOffsetsRequest: AuthorizedRequest {
 
 /// Describe on each topic, or ClusterAction.
 extension OffsetForLeaderEpochRequest: AuthorizedRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         if access.allows(.clusterAction, on: .cluster) { return .allowed }
         return restrict(\.topics, OffsetForLeaderEpochResponse(), results: \.topics) { topic in
             guard let denial = access.denial(of: .describe, on: .topic(topic.topic)) else {
@@ -44,7 +45,7 @@ extension OffsetForLeaderEpochRequest: AuthorizedRequest {
 
 /// Delete on each topic.
 extension DeleteRecordsRequest: AdministrativeRequest {
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.topics, DeleteRecordsResponse(), results: \.topics) { topic in
             guard let denial = access.denial(of: .delete, on: .topic(topic.name)) else {
                 return nil
@@ -61,7 +62,7 @@ extension DeleteRecordsRequest: AdministrativeRequest {
         }
     }
 
-    func changes(_ response: DeleteRecordsResponse) -> [AdministrativeChange] {
+    package func changes(_ response: DeleteRecordsResponse) -> [AdministrativeChange] {
         zip(topics, response.topics).flatMap { topic, results in
             zip(topic.partitions, results.partitions).map { asked, result in
                 // By the new start, items that did not move it are repeats.

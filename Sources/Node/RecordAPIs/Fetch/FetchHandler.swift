@@ -13,14 +13,24 @@ import Synchronization
 /// Incremental sessions are KIP-227, leader epochs KIP-320, topic ids KIP-516.
 ///
 /// The high watermark that version 18 adds to a request is for followers, which here do not fetch.
-struct FetchHandler: CallbackHandler {
-    static let versions: ClosedRange<Int16> = 4...18
+package struct FetchHandler: CallbackHandler {
+    package static let versions: ClosedRange<Int16> = 4...18
 
     let cache: MetadataCache
     let sessions: [FetchSessions]
     let fetchMaxBytes: Int
 
-    func begin(_ request: FetchRequest, _ context: RequestContext, _ answer: Answer<FetchRequest>) {
+    package init(cache: MetadataCache, sessions: [FetchSessions], fetchMaxBytes: Int) {
+        self.cache = cache
+        self.sessions = sessions
+        self.fetchMaxBytes = fetchMaxBytes
+    }
+
+    package func begin(
+        _ request: FetchRequest,
+        _ context: RequestContext,
+        _ answer: Answer<FetchRequest>
+    ) {
         var request = request
         // Kafka's throttled response: no partitions and no session.
         if let usage = answer.pending.usage,

@@ -5,7 +5,7 @@ import NodeCore
 import Platform
 
 /// The work of one API.
-protocol RequestHandler: Sendable {
+package protocol RequestHandler: Sendable {
     associatedtype Request: AuthorizedRequest
     /// The versions that work, which is what ApiVersions advertises.
     static var versions: ClosedRange<Int16> { get }
@@ -19,7 +19,7 @@ protocol RequestHandler: Sendable {
 }
 
 /// The work of an API that gives its answer itself: to spare a task per request, or to act after it.
-protocol CallbackHandler: Sendable {
+package protocol CallbackHandler: Sendable {
     associatedtype Request: AuthorizedRequest
     /// The versions that work, which is what ApiVersions advertises.
     static var versions: ClosedRange<Int16> { get }
@@ -28,8 +28,10 @@ protocol CallbackHandler: Sendable {
 }
 
 /// Why a connection is to be closed in place of an answer.
-struct ConnectionEnd: Error {
+package struct ConnectionEnd: Error {
     let reason: String
+
+    package init(reason: String) { self.reason = reason }
 
     /// A produce with acks=0 learns of a refusal in no other way.
     static let refusedWithoutResponse = ConnectionEnd(
@@ -37,9 +39,9 @@ struct ConnectionEnd: Error {
     )
 }
 
-// In the module of the handlers, so that these are specialized for each of them.
+// In the module of the produce and fetch handlers, so that these are specialized for them.
 extension AnyRequestHandler {
-    init<H: RequestHandler>(_ handler: H) {
+    package init<H: RequestHandler>(_ handler: H) {
         self.init(H.versions) { (request: H.Request, context, answer) in
             Task.immediate(executorPreference: context.client.loop) {
                 do throws(ConnectionEnd) {
@@ -51,14 +53,14 @@ extension AnyRequestHandler {
         }
     }
 
-    init<H: CallbackHandler>(_ handler: H) {
+    package init<H: CallbackHandler>(_ handler: H) {
         self.init(H.versions) { (request: H.Request, context, answer) in
             handler.begin(request, context, answer)
         }
     }
 
     /// `begin` gets only what the request's declaration admits.
-    init<R: AuthorizedRequest>(
+    package init<R: AuthorizedRequest>(
         _ versions: ClosedRange<Int16>,
         _ begin: @escaping @Sendable (R, RequestContext, Answer<R>) -> Void
     ) {

@@ -39,8 +39,8 @@ struct FetchResult: Sendable {
 ///
 /// A session belongs to the connection that opened it; a client that comes back over another is
 /// told that the session is gone and opens a new one, as the protocol provides.
-actor FetchSessions: LoopActor {
-    nonisolated let loop: EventLoop
+package actor FetchSessions: LoopActor {
+    package nonisolated let loop: EventLoop
 
     enum Opening {
         case plan(FetchPlan)
@@ -60,7 +60,12 @@ actor FetchSessions: LoopActor {
     private var partitionCount = 0
 
     /// The sessions take about `memoryBytes` at most.
-    init(loop: EventLoop, capacity: Int, memoryBytes: Int = .max, generator: SeededGenerator) {
+    package init(
+        loop: EventLoop,
+        capacity: Int,
+        memoryBytes: Int = .max,
+        generator: SeededGenerator
+    ) {
         self.loop = loop
         self.capacity = capacity
         maxPartitions = min(500_000, memoryBytes / Self.bytesPerPartition)

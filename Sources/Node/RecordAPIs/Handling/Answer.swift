@@ -2,16 +2,16 @@ import KafkaMessages
 import KafkaServer
 
 /// Where the answer to a request goes.
-struct Answer<Request: KafkaRequest>: Sendable {
-    let pending: PendingResponse
-    let version: Int16
-    let correlationID: Int32
-    let maxResponseBytes: Int
+package struct Answer<Request: KafkaRequest>: Sendable {
+    package let pending: PendingResponse
+    package let version: Int16
+    package let correlationID: Int32
+    package let maxResponseBytes: Int
     /// Audits the response, or completes it with what was not authorized.
     var amendment: Authorization<Request>.Amendment?
 
     /// `nil` when nothing is to be answered.
-    func give(_ response: Request.Response?) {
+    package func give(_ response: Request.Response?) {
         var response = response
         if let amendment {
             guard var amended = response.take() else { return close(.refusedWithoutResponse) }
@@ -37,5 +37,5 @@ struct Answer<Request: KafkaRequest>: Sendable {
     }
 
     /// The peer can be told of a failure in no other way than the end of its connection.
-    func close(_ end: ConnectionEnd) { pending.end(.close(end.reason)) }
+    package func close(_ end: ConnectionEnd) { pending.end(.close(end.reason)) }
 }

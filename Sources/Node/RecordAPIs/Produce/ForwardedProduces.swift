@@ -10,10 +10,10 @@ import Platform
 /// As on a connection, what came first is appended first, also while the write-ahead log has no room
 /// and everybody waits. For memory nobody waits here: what would free it may be a request of the node
 /// that asks, which waits for this one.
-actor ForwardedProduces: LoopActor, NodeCallHandler {
-    static let operations: [NodeOperation] = [.forwardProduce]
+package actor ForwardedProduces: LoopActor, NodeCallHandler {
+    package static let operations: [NodeOperation] = [.forwardProduce]
 
-    nonisolated let loop: EventLoop
+    package nonisolated let loop: EventLoop
 
     private let handler: ProduceHandler
     private let accessControl: AccessControl
@@ -24,7 +24,7 @@ actor ForwardedProduces: LoopActor, NodeCallHandler {
     /// With the one who is.
     private var inLine = 0
 
-    init(
+    package init(
         _ handler: ProduceHandler,
         accessControl: AccessControl,
         gate: ProduceGate,
@@ -39,7 +39,7 @@ actor ForwardedProduces: LoopActor, NodeCallHandler {
     }
 
     /// The response to a ``ForwardedProduce``; `nil` if that is malformed.
-    func serve(_ call: NodeCall) async -> ByteSlice? {
+    package func serve(_ call: NodeCall) async -> ByteSlice? {
         let payload = call.payload
         guard let (client, bytes) = try? ForwardedClient.split(payload),
             var request = try? ForwardedProduce.decodeRequest(bytes)

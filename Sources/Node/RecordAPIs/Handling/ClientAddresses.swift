@@ -7,14 +7,14 @@ import Security
 /// Where the clients of one listener reach the brokers: each at its listener of the same name.
 ///
 /// To them a broker without that listener is offline, as in Kafka.
-struct ClientAddresses {
-    let image: MetadataImage
+package struct ClientAddresses: Sendable {
+    package let image: MetadataImage
     /// The registered brokers that lack the listener; none, unless one is being added or removed.
-    let unreachable: [Int32]
+    package let unreachable: [Int32]
     private let nodeID: Int32
     private let listener: ListenerSettings
 
-    init(for client: ClientConnection, in cache: MetadataCache) {
+    package init(for client: ClientConnection, in cache: MetadataCache) {
         let (nodeID, listener) = (cache.nodeID, client.listener)
         self.nodeID = nodeID
         self.listener = listener
@@ -25,14 +25,14 @@ struct ClientAddresses {
     }
 
     /// This node knows its own address also at feature level 1, where the metadata does not.
-    func address(of id: Int32) -> BrokerEndpoint? {
+    package func address(of id: Int32) -> BrokerEndpoint? {
         id == nodeID
             ? BrokerEndpoint(listener.advertisedAddress)
             : image.broker(id)?.address(ofListener: listener.name)
     }
 
     /// The broker for administrative requests; every node forwards those to the metadata's leader.
-    func controller(whenLedBy leader: Int32?) -> Int32? {
+    package func controller(whenLedBy leader: Int32?) -> Int32? {
         leader.map { unreachable.contains($0) ? nodeID : $0 }
     }
 }

@@ -6,6 +6,7 @@ import KafkaServer
 import NodeCore
 import Partitions
 import Platform
+import RecordAPIs
 
 /// ListOffsets: earliest, latest, by timestamp, and of the largest timestamp.
 struct ListOffsetsHandler: RequestHandler {

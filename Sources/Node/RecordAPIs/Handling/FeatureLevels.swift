@@ -3,7 +3,7 @@ import ControlPlane
 import NodeCore
 
 /// Whether the cluster has finalized a feature level.
-enum LevelStatus {
+package enum LevelStatus: Sendable {
     case reached
     case notReached
     /// This node's image may lag, and the metadata's leader has not confirmed it.
@@ -11,21 +11,27 @@ enum LevelStatus {
 }
 
 /// For the APIs that need a feature level.
-struct FeatureLevels {
-    let published: PublishedImage
-    let metadata: MetadataService
+package struct FeatureLevels: Sendable {
+    package let published: PublishedImage
+    package let metadata: MetadataService
     /// The highest that this node accepts.
-    let supported: FeatureLevel
+    package let supported: FeatureLevel
+
+    package init(published: PublishedImage, metadata: MetadataService, supported: FeatureLevel) {
+        self.published = published
+        self.metadata = metadata
+        self.supported = supported
+    }
 
     /// What this node knows without asking another.
-    func localStatus(of level: FeatureLevel) -> LevelStatus {
+    package func localStatus(of level: FeatureLevel) -> LevelStatus {
         if published.current.featureLevel >= level { return .reached }
         return supported >= level ? .unknown : .notReached
     }
 
     /// Asks the metadata's leader before it answers no: clients give up on a refusal, and this
     /// node's image may lag behind the one that let them begin.
-    func status(of level: FeatureLevel) async -> LevelStatus {
+    package func status(of level: FeatureLevel) async -> LevelStatus {
         let local = localStatus(of: level)
         guard local == .unknown else { return local }
         guard let current = try? await metadata.linearizableImage() else { return .unknown }

@@ -12,7 +12,7 @@ import Platform
 extension ProduceRequest: AuthorizedRequest {
     private typealias Refused = ProduceResponse.TopicProduceResponse
 
-    func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
+    package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         var outcome: Authorization<Self>
         if let id = transactionalId, !access.allows(.write, on: .transactionalID(id)),
             mayHaveTransactionalBatch,

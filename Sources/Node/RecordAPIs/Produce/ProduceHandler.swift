@@ -13,8 +13,8 @@ import Security
 /// could not be appended or may be lost: nothing else tells the producer to look for another leader.
 ///
 /// What another node leads is refused, or passed on to that node where there is a ``ProduceProxy``.
-final class ProduceHandler: CallbackHandler {
-    static let versions: ClosedRange<Int16> = 3...13
+package final class ProduceHandler: CallbackHandler {
+    package static let versions: ClosedRange<Int16> = 3...13
 
     let cache: MetadataCache
     let levels: FeatureLevels
@@ -23,7 +23,7 @@ final class ProduceHandler: CallbackHandler {
     /// By the index of their loop.
     let pools: [AppendPlanPool]
 
-    init(cache: MetadataCache, levels: FeatureLevels, proxy: ProduceProxy?) {
+    package init(cache: MetadataCache, levels: FeatureLevels, proxy: ProduceProxy?) {
         self.cache = cache
         self.levels = levels
         self.proxy = proxy
@@ -34,7 +34,7 @@ final class ProduceHandler: CallbackHandler {
         pools[loop.index].take() ?? AppendPlan(on: loop, cache: cache)
     }
 
-    func begin(
+    package func begin(
         _ request: ProduceRequest,
         _ context: RequestContext,
         _ answer: Answer<ProduceRequest>

@@ -5,7 +5,7 @@ import NodeCore
 /// A request that declares which permissions it needs; no other can have a handler.
 ///
 /// The declarations are beside the handlers, and follow Kafka's API by API.
-protocol AuthorizedRequest: KafkaRequest {
+package protocol AuthorizedRequest: KafkaRequest {
     /// Runs before the handler, for a client that is subject to ACLs.
     func authorize(_ access: Access, version: Int16) -> Authorization<Self>
     /// What audits the handler's response; only an ``AdministrativeRequest`` has it.
@@ -13,21 +13,21 @@ protocol AuthorizedRequest: KafkaRequest {
 }
 
 /// A request that changes the cluster; its changes go to the audit log.
-protocol AdministrativeRequest: AuthorizedRequest {
+package protocol AdministrativeRequest: AuthorizedRequest {
     /// What was attempted, with the outcomes in the handler's response.
     func changes(_ response: Response) -> [AdministrativeChange]
 }
 
 extension AdministrativeRequest {
-    func auditor(_ access: Access) -> Authorization<Self>.Amendment? {
+    package func auditor(_ access: Access) -> Authorization<Self>.Amendment? {
         { response in for change in changes(response).distinct(by: \.self) { access.audit(change) }
         }
     }
 }
 
 /// What becomes of a request before its handler sees it.
-enum Authorization<Request: KafkaRequest> {
-    typealias Amendment = @Sendable (inout Request.Response) -> Void
+package enum Authorization<Request: KafkaRequest> {
+    package typealias Amendment = @Sendable (inout Request.Response) -> Void
 
     case allowed
     /// The handler checks each item through ``RequestContext/access``, because which resources
@@ -43,12 +43,12 @@ enum Authorization<Request: KafkaRequest> {
 }
 
 extension AuthorizedRequest {
-    func auditor(_ access: Access) -> Authorization<Self>.Amendment? { nil }
+    package func auditor(_ access: Access) -> Authorization<Self>.Amendment? { nil }
 
     /// The request for the handler; `nil` if it is answered already.
     ///
     /// The one place where requests are authorized and their changes audited.
-    func admit(_ context: RequestContext, _ answer: inout Answer<Self>) -> Self? {
+    package func admit(_ context: RequestContext, _ answer: inout Answer<Self>) -> Self? {
         let access = context.access
         guard access.isAudited else { return self }
         switch access.isUnrestricted ? .allowed : authorize(access, version: context.apiVersion) {
@@ -69,7 +69,7 @@ extension AuthorizedRequest {
     }
 
     /// Allows the whole request, or answers it with what `refuse` makes of an empty response.
-    func require(
+    package func require(
         _ denial: Denial?,
         _ empty: @autoclosure () -> Response,
         else refuse: (inout Response, Denial) -> Void
@@ -83,7 +83,7 @@ extension AuthorizedRequest {
     /// Takes out the items for which `refusal` has a result, and appends those to the response.
     ///
     /// The handler does not run if no item is left. With `name`, a repeated item is refused once.
-    func restrict<Item, Result: Sendable>(
+    package func restrict<Item, Result: Sendable>(
         _ items: WritableKeyPath<Self, [Item]>,
         _ empty: @autoclosure () -> Response,
         results: any WritableKeyPath<Response, [Result]> & Sendable,
@@ -118,7 +118,7 @@ extension AuthorizedRequest {
 
 extension Authorization {
     /// Also amends the response of a request that reaches its handler.
-    func filtering(_ request: Request, _ filter: @escaping Amendment) -> Self {
+    package func filtering(_ request: Request, _ filter: @escaping Amendment) -> Self {
         switch self {
         case .allowed, .checkedByHandler: .restricted(request, filter)
         case .refused, .disconnected: self
