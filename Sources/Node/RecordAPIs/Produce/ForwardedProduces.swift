@@ -15,14 +15,19 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
 
     package nonisolated let loop: EventLoop
 
+    private struct Entry {
+        let request: ProduceRequest
+        let version: Int16
+        let bytes: Int
+        let sender: UnsafeContinuation<ProduceResponse, Never>
+    }
+
     private let handler: ProduceHandler
     private let accessControl: AccessControl
     private let gate: ProduceGate
     private let budget: MemoryBudget
-    /// Those who wait to be first in line, in their order.
-    private var line: [UnsafeContinuation<Void, Never>] = []
-    /// With the one who is.
-    private var inLine = 0
+    /// What waits for the gate, in its order; the first is being admitted.
+    private var line = Queue<(entry: Entry, arrival: Int64)>()
 
     package init(
         _ handler: ProduceHandler,
@@ -48,14 +53,9 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
         let refusals = client.map { takeRefused(from: &request, version: version, of: $0) } ?? []
         budget.add(payload.count)
         defer { budget.add(-payload.count) }
-        var isAdmitted = true
-        if inLine > 0 || !gate.isOpen { isAdmitted = await admit(request, bytes: payload.count) }
-        var response = await handler.appendForwarded(
-            request,
-            version: version,
-            isAdmitted: isAdmitted,
-            on: loop
-        )
+        var response = await withUnsafeContinuation {
+            submit(Entry(request: request, version: version, bytes: payload.count, sender: $0))
+        }
         // The node that asks matches the topics by their position.
         for (index, refusal) in refusals { response.responses.insert(refusal, at: index) }
         return try? ForwardedProduce.encode(response)
@@ -86,20 +86,35 @@ package actor ForwardedProduces: LoopActor, NodeCallHandler {
         return refusals
     }
 
-    /// Nobody who comes later gets ahead, as nothing is waited for between the return and the append.
-    private func admit(_ request: ProduceRequest, bytes: Int) async -> Bool {
-        let arrival = loop.clock.monotonicNanoseconds
-        inLine += 1
-        if inLine > 1 { await withUnsafeContinuation { line.append($0) } }
-        let isAdmitted = await gate.admit(
-            bytes: bytes,
-            timeoutMs: { request.effectiveTimeoutMs },
-            since: arrival,
-            from: nil,
-            on: loop
+    private func submit(_ entry: Entry) {
+        if line.isEmpty, gate.isOpen { return append(entry, isAdmitted: true) }
+        let isFirst = line.isEmpty
+        line.append((entry, loop.clock.monotonicNanoseconds))
+        if isFirst { Task(executorPreference: loop) { await self.admitLine() } }
+    }
+
+    /// An entry leaves the line in the step that appends it, so no later one gets ahead.
+    private func admitLine() async {
+        while let (entry, arrival) = line.first {
+            let isAdmitted = await gate.admit(
+                bytes: entry.bytes,
+                timeoutMs: { entry.request.effectiveTimeoutMs },
+                since: arrival,
+                from: nil,
+                on: loop
+            )
+            line.popFirst()
+            append(entry, isAdmitted: isAdmitted)
+        }
+    }
+
+    private func append(_ entry: Entry, isAdmitted: Bool) {
+        handler.appendForwarded(
+            entry.request,
+            version: entry.version,
+            isAdmitted: isAdmitted,
+            on: loop,
+            respondingTo: entry.sender
         )
-        inLine -= 1
-        if !line.isEmpty { line.removeFirst().resume() }
-        return isAdmitted
     }
 }

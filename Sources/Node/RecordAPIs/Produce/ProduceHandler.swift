@@ -55,17 +55,16 @@ package final class ProduceHandler: CallbackHandler {
         _ request: ProduceRequest,
         version: Int16,
         isAdmitted: Bool,
-        on loop: EventLoop
-    ) async -> ProduceResponse {
-        await withUnsafeContinuation { continuation in
-            plan(on: loop).start(
-                request,
-                version: version,
-                isAdmitted: isAdmitted,
-                of: self,
-                from: .node(continuation)
-            )
-        }
+        on loop: EventLoop,
+        respondingTo sender: UnsafeContinuation<ProduceResponse, Never>
+    ) {
+        plan(on: loop).start(
+            request,
+            version: version,
+            isAdmitted: isAdmitted,
+            of: self,
+            from: .node(sender)
+        )
     }
 }
 
