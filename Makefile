@@ -3,14 +3,16 @@
 DEBUG_INFO ?= none
 # The optimizer spends a tenth of its time in glibc's allocator.
 SWIFT_BUILD := LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always swift build -debug-info-format $(DEBUG_INFO)
-# The package manager locks its scratch path, so a build beside the release build needs its own.
-# The index store stays: the package manager builds no tests without it.
-TEST_FLAGS := -Xswiftc -use-ld=lld --scratch-path .build/tests
 OPTIMIZED_FLAGS := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
-# Run-time checks of exclusive access cost a small produce 3 %. The debug and planted builds keep them.
+# Run-time checks of exclusive access cost a small produce 3 %. The quick and planted builds keep them.
 RELEASE_FLAGS := $(OPTIMIZED_FLAGS) -Xswiftc -enforce-exclusivity=unchecked
 PLANTED_FLAGS := $(OPTIMIZED_FLAGS) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
-BUILD_RELEASE := CHRONIK_BUILD=programs $(SWIFT_BUILD) $(RELEASE_FLAGS)
+BUILD_RELEASE := CHRONIK_BUILD=release $(SWIFT_BUILD) $(RELEASE_FLAGS)
+# The quick build, which `make run` and `make test` share: Package.swift optimizes only its data path.
+# A separate job for a module's interface would check its types twice.
+BUILD_QUICK := CHRONIK_BUILD=quick CHRONIK_FUZZ=1 $(SWIFT_BUILD) --scratch-path .build/quick \
+	-c release -Xswiftc -enable-testing -Xswiftc -use-ld=lld \
+	-Xswiftc -no-emit-module-separately-wmo
 SOURCES := Package.swift Sources Tests Examples
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
@@ -32,12 +34,22 @@ export COMMIT_SEED
 
 # Tests with real processes mostly wait, so two run per processor, and at most eight.
 TEST_JOBS := $(shell n=$$(nproc); echo $$((n < 4 ? 2 * n : 8)))
-PYTEST := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-server} \
-	CHRONIK_SIM=$${CHRONIK_SIM:-$(CURDIR)/.build/release/chronik-sim} \
-	.venv/bin/python -m pytest -p no:cacheprovider -q --durations=5
+PYTEST := .venv/bin/python -m pytest -p no:cacheprovider -q --durations=5
+PYTEST_RELEASE := CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-server} \
+	CHRONIK_SIM=$${CHRONIK_SIM:-$(CURDIR)/.build/release/chronik-sim} $(PYTEST)
+
+# Its argument is the folder of the programs.
+define play-seeds
+	$(1)/chronik-sim cluster --seeds 1-10 --seconds 3 --processes $$(nproc)
+	$(1)/chronik-sim cluster --seconds 3 --processes $$(nproc) \
+		--seeds $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SIMULATION_SEEDS) - 1))
+	$(1)/chronik-sim link --seconds 3 --processes $$(nproc) \
+		--seeds $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(LINK_SEEDS) - 1))
+endef
 
 .DEFAULT_GOAL := help
-.PHONY: help setup setup-tests run build build-server build-sim build-tests check test test-long test-seeds \
+.PHONY: help setup setup-tests run programs build build-server build-sim build-tests check test \
+	test-long test-seeds test-simulation-long test-release \
 	test-unit test-integration test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs \
 	test-object-storage test-packaging test-install package image install soak console-picture \
@@ -55,18 +67,26 @@ setup:
 setup-tests:
 	@flock Tests/Clients/requirements.txt scripts/setup --tests
 
-run: build-server ## build the server, and start it on 127.0.0.1:9092 with its data in ./data
+.build/bin:
+	@mkdir -p .build && ln -sfn quick/release $@
+
+run: setup .build/bin ## build the server quickly, and start it on 127.0.0.1:9092 with its data in ./data
+	CHRONIK_STATIC=1 $(BUILD_QUICK) --product chronik-server
 	@echo "The broker starts on 127.0.0.1:9092. From another terminal, send it the first message:"
 	@echo "    echo hello | kcat -b 127.0.0.1:9092 -t greetings -P"
 	@echo "    kcat -b 127.0.0.1:9092 -t greetings -C -e"
 	@echo "Its console is at http://127.0.0.1:9644/"
-	@echo "'make build' adds the command line, .build/release/chronik."
-	.build/release/chronik-server standalone
+	@echo "'make programs' adds the command line, .build/bin/chronik."
+	@echo "This build optimizes only produce and fetch. For production, use 'make package' or 'make install'."
+	.build/bin/chronik-server standalone
 
-build: setup ## the release programs, under .build/release
+programs: setup .build/bin ## all programs of the quick build, under .build/bin
+	CHRONIK_STATIC=1 $(BUILD_QUICK)
+
+build: setup ## the fully optimized programs, under .build/release
 	$(BUILD_RELEASE)
 
-build-server: setup ## only the release chronik-server
+build-server: setup ## only the fully optimized chronik-server
 	$(BUILD_RELEASE) --product chronik-server
 
 package: build ## a Debian package and a tarball, in dist/
@@ -78,11 +98,11 @@ image: build ## the container image, in dist/; needs no daemon
 install: build ## the programs, their manual pages and the systemd unit, below PREFIX=/usr/local
 	DESTDIR="$(DESTDIR)" scripts/install "$(PREFIX)"
 
-build-sim: setup ## only the release chronik-sim
+build-sim: setup ## only the fully optimized chronik-sim
 	$(BUILD_RELEASE) --product chronik-sim
 
-build-tests: setup ## the Swift tests, the fuzz targets and all programs, under .build/tests/debug
-	CHRONIK_BUILD=tests CHRONIK_FUZZ=1 $(SWIFT_BUILD) $(TEST_FLAGS) --build-tests
+build-tests: setup .build/bin ## the Swift tests of the quick build
+	$(BUILD_QUICK) --product chronikPackageTests
 
 # The three gates
 
@@ -93,15 +113,16 @@ check: ## the quick gate for each commit: lint, and the Swift tests but those of
 # beside them has the lowest priority (~).
 test: ## everything that has to pass, with each stage's time
 	@scripts/stages setup \
-		'build test-simulation test-packaging test-cluster | setup-tests lint ~build-tests' \
-		'test-unit test-integration test-clients test-compatibility | ~test-seeds | ~test-embedding ~test-mutations'
+		'programs | setup-tests lint' \
+		'test-cluster test-clients test-compatibility test-packaging | ~build-tests ~test-simulation ~test-seeds' \
+		'test-unit test-integration | ~test-embedding ~test-mutations'
 
 test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
 	@FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
 		LINK_SEEDS=$${LINK_SEEDS:-1000} \
 		scripts/stages setup setup-tests \
-		'build test-simulation test-planted | fuzz' \
-		test-timing test-upgrade test-install test-object-storage test-races test-cluster-long
+		'build test-simulation-long test-planted | fuzz' \
+		test-release test-timing test-upgrade test-install test-object-storage test-races test-cluster-long
 
 # Their stages
 
@@ -123,21 +144,20 @@ test-seeds: build-tests ## the Swift tests that play many seeds of the simulatio
 test-swift: build-tests ## the Swift tests that match FILTER, as in FILTER=RaftTests
 	scripts/swift-tests --filter '$(or $(FILTER),.)'
 
-test-simulation: build-sim ## clusters under faults: ten fixed seeds, and SIMULATION_SEEDS=50 and LINK_SEEDS=10 from the commit
-	.build/release/chronik-sim cluster --seeds 1-10 --seconds 3 --processes $$(nproc)
-	.build/release/chronik-sim cluster --seconds 3 --processes $$(nproc) \
-		--seeds $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(SIMULATION_SEEDS) - 1))
-	.build/release/chronik-sim link --seconds 3 --processes $$(nproc) \
-		--seeds $(COMMIT_SEED)-$$(($(COMMIT_SEED) + $(LINK_SEEDS) - 1))
+test-simulation: programs ## clusters under faults: ten fixed seeds, and SIMULATION_SEEDS=50 and LINK_SEEDS=10 from the commit
+	$(call play-seeds,.build/bin)
+
+test-simulation-long: build-sim ## the same, fully optimized; `make test-long` plays 5,000 and 1,000
+	$(call play-seeds,.build/release)
 
 test-planted: setup ## a build with the planted bugs; the simulations must find each
 	$(SWIFT_BUILD) $(PLANTED_FLAGS) --product chronik-sim
 	scripts/find-planted-bugs .build/planted/release/chronik-sim
 
-test-mutations: build-tests ## the seeds of each fuzz target, and MUTATIONS=5000 random changes of them
+test-mutations: programs ## the seeds of each fuzz target, and MUTATIONS=5000 random changes of them
 	@for folder in Tests/Fuzz/*/seeds; do \
 		target=$$(basename $$(dirname $$folder) | tr A-Z a-z); input=.build/last-input-$$target; \
-		.build/tests/debug/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
+		.build/bin/fuzz-$$target $(COMMIT_SEED) $(MUTATIONS) $$input $$folder/* || \
 			{ echo "replay it: scripts/fuzz $$target $$input"; exit 1; }; \
 	done
 
@@ -145,27 +165,33 @@ fuzz: setup ## libFuzzer and AddressSanitizer on every parser, FUZZ_SECONDS=30 e
 	@for target in $(FUZZ_TARGETS); do scripts/fuzz $$target $(FUZZ_SECONDS) || exit 1; done
 
 # The tests of a file share a broker, so each file stays in one process.
-test-clients: setup-tests build build-tests ## real client libraries against the release server
+test-clients: setup-tests programs ## real client libraries against the server
 	$(PYTEST) -n $(TEST_JOBS) --dist loadfile Tests/Clients
 
-test-compatibility: setup-tests build build-tests ## the stored data and the interfaces of earlier releases
+test-compatibility: setup-tests programs ## the stored data and the interfaces of earlier releases
 	$(PYTEST) -n $(TEST_JOBS) --dist loadfile Tests/Compatibility
 
-test-packaging: setup-tests build ## the package, the unit and the files for containers
+test-packaging: setup-tests programs ## the package, the unit and the files for containers
 	$(PYTEST) -n 2 --dist loadfile Tests/Packaging
+
+# The probes and the Swift modules that some of these tests read are those of the quick build.
+test-release: setup-tests build programs ## the tests of clients, compatibility and packaging on the fully optimized programs
+	for tests in Clients Compatibility Packaging; do \
+		$(PYTEST_RELEASE) -n $(TEST_JOBS) --dist loadfile Tests/$$tests || exit 1; \
+	done
 
 test-install: setup-tests build ## as root: package, tarball, image and chart in clean roots, and `make install` in a clone
 	@scripts/setup --install-tests
-	$(PYTEST) -m install Tests/Packaging
+	$(PYTEST_RELEASE) -m install Tests/Packaging
 
-test-cluster: setup-tests build ## clusters of real processes: killed, cut off, restarted; their logs compared
+test-cluster: setup-tests programs ## clusters of real processes: killed, cut off, restarted; their logs compared
 	CHRONIK_TRANSPORTS=$${CHRONIK_TRANSPORTS:-framed} \
 		$(PYTEST) -n $(TEST_JOBS) --dist loadgroup Tests/Cluster
 
 test-cluster-long: setup-tests build ## the same over each transport, and 50 minutes of random faults
 	CHRONIK_CLUSTER_ROUNDS=10 CHRONIK_CLUSTER_TOPICS=2000 CHRONIK_CLUSTER_PARTITIONS=1000 \
 		CHRONIK_CLUSTER_SCHEDULES=50 CHRONIK_CLUSTER_SECONDS=60 CHRONIK_DIRECT_WRITE_KILLS=200 \
-		CHRONIK_SHARE_RECORDS=200000 $(PYTEST) Tests/Cluster
+		CHRONIK_SHARE_RECORDS=200000 $(PYTEST_RELEASE) Tests/Cluster
 
 # Unoptimized: inlined copy-on-write rests on reference counts, which the sanitizer does not see.
 # The Swift libraries stay dynamic, so that the test can annotate them.
@@ -179,17 +205,17 @@ test-object-storage: setup-tests build ## tiering and restores at full size, on 
 	other=$${CHRONIK_S3_SERVER:-$$(.venv/bin/python scripts/s3_servers.py)} && \
 	for server in moto $$other; do \
 		CHRONIK_S3_SERVER=$$server CHRONIK_TIERED_MIB=2048 \
-			$(PYTEST) -m object_storage Tests/Cluster || exit 1; \
+			$(PYTEST_RELEASE) -m object_storage Tests/Cluster || exit 1; \
 	done
 
 test-timing: setup-tests build ## bounds on wall-clock time, one test at a time; needs an idle machine
-	$(PYTEST) -m timing Tests/Clients
-	CHRONIK_CLUSTER_FAILOVERS=100 CHRONIK_CLUSTER_PARTITIONS=1000 $(PYTEST) -m timing Tests/Cluster
+	$(PYTEST_RELEASE) -m timing Tests/Clients
+	CHRONIK_CLUSTER_FAILOVERS=100 CHRONIK_CLUSTER_PARTITIONS=1000 $(PYTEST_RELEASE) -m timing Tests/Cluster
 
-test-upgrade: setup-tests build ## rolling upgrades from releases 0.1.0 and 0.2.0 under load
-	for commit in $(if $(CHRONIK_OLD_SERVER),given,8fc4309 8e1b929d); do \
+test-upgrade: setup-tests build ## rolling upgrades from releases 0.1.0 to 0.3.0 under load
+	for commit in $(if $(CHRONIK_OLD_SERVER),given,8fc4309 8e1b929d b823777b); do \
 		old=$${CHRONIK_OLD_SERVER:-$$(scripts/build-release $$commit)} && \
-		CHRONIK_OLD_SERVER=$$old $(PYTEST) -m upgrade Tests/Cluster || exit 1; \
+		CHRONIK_OLD_SERVER=$$old $(PYTEST_RELEASE) -m upgrade Tests/Cluster || exit 1; \
 	done
 
 test-embedding: setup ## a package of its own that embeds the library and brings a log storage
@@ -206,7 +232,7 @@ simulate: build-sim ## whole clusters under faults, one seed after the other, un
 		--minutes $${MINUTES:-120} --processes $${PROCESSES:-$$(nproc)}
 
 soak: setup-tests build ## three nodes under load and faults for HOURS=24, with a verdict on growth
-	CHRONIK_SOAK_HOURS=$(HOURS) $(PYTEST) -s Tests/Cluster/test_soak.py -k without_a_finding
+	CHRONIK_SOAK_HOURS=$(HOURS) $(PYTEST_RELEASE) -s Tests/Cluster/test_soak.py -k without_a_finding
 
 docs: ## the documentation of the Raft library, under .build/docs
 	scripts/docs

@@ -356,11 +356,18 @@ case "release":
 case "quick":
     // Optimizing takes three quarters of the compiler's time.
     let optimized = dataPath.union(["Simulator"])
+    let linksStatically = Context.environment["CHRONIK_STATIC"] != nil
     for target in package.targets {
         let flags = optimized.contains(target.name) ? ["-cross-module-optimization"] : ["-Onone"]
         target.swiftSettings?.append(.unsafeFlags(flags))
         if ["CTOML", "CProtobuf"].contains(target.name) {
             target.cxxSettings = [.unsafeFlags(["-O0"])]
+        }
+        // Packages take the programs without Swift's libraries, but Swift Testing is only dynamic,
+        // and the tests inherit a program's linker flags. So the tests are linked in a second step.
+        if linksStatically, target.type == .executable {
+            // Only what `program` made has linker settings.
+            target.linkerSettings?.append(.unsafeFlags(["-static-stdlib"]))
         }
     }
 default: break

@@ -12,7 +12,7 @@ import event_loops
 from ports import free_address, free_port
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-SERVER = os.environ.get("CHRONIK_SERVER", str(ROOT / ".build/tests/debug/chronik-server"))
+SERVER = os.environ.get("CHRONIK_SERVER", str(ROOT / ".build/bin/chronik-server"))
 START_SECONDS = 30
 # The server refuses variables of its prefix that are no settings, such as those of these tests.
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("CHRONIK_")}

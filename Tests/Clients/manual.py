@@ -35,7 +35,7 @@ NOT_RUN_COMMANDS = [
     ".build/planted/release/chronik-sim planted --seeds 1-1000",
     ".build/planted/release/chronik-sim cluster --seed 1 --seconds 12 --endless"
     " --plant fetch-skips",
-    "    Sources/Kafka/KafkaMessages/Generated --samples Tests/Kafka/KafkaMessagesTests/Generated",
+    "    --samples Tests/Kafka/KafkaMessagesTests/Generated",
     # These need a container engine or Kubernetes.
     "docker run -p 127.0.0.1:9092:9092 -e CHRONIK_ADVERTISED_ADDR=127.0.0.1:9092"
     " -v chronik:/var/lib/chronik chronik:0.4.0",

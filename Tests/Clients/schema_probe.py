@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PROBE = os.environ.get("CHRONIK_SCHEMA_PROBE", str(ROOT / ".build/tests/debug/schema-probe"))
+PROBE = os.environ.get("CHRONIK_SCHEMA_PROBE", str(ROOT / ".build/bin/schema-probe"))
 
 
 def schema(kind, text, references=None):

@@ -17,7 +17,7 @@ from kafka.protocol.api_header import RequestHeader, ResponseHeader
 from kafka.protocol.api_message import ApiMessage
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PROBE = os.environ.get("CHRONIK_CODEC_PROBE", str(ROOT / ".build/tests/debug/codec-probe"))
+PROBE = os.environ.get("CHRONIK_CODEC_PROBE", str(ROOT / ".build/bin/codec-probe"))
 
 for part in ["admin", "consumer", "metadata", "producer", "sasl"]:
     importlib.import_module(f"kafka.protocol.{part}")

@@ -16,7 +16,7 @@ import pytest
 from grpc_tools import protoc
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PROBE = os.environ.get("CHRONIK_GRPC_PROBE", str(ROOT / ".build/tests/debug/grpc-probe"))
+PROBE = os.environ.get("CHRONIK_GRPC_PROBE", str(ROOT / ".build/bin/grpc-probe"))
 CLUSTER = "probe-cluster"
 DEADLINE = 10
 

@@ -235,7 +235,7 @@ def api_versions(broker):
 
 
 def test_the_table_of_apis_is_what_the_broker_answers(broker):
-    source = (ROOT / "Sources/Kafka/KafkaMessages/Generated/APIKey.swift").read_text()
+    source = (ROOT / "Sources/Kafka/RecordMessages/Generated/APIKey.swift").read_text()
     names = {int(n): name for name, n in re.findall(r"case (\w+) = (\d+)", source)}
     shown = []
     for key, name, versions in manual.rows("docs/reference/protocol.md", "APIs"):

@@ -9,7 +9,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-SIM = os.environ.get("CHRONIK_SIM", ROOT / ".build/tests/debug/chronik-sim")
+SIM = os.environ.get("CHRONIK_SIM", ROOT / ".build/bin/chronik-sim")
 
 
 @dataclass(frozen=True)

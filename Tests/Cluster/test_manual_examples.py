@@ -9,7 +9,7 @@ import pytest
 import manual
 from broker import ENVIRONMENT, ROOT, SERVER
 
-SIM = os.environ.get("CHRONIK_SIM", ROOT / ".build/tests/debug/chronik-sim")
+SIM = os.environ.get("CHRONIK_SIM", ROOT / ".build/bin/chronik-sim")
 
 
 @pytest.mark.parametrize("section", manual.sections(manual.SIMULATOR))

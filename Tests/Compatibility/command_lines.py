@@ -15,6 +15,7 @@ from releases import DEBUG_BUILD
 CLUSTER = {"node.id": "1", "raft.addr": "127.0.0.1:1", "peers": "2@127.0.0.1:2,3@127.0.0.1:3"}
 TLS_FILES = ["raft.tls.cert.file", "raft.tls.key.file", "raft.tls.ca.file"]
 ADMIN_TLS_FILES = ["admin.tls.cert.file", "admin.tls.key.file"]
+LISTENER_FILES = ["ssl.cert.file", "ssl.key.file", "ssl.ca.file"]
 FILE_CONTENTS = {
     "raft.secret.file": "0123456789abcdef" * 4,
     "object.store.encryption.key.file": "0123456789abcdef" * 4,
@@ -63,6 +64,14 @@ SAMPLES = {
     "none, container": ["none"],
     "uniform, range": ["uniform", "range"],
     "host names with": ["one,two", "*"],
+    "bytes of text": ["a-name"],
+    "name of a listener": ["SSL"],
+    "PKCS12": ["PKCS12", "JKS", "PEM"],
+    "PEM text": ["-----BEGIN"],
+    "TLS_AES": ["TLS_AES_256_GCM_SHA384"],
+    "PlainLoginModule": [
+        "org.apache.kafka.common.security.plain.PlainLoginModule required user_a=example;"
+    ],
 }
 # Other settings bound these.
 OWN_SAMPLES = {
@@ -70,9 +79,17 @@ OWN_SAMPLES = {
     "group.consumer.heartbeat.interval.ms": ["6s"],
     "group.share.session.timeout.ms": ["50s"],
     "group.share.heartbeat.interval.ms": ["6s"],
+    "group.share.record.lock.duration.ms": ["20s"],
     "group.streams.session.timeout.ms": ["50s"],
     "group.streams.heartbeat.interval.ms": ["6s"],
 }
+# As Kafka's files and images give them, and the setting that each becomes.
+KAFKA_SETTINGS = [
+    ("listeners", "PLAINTEXT://127.0.0.1:7", "listen.addr"),
+    ("log.dirs", "/folder", "data.dir"),
+    ("log.retention.hours", "2", "log.retention.hours"),
+    ("num.partitions", "2", "num.partitions"),
+]
 NO_FLAG = "--no-such-flag"
 
 
@@ -104,11 +121,13 @@ def effect(call, key):
 def checked(call, key):
     """The output of `--config-check` for a call that sets `key`; empty when it is refused."""
     command, way, *given = call.split(" ")
-    name, _, value = "".join(given).partition("=")
+    name, _, value = " ".join(given).partition("=")
     context = dict(CLUSTER) if command == "cluster" and way != "nodes" else {}
     for files in (TLS_FILES, ADMIN_TLS_FILES):
         if key in files:
             context |= dict.fromkeys(files, "./file")
+    if key == "raft.tls.listener":
+        context |= dict.fromkeys(LISTENER_FILES, "./file") | {"listen.addr": "SSL://127.0.0.1:7"}
     context.pop("peers" if key == "join" else key, None)
     arguments = [word for pair in context.items() for word in ("--set", "=".join(pair))]
     environment = dict(ENVIRONMENT)
@@ -124,6 +143,11 @@ def checked(call, key):
         elif way == "file":
             file.write_text(f'{name} = "{value}"\n')
             arguments += ["--config", file.name]
+        elif way == "properties":
+            file.with_suffix(".properties").write_text(f"{name}={value}\n")
+            arguments += ["--config", "chronik.properties"]
+        elif way == "kafka-variable":
+            environment |= {name: value, "CHRONIK_KAFKA_ENV_ENABLE": "true"}
         elif way == "nodes":
             file.write_text(NODES)
             arguments += ["--node-id", "1"]
@@ -171,6 +195,10 @@ def record_settings():
     for key in ("listen.addr", "advertised.addr", "raft.addr", "advertised.raft.addr"):
         calls.append(("cluster nodes", key))
     calls += [("start nodes", "broker.rack"), ("start default", "node.id")]
+    for name, value, key in KAFKA_SETTINGS:
+        variable = f"KAFKA_{name.upper().replace('.', '_')}"
+        calls.append((f"standalone properties {name}={value}", key))
+        calls.append((f"standalone kafka-variable {variable}={value}", key))
     for row in run(SERVER, "--config-reference").stdout.splitlines():
         cells = [cell.strip() for cell in row.split("|")[1:-1]]
         if len(cells) == 4 and cells[0].startswith("`"):

@@ -213,18 +213,19 @@ import WriteAheadLog
         var checked = 0
         for (api, _) in SupportedAPIs.versions {
             let name = "\(api)".prefix(1).uppercased() + "\(api)".dropFirst() + "Response"
-            let source = try generatedSource(of: name)
+            let module = api == .produce || api == .fetch ? "RecordMessages" : "KafkaMessages"
+            let source = try generatedSource(of: name, in: module)
             guard source.contains("\n    package var throttleTimeMs") else { continue }
-            let type = _typeByName("13KafkaMessages\(name.count)\(name)V")
+            let type = _typeByName("\(module.count)\(module)\(name.count)\(name)V")
             #expect(type is any ThrottledResponse.Type, "\(name)")
             checked += 1
         }
         #expect(checked > 40)
     }
 
-    private func generatedSource(of name: String) throws -> String {
+    private func generatedSource(of name: String, in module: String) throws -> String {
         let root = #filePath.split(separator: "/").dropLast(5).joined(separator: "/")
-        let path = "/\(root)/Sources/Kafka/KafkaMessages/Generated/\(name).swift"
+        let path = "/\(root)/Sources/Kafka/\(module)/Generated/\(name).swift"
         return try String(contentsOfFile: path, encoding: .utf8)
     }
 }
