@@ -3,7 +3,6 @@
 import json
 import re
 
-from cluster import METADATA, eventually
 from command import Chronik
 from console_api import DOCUMENT
 from secured_data import SecuredNodes
@@ -78,17 +77,8 @@ def command_results(nodes):
             nodes.run("cluster health --wait 60s")
         for result in nodes.run(f"{call} --format json", input="value\n").splitlines():
             lines |= {f"{call}: {field}" for field in json_fields(json.loads(result))}
-        wait_for_metadata(nodes.cluster)
+        nodes.wait_for_metadata()
     return lines
-
-
-def wait_for_metadata(cluster):
-    """The next command may read from another node than the last one changed."""
-
-    def applied():
-        return {node.partitions()[METADATA, 0]["high_watermark"] for node in cluster.nodes}
-
-    eventually(lambda: len(applied()) == 1, "all nodes have the same metadata")
 
 
 def schema_fields(schema, path):

@@ -217,6 +217,12 @@ def without_owner(member):
     return member
 
 
+def pack(file, folder, pattern):
+    with tarfile.open(file, "w:xz") as archive:
+        for path in sorted(folder.glob(pattern)):
+            archive.add(path, path.relative_to(folder), filter=without_owner)
+
+
 def record(target):
     target.mkdir(parents=True)
     for name, (node_count, end) in DIRECTORIES.items():
@@ -230,7 +236,5 @@ def record(target):
                 workload.after_restart()
                 manifest = workload.manifest()
                 end(nodes)
-            with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
-                for data in sorted(folder.glob("node*/data")):
-                    archive.add(data, data.relative_to(folder), filter=without_owner)
+            pack(target / f"{name}.tar.xz", folder, "node*/data")
         (target / f"{name}.json").write_text(json.dumps(manifest, indent=1) + "\n")

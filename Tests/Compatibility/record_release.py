@@ -9,8 +9,10 @@ import pathlib
 import tempfile
 
 import command_lines
+import level3_interfaces
 import operated
 import record_data
+import record_level3
 import record_secured
 import served
 import swift_api
@@ -18,7 +20,7 @@ from broker import SERVER
 from releases import FOLDER
 
 
-def record_interfaces(target):
+def record_interfaces(target, level3):
     interfaces = {
         "settings": command_lines.record_settings(),
         "flags": command_lines.record_flags(),
@@ -31,6 +33,8 @@ def record_interfaces(target):
         interfaces |= {name: observe(cluster) for name, observe in served.OBSERVERS.items()}
     with tempfile.TemporaryDirectory() as folder:
         interfaces |= operated.observe(pathlib.Path(folder))
+    with tempfile.TemporaryDirectory() as folder:
+        interfaces |= level3_interfaces.observe(level3, pathlib.Path(folder))
     target.mkdir(parents=True)
     for name, lines in interfaces.items():
         (target / f"{name}.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
@@ -40,9 +44,10 @@ def main():
     release = FOLDER / command_lines.run(SERVER, "--version").stdout.split()[-1]
     if release.exists():
         raise SystemExit(f"{release} exists, and is never written again; raise the version first")
-    record_interfaces(release / "interfaces")
     record_data.record(release / "data")
     record_secured.record(release / "secured")
+    record_level3.record(release / "level3")
+    record_interfaces(release / "interfaces", release / "level3")
 
 
 if __name__ == "__main__":

@@ -2,13 +2,12 @@
 
 import json
 import pathlib
-import tarfile
 import tempfile
 
 from confluent_kafka import Consumer, TopicPartition
 
 from cluster import eventually
-from record_data import without_owner
+from record_data import pack
 from secured_data import LARGE, PASSWORD, SecuredNodes
 from stored_data import SECONDS
 from tiering import take_point, wait_until_only_remote
@@ -63,7 +62,5 @@ def record(target):
             nodes.run("produce large", input=LARGE)
             nodes.cluster.wait_equal("large", 1)
         for name, pattern in (("nodes", "node*/data"), ("bucket", "bucket")):
-            with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
-                for path in sorted(folder.glob(pattern)):
-                    archive.add(path, path.relative_to(folder), filter=without_owner)
+            pack(target / f"{name}.tar.xz", folder, pattern)
     (target / "content.json").write_text(json.dumps(content, indent=1) + "\n")

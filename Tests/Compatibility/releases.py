@@ -9,3 +9,9 @@ FOLDER = pathlib.Path(__file__).resolve().parent / "releases"
 RELEASES = sorted(path for path in FOLDER.glob("*") if path.is_dir())
 # The Swift modules, and the programs other than the server.
 DEBUG_BUILD = pathlib.Path(os.environ.get("CHRONIK_DEBUG_BUILD", ROOT / ".build/tests/debug"))
+
+
+def recorded(release, name):
+    lines = set((release / f"interfaces/{name}.txt").read_text().splitlines())
+    assert lines
+    return lines

@@ -7,7 +7,10 @@ import json
 from confluent_kafka import Producer
 
 import group_offsets
+from broker import SERVER
+from cluster import METADATA, eventually
 from command import Chronik
+from command_lines import run
 from ports import free_address
 from stored_data import SECONDS, ThreeNodes
 
@@ -55,6 +58,21 @@ class SecuredNodes(ThreeNodes):
 
     def run(self, line, **options):
         return self.chronik.run(*line.split(), **options).stdout
+
+    def wait_for_metadata(self):
+        """The next command may read from another node than the last one changed."""
+
+        def applied():
+            nodes = self.cluster.nodes
+            return {node.partitions()[METADATA, 0]["high_watermark"] for node in nodes}
+
+        eventually(lambda: len(applied()) == 1, "all nodes have the same metadata")
+
+    def prepare_restore(self):
+        for node in self.cluster.nodes:
+            options = ["--from", self.url, self.key_option, "--data-dir", node.data_dir]
+            done = run(SERVER, "restore", *options)
+            assert done.returncode == 0, done.stderr
 
     def user(self, name, password=PASSWORD):
         return Chronik(

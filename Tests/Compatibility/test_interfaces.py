@@ -9,15 +9,9 @@ import command_lines
 import operated
 import served
 import swift_api
-from releases import FOLDER, RELEASES
+from releases import FOLDER, RELEASES, recorded
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
-
-
-def recorded(release, name):
-    lines = set((release / f"interfaces/{name}.txt").read_text().splitlines())
-    assert lines
-    return lines
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +26,7 @@ def declarations():
 
 
 def test_the_releases_are_recorded():
-    assert {FOLDER / "0.1.0", FOLDER / "0.2.0"} <= set(RELEASES)
+    assert {FOLDER / "0.1.0", FOLDER / "0.2.0", FOLDER / "0.3.0"} <= set(RELEASES)
 
 
 @each_release

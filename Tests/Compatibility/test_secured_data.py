@@ -6,9 +6,7 @@ import tarfile
 
 import pytest
 
-from broker import SERVER
 from cluster import eventually
-from command_lines import run
 from releases import FOLDER
 from secured_data import LARGE, SecuredNodes
 from stored_data import SECONDS
@@ -51,11 +49,7 @@ def test_the_nodes_open_with_their_bucket_and_go_on(recorded, tmp_path):
 def test_the_bucket_alone_restores_the_cluster(recorded, tmp_path):
     shutil.unpack_archive(recorded / "bucket.tar.xz", tmp_path)
     nodes = SecuredNodes(tmp_path)
-    for node in nodes.cluster.nodes:
-        done = run(
-            SERVER, "restore", "--from", nodes.url, nodes.key_option, "--data-dir", node.data_dir
-        )
-        assert done.returncode == 0, done.stderr
+    nodes.prepare_restore()
     with nodes.running():
         # The bucket's copy still has the last tombstone, which expires after the restore.
         eventually(lambda: nodes.run("consume changelog").count("\n") == 4, "it is compacted")
