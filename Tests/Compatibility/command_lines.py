@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 
 from broker import ENVIRONMENT, SERVER
-from releases import DEBUG_BUILD
+from releases import QUICK_BUILD
 
 # Under what the settings of a cluster are tried; a tried setting replaces its line.
 CLUSTER = {"node.id": "1", "raft.addr": "127.0.0.1:1", "peers": "2@127.0.0.1:2,3@127.0.0.1:3"}
@@ -222,7 +222,7 @@ def broken_settings(recorded):
 
 
 def program(name):
-    return SERVER if name == "chronik-server" else DEBUG_BUILD / name
+    return SERVER if name == "chronik-server" else QUICK_BUILD / name
 
 
 @functools.cache

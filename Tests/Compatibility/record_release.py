@@ -1,6 +1,6 @@
 """Records what a release promises. Run it once, in the checkout of the release:
 
-    make build build-tests
+    make build programs
     CHRONIK_SERVER=$PWD/.build/release/chronik-server PYTHONPATH=Tests/Clients:Tests/Cluster \
         .venv/bin/python Tests/Compatibility/record_release.py
 """

@@ -8,7 +8,7 @@ from broker import ROOT
 FOLDER = pathlib.Path(__file__).resolve().parent / "releases"
 RELEASES = sorted(path for path in FOLDER.glob("*") if path.is_dir())
 # The Swift modules, and the programs other than the server.
-DEBUG_BUILD = pathlib.Path(os.environ.get("CHRONIK_DEBUG_BUILD", ROOT / ".build/tests/debug"))
+QUICK_BUILD = pathlib.Path(os.environ.get("CHRONIK_QUICK_BUILD", ROOT / ".build/bin"))
 
 
 def recorded(release, name):
