@@ -183,7 +183,8 @@ def test_the_upgraded_cluster_keeps_its_id_and_refuses_foreign_disks(
 
     # Another cluster of that name has seen more elections, so its log would win one.
     other = start_with(cluster_factory(transport=transport), loaded.old_server)
-    assert cluster_id(other.node(1)) == loaded.id
+    # From level 3 on, a new cluster shows its random id instead of its name.
+    assert (cluster_id(other.node(1)) == loaded.id) == (loaded.old_level < 3)
 
     def has_later_term():
         leader = other.wait_leader()
