@@ -149,6 +149,9 @@ package final class SchemaLog: NodeCallHandler {
         on shard: isolated PartitionShard
     ) async -> Response {
         guard let partition = led(position.groupID, on: shard) else { return notLeader }
+        #if CHRONIK_PLANT
+        let confirms = confirms && PlantedMistake.inForce != .schemasReadUnconfirmed
+        #endif
         if confirms, !(await partition.confirmsLead()) { return notLeader }
         var item = ReadItem(
             groupID: position.groupID,
@@ -191,7 +194,11 @@ package final class SchemaLog: NodeCallHandler {
             at: position.offset,
             timeoutMilliseconds: timeoutMilliseconds
         )
-        guard let result else { return Response(status: .mismatch) }
+        guard let result else {
+            CoverageMark.schemasAppendOutdated.hit()
+            return Response(status: .mismatch)
+        }
+        (result.error == .none ? CoverageMark.schemasAppended : .schemasAppendUncertain).hit()
         return Response(status: result.error == .none ? .done : .unknown, error: result.error)
     }
 }

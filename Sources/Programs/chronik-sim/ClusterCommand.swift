@@ -51,15 +51,18 @@ enum ClusterCommand {
             ? ""
             : "; \(outcome.securityChanges) changes of users, ACLs and quotas, \(outcome.logins)"
                 + " logins, \(outcome.renewals) renewals, \(outcome.refusals) refusals"
-        let shares =
-            outcome.deliveries == 0 ? "" : "; \(outcome.deliveries) deliveries to share groups"
+        let workloads = [
+            (outcome.deliveries, "deliveries to share groups"),
+            (outcome.schemas, "schemas registered"),
+            (outcome.tasks, "tasks assigned"),
+        ].filter { $0.0 > 0 }.map { "; \($0.0) \($0.1)" }.joined()
         return """
             faults \(outcome.faults.text): \(troubles.joined(separator: ", "))
             \(seconds) s, \(outcome.steps) events, \(outcome.episodes) times of trouble; \
             \(outcome.answered) requests answered, \(outcome.produced) records sent, \
             \(outcome.acknowledged) batches acknowledged, \(outcome.polled) records read, \
             \(outcome.commits) offsets and \(outcome.transactions) transactions committed, \
-            \(outcome.topics) topics created, \(outcome.leaders) leaders\(security)\(shares)
+            \(outcome.topics) topics created, \(outcome.leaders) leaders\(security)\(workloads)
             reached \(Marks.text(outcome.reached))
             \(healed); \(rate) simulated seconds a second of one core; trace \(outcome.trace)
 

@@ -52,6 +52,18 @@ struct ClusterSettings: Equatable {
         "Whether share groups consume; without it they do in a third of the seeds, unless "
             + "--faults is given."
     )
+    private static let registry = Option(
+        "--registry",
+        yesOrNo,
+        "Whether schemas are registered; without it they are in a third of the seeds, unless "
+            + "--faults is given."
+    )
+    private static let streamsGroup = Option(
+        "--streams-group",
+        yesOrNo,
+        "Whether a streams group runs; without it one does in a third of the seeds, unless "
+            + "--faults is given."
+    )
     private static let plant = Option<PlantedClusterBug>.plant(
         "Makes a mistake on purpose: docs/internals/cluster-simulation.md."
     )
@@ -70,7 +82,7 @@ struct ClusterSettings: Equatable {
 
     static let parameters: [any Parameter] = [
         SeedOptions.seed, SeedOptions.seeds, endless, nodes, minutes, seconds, faults, store,
-        security, shareGroups, plant, processes, tell, tally, history,
+        security, shareGroups, registry, streamsGroup, plant, processes, tell, tally, history,
     ]
 
     private static let cutOver = Option(
@@ -119,6 +131,8 @@ struct ClusterSettings: Equatable {
         plan.hasStore = arguments[Self.store]
         plan.isSecured = arguments[Self.security]
         plan.hasShareGroups = arguments[Self.shareGroups]
+        plan.hasRegistry = arguments[Self.registry]
+        plan.hasStreamsGroup = arguments[Self.streamsGroup]
         plan.plant = arguments[Self.plant]
         if let plant = plan.plant, !plant.isAvailable {
             throw .usage("--plant \(plant.rawValue) needs a build with -Xswiftc -DCHRONIK_PLANT")

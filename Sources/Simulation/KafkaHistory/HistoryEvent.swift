@@ -137,6 +137,10 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         /// What only a simulation can tell: a node or a recovery point has older users, ACLs or
         /// quotas than it must.
         case securityChangeLost = "security change lost"
+        /// What only a simulation can tell: an id, or a subject's version, named two schemas.
+        case twoSchemas = "two schemas"
+        /// What only a simulation can tell: a registry lacks a registration or a deletion.
+        case schemaChangeLost = "schema change lost"
         // Those of a ``ShareHistory``.
         case settledRecordDelivered = "settled record delivered"
         case recordNotSettled = "record not settled"

@@ -1,3 +1,6 @@
+import KafkaHistory
+import Platform
+import Simulator
 import Testing
 
 @testable import ClusterSimulation
@@ -16,5 +19,20 @@ extension ClusterSimulationTests {
             world.expect("the nodes are back") { world.nodes.allSatisfy(\.isUp) }
         }
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+    }
+
+    /// A group without members accepts the commit, as a coordinator that does not fence would.
+    @Test func `an acknowledged commit of an outdated epoch is found`() {
+        let outcome = ClusterRun.play(ClusterPlan(seed: 1, nodes: 1, faults: [])) { world, _ in
+            let group = GroupWorkload("idle", speaking: .streams, in: world)
+            Task(executorPreference: world.clients.loops[0]) {
+                while world.violations.isEmpty && !world.isOver {
+                    await group.members[0].commitLate(memberID: "", epoch: -1)
+                    await group.members[0].client.pause(upTo: .milliseconds(100))
+                }
+            }
+            world.expect("the commit is found") { !world.violations.isEmpty }
+        }
+        #expect(outcome.violations.map { $0.hasPrefix("two owners: idle-m0 committed") } == [true])
     }
 }

@@ -20,10 +20,14 @@ extension ClusterSimulationTests {
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
     }
 
-    @Test func `a share of the seeds has share groups, unless the faults are given`() {
+    @Test func `a share of the seeds has each workload, unless the faults are given`() {
         let seeds = 1...100 as ClosedRange<UInt64>
-        #expect((20..<50).contains(seeds.count { SharePlan.hasShareGroups(ClusterPlan(seed: $0)) }))
-        #expect(!seeds.contains { SharePlan.hasShareGroups(ClusterPlan(seed: $0, faults: .kills)) })
+        let drawn = seeds.map { ClusterPlan(seed: $0).withDrawnWorkloads }
+        let given = seeds.map { ClusterPlan(seed: $0, faults: .kills).withDrawnWorkloads }
+        for workload in [\ClusterPlan.hasShareGroups, \.hasRegistry, \.hasStreamsGroup] {
+            #expect((20..<50).contains(drawn.count { $0[keyPath: workload] == true }))
+            #expect(given.allSatisfy { $0[keyPath: workload] == false })
+        }
         var plan = ClusterPlan(seed: 9)
         plan.hasShareGroups = true
         #expect(plan.command == "chronik-sim cluster --seed 9 --share-groups yes")

@@ -40,6 +40,15 @@ import Testing
         #expect(story.rules() == [.phantomRecord])
     }
 
+    @Test func `a topic that no producer of the history writes to may have tombstones`() {
+        let batch = CompactedStory.batch(0..<1, [.init(offset: 0, key: "a", value: nil)])
+        let events: [HistoryEvent.What] = [
+            .compacted(topic: "t", HistoryEvent.CompactionDelays(minLag: 0, deleteRetention: 0)),
+            .replica(node: 1, Story.place, low: 0, high: 1, batches: [batch]),
+        ]
+        #expect(HistoryChecker.check(events.map { HistoryEvent(time: 0, $0) }).isEmpty)
+    }
+
     @Test func `a duplicate is found although its first copy was cleaned away`() {
         var story = late
         story.append("d", "5")

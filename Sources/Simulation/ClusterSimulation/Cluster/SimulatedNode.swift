@@ -253,6 +253,7 @@ struct ClusterShape {
     var segmentWrites = SegmentWritePlan()
     var objectStorage: ObjectStoragePlan?
     var security: SecurityPlan?
+    var hasRegistry = false
     /// Counts the clusters of a run; a restore begins the second, or it is a link's target.
     var incarnation: UInt32 = 1
     /// What the names of its hosts begin with, in a run with a link.
@@ -305,6 +306,7 @@ struct ClusterShape {
         // The smallest holds about eight keys per loop.
         shape.cleaner.keyMapBytes = [600, 2_000, 1 << 20][generator.below(3)]
         shape.scrubIntervalMilliseconds = isLong ? 60_000 : [2_000, 20_000][generator.below(2)]
+        shape.hasRegistry = plan.hasRegistry == true
         shape.directWrites = DirectWritePlan(plan)
         shape.segmentWrites = SegmentWritePlan(plan)
         if shape.segmentWrites.churns { shape.retentionCheckMilliseconds = 100 }
@@ -336,6 +338,9 @@ struct ClusterShape {
             broker.brokerConfigs[name] = value
         }
         for (name, value) in SharePlan.brokerConfigs { broker.brokerConfigs[name] = value }
+        let streams = StreamsHeartbeats.brokerConfigs(sessionMilliseconds: groupSessionMilliseconds)
+        for (name, value) in streams { broker.brokerConfigs[name] = value }
+        if hasRegistry { broker.schemaRegistryURL = "http://\(host(of: id)):8081" }
         var wal = WALConfiguration(
             directory: "/data/wal",
             fileBytes: walFileBytes,

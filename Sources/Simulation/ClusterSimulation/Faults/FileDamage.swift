@@ -119,7 +119,9 @@ final class FileDamage {
     private func mayLose(_ partition: Substring, on node: SimulatedNode) -> Bool {
         // Read errors too can cost a node its copy of an internal partition.
         if partition.hasPrefix("__") { return world.nodes.count >= 3 && node === world.victim }
-        if partition.hasPrefix(SharePlan.queue + "-") { return world.nodes.count >= 3 }
+        if [SharePlan.queue, SchemasTopic.name].contains(where: { partition.hasPrefix($0 + "-") }) {
+            return world.nodes.count >= 3
+        }
         return world.topics.contains {
             partition.hasPrefix($0.name + "-") && $0.keepsReplicas && $0.replicas >= 3
         }

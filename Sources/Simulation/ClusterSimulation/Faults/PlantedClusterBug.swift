@@ -11,6 +11,7 @@ import ObjectStorage
 import Platform
 import Raft
 import RaftRuntime
+import Registry
 import ShareDelivery
 import WriteAheadLog
 #endif
@@ -109,6 +110,8 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case keyOrderNotRebuilt = "key-order-not-rebuilt"
     case backoffForgotten = "backoff-forgotten"
     case abortedRecordsDelivered = "aborted-records-delivered"
+    case schemaIDRace = "schema-id-race"
+    case schemasReadUnconfirmed = "schemas-read-unconfirmed"
     case abortMarkerNotCopied = "abort-marker-not-copied"
     case logStartNotFollowed = "log-start-not-followed"
     case positionNotClamped = "position-not-clamped"
@@ -231,6 +234,8 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .keyOrderNotRebuilt: .keyOrderNotRebuilt
         case .backoffForgotten: .backoffForgotten
         case .abortedRecordsDelivered: .abortedRecordsDelivered
+        case .schemaIDRace: .schemaIDRace
+        case .schemasReadUnconfirmed: .schemasReadUnconfirmed
         case .abortMarkerNotCopied: .abortMarkerNotCopied
         case .logStartNotFollowed: .logStartNotFollowed
         case .positionNotClamped: .positionNotClamped

@@ -6,6 +6,7 @@ import NodeCore
 import ObjectStorage
 import Platform
 import RaftRuntime
+import Registry
 import ShareDelivery
 import Simulator
 import WriteAheadLog
@@ -36,6 +37,8 @@ final class Upsets {
     private static let shareMoments: [CoverageMark] = [
         .shareUpdatesProposed, .shareRangesResumed, .shareLockExpired, .deadLettersWritten,
     ]
+    /// The same in a run with the schema registry.
+    private static let registryMoments: [CoverageMark] = [.schemasAppended, .schemasAppendOutdated]
     /// The same while a cluster is restored.
     private static let restoreMoments: [CoverageMark] = [
         .restoreClaimed, .prefixClaimed, .partitionRestored, .restoredTransactionAborted,
@@ -76,6 +79,7 @@ final class Upsets {
         var kinds = isElection ? Array(Self.moments.prefix(Self.elections)) : Self.moments
         if world.bucket != nil, generator.chance(1, in: 2) { kinds = Self.storeMoments }
         if world.shares != nil, generator.chance(1, in: 2) { kinds = Self.shareMoments }
+        if world.shape.hasRegistry, generator.chance(1, in: 3) { kinds = Self.registryMoments }
         if world.plan.link != nil, generator.chance(1, in: 2) { kinds = Self.linkMoments }
         watched = []
         for _ in 0..<1 + generator.below(3) { watched.insert(kinds[generator.below(kinds.count)]) }

@@ -6,11 +6,11 @@ import KafkaProtocol
 import Platform
 import Simulator
 
-/// A consumer group whose members come and go, and the checks of who owns its partitions.
+/// A group whose members come and go, and the checks of who owns its partitions or tasks.
 final class GroupWorkload: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     enum Protocols {
-        case classic, consumer
+        case classic, consumer, streams
         /// The members restart with the other protocol every few seconds.
         case alternating
     }
@@ -18,9 +18,9 @@ final class GroupWorkload: @unchecked Sendable {
     let name: String
     /// Whether classic members keep their partitions while they rejoin (KIP-429).
     let isCooperative: Bool
-    /// The topics that exist throughout the run.
+    /// The topics that are never deleted.
     let topics: [String]
-    private let protocols: Protocols
+    let protocols: Protocols
     private let alternationPeriod: Int64
     private unowned let world: ClusterWorld
     private(set) var members: [GroupWorkloadMember] = []
@@ -29,15 +29,17 @@ final class GroupWorkload: @unchecked Sendable {
     private(set) var topicIDs: [String: KafkaUUID] = [:]
     private var lastOffset: Int64 = 0
 
-    init(_ name: String, in world: ClusterWorld) {
+    /// Without `given`, the seed draws the protocols of a consumer group.
+    init(_ name: String, speaking given: Protocols?, in world: ClusterWorld) {
         var generator = world.simulation.makeGenerator()
         self.name = name
         self.world = world
         let drawn: [Protocols] = [.classic, .consumer, .consumer, .alternating, .alternating]
-        protocols = world.plan.groupProtocols ?? drawn[generator.below(drawn.count)]
-        isCooperative = protocols != .consumer && generator.chance(1, in: 2)
+        protocols = given ?? drawn[generator.below(drawn.count)]
+        isCooperative = [.classic, .alternating].contains(protocols) && generator.chance(1, in: 2)
         alternationPeriod = .milliseconds(Int64(1_500 + generator.below(4_000)))
-        topics = Set(world.places.map(\.topic)).sorted()
+        let internalTopics = protocols == .streams ? [StreamsHeartbeats.repartitionTopic] : []
+        topics = Set(world.places.map(\.topic)).sorted() + internalTopics
         members = (0..<2 + generator.below(3)).map {
             GroupWorkloadMember("\(name)-m\($0)", of: self, in: world)
         }
@@ -56,7 +58,7 @@ final class GroupWorkload: @unchecked Sendable {
     /// The protocol of a member that starts now.
     var usesConsumerProtocol: Bool {
         switch protocols {
-        case .classic: false
+        case .classic, .streams: false
         case .consumer: true
         case .alternating: now / alternationPeriod % 2 == 0
         }
@@ -127,8 +129,21 @@ final class GroupWorkload: @unchecked Sendable {
         guard let image = world.nodes.first(where: { $0.isUp && !$0.isWiped })?.image else {
             return "no node is up"
         }
-        // A node that is lost and not replaced may hold the feature level back for good.
+        // A node that is lost and not replaced may hold back the feature level and new topics.
         guard protocols == .classic || image.featureLevel >= .level2 else { return nil }
+        if protocols == .streams, world.nodes.contains(where: \.isWiped),
+            image.topic(StreamsHeartbeats.repartitionTopic) == nil
+        {
+            return nil
+        }
+        return instability(
+            of: image.sortedTopics.flatMap { topic in
+                topic.partitions.map { TopicPartition(topic: topic.name, partition: $0.index) }
+            }
+        )
+    }
+
+    func instability(of existing: [TopicPartition]) -> String? {
         var owned: Set<TopicPartition> = []
         for member in members {
             guard let partitions = ledger.partitions(of: member.name, now: now) else {
@@ -138,14 +153,11 @@ final class GroupWorkload: @unchecked Sendable {
             if let first = unwanted.min() { return "\(member.name) still owns \(first)" }
             owned.formUnion(partitions)
         }
-        for topic in image.sortedTopics
-        where members.contains(where: { $0.subscription.includes(topic.name) }) {
-            for index in topic.partitions.map(\.index) {
-                let partition = TopicPartition(topic: topic.name, partition: index)
-                if !owned.contains(partition) { return "\(partition) has no owner" }
-            }
+        let orphan = existing.first { partition in
+            !owned.contains(partition)
+                && members.contains { $0.subscription.includes(partition.topic) }
         }
-        return nil
+        return orphan.map { "\($0) has no owner in group \(name)" }
     }
 
     /// Time for a join to time out, and for the sessions of the members it left behind to expire.

@@ -21,7 +21,7 @@ enum MemberStep {
     case abandonIdentity
 }
 
-/// A consumer process that joins, commits, stalls, leaves, crashes and restarts.
+/// A consumer or a stream thread that joins, commits, stalls, leaves, crashes and restarts.
 ///
 /// It reads no records; ``GroupMember`` does that.
 final class GroupWorkloadMember: @unchecked Sendable {
@@ -51,8 +51,9 @@ final class GroupWorkloadMember: @unchecked Sendable {
         self.client = client
         // A static member that restarts between the two rounds of a cooperative rebalance starts no
         // second round, in Kafka too.
-        isStatic = !group.isCooperative && client.generator.chance(1, in: 3)
-        subscription = MemberSubscription(of: group.topics, allowsPattern: false, &client.generator)
+        isStatic =
+            !group.isCooperative && group.protocols != .streams && client.generator.chance(1, in: 3)
+        subscription = MemberSubscription(all: group.topics)
     }
 
     var instanceID: String? { isStatic ? "\(name)-i\(identities)" : nil }
@@ -65,11 +66,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
         while !world.areGroupsEnding {
             lives += 1
             usesConsumerProtocol = group.usesConsumerProtocol
-            resubscribe(allowsPattern: usesConsumerProtocol)
-            var session: any MemberSession =
-                usesConsumerProtocol
-                ? ConsumerProtocolSession(self, memberID: "\(name)-\(lives)")
-                : ClassicProtocolSession(self)
+            var session = startSession(memberID: "\(name)-\(lives)")
             let exit = await work(&session)
             loseAll()
             tell("ends: \(exit)")
@@ -81,6 +78,15 @@ final class GroupWorkloadMember: @unchecked Sendable {
             await client.pause(upTo: .milliseconds(client.generator.chance(1, in: 4) ? 3_000 : 300))
         }
         hasEnded = true
+    }
+
+    private func startSession(memberID: String) -> any MemberSession {
+        guard group.protocols != .streams else {
+            return HeartbeatSession(self, memberID: memberID, StreamsHeartbeats(self))
+        }
+        resubscribe(allowsPattern: usesConsumerProtocol)
+        guard usesConsumerProtocol else { return ClassicProtocolSession(self) }
+        return HeartbeatSession(self, memberID: memberID, ConsumerHeartbeats(self))
     }
 
     private func work(_ session: inout any MemberSession) async -> Exit {
@@ -210,6 +216,24 @@ final class GroupWorkloadMember: @unchecked Sendable {
         let places = world.places.filter(owned.contains)
         guard let epoch = session.epoch, !places.isEmpty else { return }
         let place = places[client.generator.below(places.count)]
+        let successor = group.ledger.successor(of: name, for: place)
+        guard await commit(place, memberID: session.memberID, epoch: epoch), let successor else {
+            return
+        }
+        world.report(.twoOwners, "\(name) committed for \(place) after \(successor) took it over")
+    }
+
+    /// Commits in an earlier epoch for a partition that it does not own, which must fail (KIP-1251).
+    func commitLate(memberID: String, epoch: Int32) async {
+        let places = world.places.filter { !owned.contains($0) }
+        guard !places.isEmpty else { return }
+        let place = places[client.generator.below(places.count)]
+        guard await commit(place, memberID: memberID, epoch: epoch) else { return }
+        world.report(.twoOwners, "\(name) committed for \(place) in its old epoch \(epoch)")
+    }
+
+    /// Returns whether the commit was acknowledged.
+    private func commit(_ place: TopicPartition, memberID: String, epoch: Int32) async -> Bool {
         var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
         partition.partitionIndex = place.partition
         partition.committedOffset = group.nextOffset()
@@ -219,25 +243,18 @@ final class GroupWorkloadMember: @unchecked Sendable {
         var request = OffsetCommitRequest()
         request.groupId = group.name
         request.generationIdOrMemberEpoch = epoch
-        request.memberId = session.memberID
+        request.memberId = memberID
         request.groupInstanceId = instanceID
         request.topics = [topic]
         let offset = partition.committedOffset
-        let successor = group.ledger.successor(of: name, for: place)
         world.record(.commit(.invoke, process: name, group: group.name, place, offset: offset))
         var outcome = HistoryEvent.Phase.unknown
         if case .response(let response, _) = await ask(request, version: 9) {
             outcome = Self.outcome(ofCommit: response)
         }
         world.record(.commit(outcome, process: name, group: group.name, place, offset: offset))
-        guard outcome == .ok else { return }
-        world.counts.commits += 1
-        if let successor {
-            world.report(
-                .twoOwners,
-                "\(name) committed for \(place) after \(successor) took it over"
-            )
-        }
+        if outcome == .ok { world.counts.commits += 1 }
+        return outcome == .ok
     }
 
     private static func outcome(ofCommit response: OffsetCommitResponse) -> HistoryEvent.Phase {

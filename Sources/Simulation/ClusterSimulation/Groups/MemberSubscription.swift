@@ -16,6 +16,8 @@ struct MemberSubscription {
     let pattern: String
     private let prefixes: [String]
 
+    init(all topics: [String]) { (names, pattern, prefixes) = (topics, "", []) }
+
     /// Most subscriptions name all topics, so that members compete for partitions.
     init(of topics: [String], allowsPattern: Bool, _ generator: inout ClusterGenerator) {
         let hasPattern = allowsPattern && generator.chance(1, in: 3)

@@ -17,6 +17,10 @@ package struct ClusterPlan: Sendable, Equatable {
     package var isSecured: Bool?
     /// Whether share groups consume; `nil`: not if `faults` is given, or else the seed draws it.
     package var hasShareGroups: Bool?
+    /// The same of the schema registry.
+    package var hasRegistry: Bool?
+    /// The same of a streams group.
+    package var hasStreamsGroup: Bool?
     /// `nil` for a run of one cluster.
     package var link: LinkChoices?
     /// For scripted runs; `nil`: the seed draws them.
@@ -41,6 +45,22 @@ package struct ClusterPlan: Sendable, Equatable {
         self.plant = plant
     }
 
+    /// The plan with the seed's choice of the workloads that it leaves open.
+    ///
+    /// Each has a generator of its own, so that a new one leaves the others' seeds as they are.
+    var withDrawnWorkloads: ClusterPlan {
+        func draw(_ salt: UInt64) -> Bool {
+            var seeded = ClusterGenerator(seed: seed ^ salt)
+            var generator = seeded.fork()
+            return faults == nil && generator.chance(1, in: 3)
+        }
+        var plan = self
+        plan.hasShareGroups = hasShareGroups ?? draw(SharePlan.salt)
+        plan.hasRegistry = hasRegistry ?? draw(0x5C4E_3A55_C4E3_A500)
+        plan.hasStreamsGroup = hasStreamsGroup ?? draw(0x574E_A355_74EA_3500)
+        return plan
+    }
+
     /// Whether it is an hour of a cluster's life rather than one time of trouble.
     var isLong: Bool { seconds > Course.longestEpisode }
 
@@ -53,9 +73,13 @@ package struct ClusterPlan: Sendable, Equatable {
         if nodes != Self.defaultNodes { words.append("--nodes \(nodes)") }
         if seconds != Self.defaultSeconds { words.append("--seconds \(seconds)") }
         if let faults { words.append("--faults \(faults.text)") }
-        if let hasStore { words.append("--store \(hasStore ? "yes" : "no")") }
-        if let isSecured { words.append("--security \(isSecured ? "yes" : "no")") }
-        if let hasShareGroups { words.append("--share-groups \(hasShareGroups ? "yes" : "no")") }
+        let choices = [
+            ("--store", hasStore), ("--security", isSecured), ("--share-groups", hasShareGroups),
+            ("--registry", hasRegistry), ("--streams-group", hasStreamsGroup),
+        ]
+        for case (let option, let isOn?) in choices {
+            words.append("\(option) \(isOn ? "yes" : "no")")
+        }
         words += link?.arguments ?? []
         if let plant { words.append("--plant \(plant.rawValue)") }
         return words.joined(separator: " ")
@@ -89,6 +113,10 @@ package struct ClusterOutcome: Sendable {
     package var refusals = 0
     /// Records that share groups were delivered, repeated ones included.
     package var deliveries = 0
+    /// Registrations that were acknowledged.
+    package var schemas = 0
+    /// Active tasks that members of the streams group were given.
+    package var tasks = 0
     package var troubles: [(name: String, count: Int)] = []
     package var troubleCount: Int { troubles.reduce(0) { $0 + $1.count } }
     /// Nodes whose disk was replaced.
@@ -108,7 +136,7 @@ package struct ClusterOutcome: Sendable {
         let counts: [WritableKeyPath<Self, Int>] = [
             \.produced, \.acknowledged, \.polled, \.commits, \.transactions, \.topics, \.leaders,
             \.answered, \.episodes, \.replaced, \.securityChanges, \.logins, \.renewals, \.refusals,
-            \.deliveries,
+            \.deliveries, \.schemas, \.tasks,
         ]
         for count in counts { self[keyPath: count] += earlier[keyPath: count] }
         let all = earlier.troubles + troubles

@@ -17,7 +17,7 @@ package final class ClusterRun {
     private var committers: [OffsetCommitter] = []
     private let operatorClient: Operator
     private let configurer: Configurer
-    private let groupWorkload: GroupWorkload
+    private let churningGroups: [GroupWorkload]
     private let transactions: TransactionWorkload
     private let backups: BackupWorkload?
     private let secondClusters: SecondClusters?
@@ -25,6 +25,7 @@ package final class ClusterRun {
     private let security: SecurityWorkload?
     private let membership: MembershipChanges?
     private let shares: ShareWorkload?
+    private let registry: RegistryWorkload?
     private var generator: ClusterGenerator
     private var outcome = ClusterOutcome()
 
@@ -33,7 +34,10 @@ package final class ClusterRun {
         troubles = Troubles(world)
         operatorClient = Operator(in: world)
         configurer = Configurer(in: world)
-        groupWorkload = GroupWorkload("churn", in: world)
+        let consumers = GroupWorkload("churn", speaking: world.plan.groupProtocols, in: world)
+        churningGroups =
+            world.plan.hasStreamsGroup == true
+            ? [consumers, GroupWorkload("streams", speaking: .streams, in: world)] : [consumers]
         transactions = TransactionWorkload(in: world)
         generator = world.simulation.makeGenerator()
         backups = BackupWorkload(in: world)
@@ -42,6 +46,7 @@ package final class ClusterRun {
         security = SecurityWorkload(in: world)
         membership = MembershipChanges(in: world)
         shares = ShareWorkload(in: world)
+        registry = RegistryWorkload(in: world)
     }
 
     /// Plays a run to its end; `tell` hears what happens, as it happens.
@@ -50,9 +55,12 @@ package final class ClusterRun {
         keepsHistory: Bool = false,
         tell: ((String) -> Void)? = nil
     ) -> ClusterOutcome {
-        var plan = plan
-        plan.hasShareGroups = SharePlan.hasShareGroups(plan)
-        return play(plan, keepsHistory: keepsHistory, tell: tell, script: playDrawnFaults)
+        play(
+            plan.withDrawnWorkloads,
+            keepsHistory: keepsHistory,
+            tell: tell,
+            script: playDrawnFaults
+        )
     }
 
     private static func playDrawnFaults(_ world: ClusterWorld, _ troubles: Troubles) {
@@ -114,6 +122,7 @@ package final class ClusterRun {
             guard let plan = topic.compaction else { continue }
             world.record(.compacted(topic: topic.name, world.clocks == .right ? plan.delays : none))
         }
+        if registry != nil { world.record(.compacted(topic: SchemasTopic.name, none)) }
     }
 
     private var loop: EventLoop { world.clients.loops[0] }
@@ -179,6 +188,7 @@ package final class ClusterRun {
         world.onTell = nil
         if let security { next.security?.restore(from: point, of: security) }
         if let shares { next.shares?.restore(from: point, of: shares) }
+        if let registry { next.registry?.restore(from: point, of: registry) }
         if next.restore?.prepareNodes() == true {
             for node in next.world.nodes { node.start() }
             next.begin()
@@ -310,12 +320,15 @@ package final class ClusterRun {
         administer { await operatorClient.run() }
         administer { await configurer.run() }
         transactions.begin()
-        groups.append((groupWorkload.name, world.places))
-        groupWorkload.start()
+        for group in churningGroups {
+            groups.append((group.name, world.places))
+            group.start()
+        }
         backups?.begin()
         secondClusters?.begin()
         security?.begin()
         if let shares { administer { await shares.run() } }
+        if let registry { administer { await registry.run() } }
         if let restore { Task(executorPreference: loop) { await restore.run() } }
         if let membership { Task(executorPreference: loop) { await membership.run() } }
         troubles.watchMarks()
@@ -350,14 +363,15 @@ package final class ClusterRun {
                 {
                     producers.allSatisfy(\.hasEnded) && operatorClient.hasEnded
                         && configurer.hasEnded && transactions.hasEnded
-                        && security?.hasEnded ?? true
+                        && security?.hasEnded ?? true && registry?.hasEnded ?? true
                 }
             )
         else {
             describe(producers.flatMap(\.lanes).filter { !$0.hasEnded })
             return
         }
-        guard waitForSecurity(), waitForTransactions(), waitForShareGroups() else { return }
+        guard waitForSecurity(), waitForTransactions(), waitForShareGroups(), waitForRegistry()
+        else { return }
         let finale = Finale(world, expected.map(\.id), groups)
         guard perform("replicas are equal", seconds: 120, { await finale.awaitEqual() }) else {
             let world = world
@@ -379,7 +393,7 @@ package final class ClusterRun {
         let workload = transactions
         guard perform("offsets are stable", seconds: 60, { await workload.readOffsets() })
         else { return }
-        guard waitForOwners() else { return }
+        guard churningGroups.allSatisfy(waitForOwners) else { return }
         world.areGroupsEnding = true
         guard
             wait(
@@ -387,7 +401,8 @@ package final class ClusterRun {
                 seconds: 120,
                 {
                     members.allSatisfy(\.hasEnded) && committers.allSatisfy(\.hasEnded)
-                        && groupWorkload.hasEnded && restore?.stage ?? .checked == .checked
+                        && churningGroups.allSatisfy(\.hasEnded)
+                        && restore?.stage ?? .checked == .checked
                 }
             )
         else { return }
@@ -429,8 +444,17 @@ package final class ClusterRun {
         return isDone
     }
 
-    private func waitForOwners() -> Bool {
-        let group = groupWorkload
+    private func waitForRegistry() -> Bool {
+        guard let registry else { return true }
+        let nodes = expected
+        let isDone = perform("all nodes register, and list the same schemas", seconds: 120) {
+            await registry.awaitConvergence(of: nodes)
+        }
+        if !isDone { world.tell(registry.lastFailure) }
+        return isDone
+    }
+
+    private func waitForOwners(in group: GroupWorkload) -> Bool {
         let isStable = perform("all partitions have owners", seconds: group.secondsToStabilize) {
             await group.waitUntilStable()
         }
@@ -524,6 +548,8 @@ package final class ClusterRun {
         outcome.renewals = world.counts.renewals
         outcome.refusals = world.counts.refusals
         outcome.deliveries = world.counts.deliveries
+        outcome.schemas = world.counts.schemas
+        outcome.tasks = world.counts.tasks
         outcome.episodes = world.course.episodeCount
         outcome.replaced = world.nodes.count(where: \.isReplaced)
         outcome.troubles = troubles.counts.filter { $0.count > 0 }

@@ -45,6 +45,8 @@ struct WorldCounts {
     var renewals = 0
     var refusals = 0
     var deliveries = 0
+    var schemas = 0
+    var tasks = 0
     /// Requests of all kinds that were answered.
     var answered = 0
     /// Leaders of partitions that clients heard of, each in its term.
@@ -224,7 +226,7 @@ final class ClusterWorld: @unchecked Sendable {
             of: state,
             compacted: compactedTopics,
             transactional: groups,
-            unrecorded: [SharePlan.queue, SharePlan.deadLetters]
+            unrecorded: [SharePlan.queue, SharePlan.deadLetters, SchemasTopic.name]
         )
         .map { HistoryEvent(time: 0, $0) }
         restoredEvents = history.count
@@ -269,7 +271,9 @@ final class ClusterWorld: @unchecked Sendable {
     /// Records carry their producer's name, so a second cluster's producers need other names.
     func producerName(_ name: String) -> String { incarnation == 1 ? name : "new-" + name }
 
-    var compactedTopics: Set<String> { Set(topics.filter { $0.compaction != nil }.map(\.name)) }
+    var compactedTopics: Set<String> {
+        Set(topics.filter { $0.compaction != nil }.map(\.name) + [SchemasTopic.name])
+    }
 
     /// The one node that may lose data of all its partitions, or of the internal ones.
     var victim: SimulatedNode { nodes[victimIndex] }

@@ -5,6 +5,7 @@ import NodeCore
 import ObjectStorage
 import Platform
 import RaftRuntime
+import Registry
 import ShareDelivery
 import Simulator
 import WriteAheadLog
@@ -14,7 +15,8 @@ extension CoverageMark {
     static var tally: [(mark: CoverageMark, count: Int)] {
         let modules = [
             writeAheadLogMarks, raftRuntimeMarks, logStorageMarks, clusterMetadataMarks,
-            coordinatorsMarks, objectStorageMarks, nodeMarks, shareDeliveryMarks, simulatorMarks,
+            coordinatorsMarks, objectStorageMarks, nodeMarks, shareDeliveryMarks, registryMarks,
+            simulatorMarks,
         ]
         return modules.joined().map { ($0, $0.count) }
     }

@@ -162,7 +162,7 @@ final class Finale: @unchecked Sendable {
             let isWhole = found.count == partition.replicas.count
             let events = events(of: found, place)
             var isCleaning = false
-            if world.compaction(of: place.topic) != nil {
+            if world.compactedTopics.contains(place.topic) {
                 // One replica takes several fetches, and a cleaning may come between two of them.
                 isCleaning =
                     previous != found.map(\.batches)

@@ -20,6 +20,7 @@ struct SharePlan {
     static let queue = "queue"
     static let deadLetters = "dlq.queue"
     static let timeHeader = "due"
+    static let salt: UInt64 = 0x54A4_ED54_A4ED_0000
     /// Bounds that let the groups have timers of less than a second.
     static let brokerConfigs: [Config] = [
         ("group.share.min.record.lock.duration.ms", "100"),
@@ -38,18 +39,8 @@ struct SharePlan {
     private(set) var topicConfigs: [Config] = [("retention.ms", "-1"), ("retention.bytes", "-1")]
     private(set) var groups: [Group] = []
 
-    static func hasShareGroups(_ plan: ClusterPlan) -> Bool {
-        var generator = Self.generator(for: plan)
-        return plan.hasShareGroups ?? (plan.faults == nil && generator.chance(1, in: 3))
-    }
-
-    private static func generator(for plan: ClusterPlan) -> ClusterGenerator {
-        var generator = ClusterGenerator(seed: plan.seed ^ 0x54A4_ED54_A4ED_0000)
-        return generator.fork()
-    }
-
     init(for world: ClusterWorld) {
-        var seeded = Self.generator(for: world.plan)
+        var seeded = ClusterGenerator(seed: world.plan.seed ^ ~Self.salt)
         var generator = seeded.fork()
         queuePartitions = Int32(1 + generator.below(2))
         deadLetterPartitions = Int32(1 + generator.below(2))

@@ -14,6 +14,8 @@ struct CompactionChecks {
 
     private let events: [HistoryEvent]
     private let replicas: [TopicPartition: [ReplicaContent]]
+    /// The topics that the history's producers wrote to; others have writers that it does not show.
+    private let produced: Set<String>
     private var delays: [String: HistoryEvent.CompactionDelays] = [:]
     private var logs: [TopicPartition: CompactedLog] = [:]
     private var passes: [Reader: Pass] = [:]
@@ -27,6 +29,7 @@ struct CompactionChecks {
     ) {
         self.events = events
         self.replicas = replicas
+        produced = ledger.topics
         for event in events {
             if case .compacted(let topic, let promised) = event.what { delays[topic] = promised }
         }
@@ -61,7 +64,10 @@ struct CompactionChecks {
 
     mutating func check(_ violate: (HistoryViolation.Rule, String) -> Void) {
         for log in sortedLogs {
-            for found in log.contradictions { violate(found.rule, found.what) }
+            for found in log.contradictions
+            where found.rule != .phantomRecord || produced.contains(log.place.topic) {
+                violate(found.rule, found.what)
+            }
         }
         for event in events { checkConsumer(event, violate) }
         let end = events.last?.time ?? 0

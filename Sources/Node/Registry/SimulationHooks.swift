@@ -1,0 +1,18 @@
+import Platform
+
+extension CoverageMark {
+    package static let schemasAppended = Self("schemas-appended")
+    package static let schemasAppendOutdated = Self("schemas-append-outdated")
+    package static let schemasAppendUncertain = Self("schemas-append-uncertain")
+
+    package static let registryMarks: [Self] = [
+        schemasAppended, schemasAppendOutdated, schemasAppendUncertain,
+    ]
+}
+
+#if CHRONIK_PLANT
+extension PlantedMistake {
+    /// A leader of `_schemas` serves a read without confirming that it still leads.
+    package static let schemasReadUnconfirmed = Self()
+}
+#endif

@@ -1,0 +1,115 @@
+import KafkaHistory
+
+/// What the registry has answered so far, against which each new response is judged.
+///
+/// A version only moves from live to soft-deleted to absent. A response must show at least the state
+/// that was known before its request began, and at most the one that somebody has asked for. Times
+/// are positions in the run's history.
+struct SchemaLedger {
+    struct Version: Hashable, Comparable, CustomStringConvertible {
+        let subject: String
+        let number: Int64
+
+        var description: String { "version \(number) of \(subject)" }
+
+        static func < (left: Self, right: Self) -> Bool {
+            (left.subject, left.number) < (right.subject, right.number)
+        }
+    }
+
+    enum State: String, Comparable, CaseIterable {
+        case live, softDeleted = "soft-deleted", absent
+
+        static func < (left: Self, right: Self) -> Bool {
+            left != right && (left == .live || right == .absent)
+        }
+    }
+
+    /// A version as a response shows it.
+    struct Entry: Equatable {
+        let version: Version
+        let id: Int64
+        let schema: String
+        var state = State.live
+    }
+
+    private struct Known {
+        let id: Int64
+        var requested: State
+        /// When a response first showed each state.
+        var seen: [State: Int] = [:]
+
+        func state(before time: Int) -> State? { seen.filter { $0.value < time }.keys.max() }
+    }
+
+    private var schemas: [Int64: String] = [:]
+    private var versions: [Version: Known] = [:]
+    private var violations: [HistoryViolation] = []
+
+    /// What was found since the last call.
+    mutating func takeViolations() -> [HistoryViolation] { exchange(&violations, with: []) }
+
+    private mutating func violate(_ rule: HistoryViolation.Rule, _ what: String) {
+        violations.append(HistoryViolation(rule, what))
+    }
+
+    /// A deletion is about to be sent, and may take effect at any later time.
+    mutating func request(_ state: State, of version: Version) {
+        guard let known = versions[version] else { return }
+        versions[version]?.requested = max(known.requested, state)
+    }
+
+    mutating func see(id: Int64, naming schema: String) {
+        guard let first = schemas[id] else { return schemas[id] = schema }
+        if first != schema { violate(.twoSchemas, "id \(id) names \(first) and \(schema)") }
+    }
+
+    mutating func see(_ entry: Entry, during request: ClosedRange<Int>) {
+        see(id: entry.id, naming: entry.schema)
+        let known = versions[entry.version] ?? Known(id: entry.id, requested: entry.state)
+        guard known.id == entry.id else {
+            return violate(.twoSchemas, "\(entry.version) has the ids \(known.id) and \(entry.id)")
+        }
+        versions[entry.version] = known
+        see(entry.version, as: entry.state, during: request)
+    }
+
+    mutating func see(_ version: Version, as state: State, during request: ClosedRange<Int>) {
+        guard let known = versions[version] else { return }
+        let earlier = known.state(before: request.lowerBound)
+        // It may have been registered after the response was decided.
+        if state == .absent && earlier == nil { return }
+        if state > known.requested {
+            violate(.schemaChangeLost, "\(version) is \(state.rawValue), and nobody asked for that")
+        } else if let earlier, state < earlier {
+            violate(
+                .schemaChangeLost,
+                "\(version) was \(earlier.rawValue), and is \(state.rawValue)"
+            )
+        } else if known.seen[state] == nil {
+            versions[version]?.seen[state] = request.upperBound
+        }
+    }
+
+    /// A list of all versions, the soft-deleted ones included.
+    mutating func see(all entries: [Entry], during request: ClosedRange<Int>) {
+        for entry in entries { see(entry, during: request) }
+        for version in Set(versions.keys).subtracting(entries.map(\.version)).sorted() {
+            see(version, as: .absent, during: request)
+        }
+    }
+
+    /// What must hold after the restore of a recovery point that was requested at `time`.
+    ///
+    /// Later changes may be lost, and their version numbers given out again; their ids may not.
+    func restored(requestedAt time: Int) -> SchemaLedger {
+        var next = SchemaLedger()
+        next.schemas = schemas
+        next.versions = versions.compactMapValues { known in
+            known.state(before: time).map {
+                Known(id: known.id, requested: known.requested, seen: [$0: -1])
+            }
+        }
+        return next
+    }
+}
