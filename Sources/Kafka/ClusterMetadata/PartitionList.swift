@@ -11,10 +11,8 @@ package struct PartitionList: RandomAccessCollection, Sendable, Equatable {
     package init() {}
 
     package var startIndex: Int { 0 }
-    package var endIndex: Int {
-        guard let last = pieces.last else { return 0 }
-        return (pieces.count - 1) * Self.pieceLength + last.count
-    }
+    /// Stored, because each produce and fetch reads it, also where this module is not optimized.
+    package private(set) var endIndex = 0
 
     package subscript(index: Int) -> Element {
         get { pieces[index / Self.pieceLength][index % Self.pieceLength] }
@@ -23,11 +21,9 @@ package struct PartitionList: RandomAccessCollection, Sendable, Equatable {
     }
 
     package mutating func append(_ partition: Element) {
-        if pieces.last.map({ $0.count < Self.pieceLength }) ?? false {
-            pieces[pieces.count - 1].append(partition)
-        } else {
-            pieces.append([partition])
-        }
+        if endIndex.isMultiple(of: Self.pieceLength) { pieces.append([]) }
+        pieces[pieces.count - 1].append(partition)
+        endIndex += 1
     }
 
     package static func == (left: Self, right: Self) -> Bool {
