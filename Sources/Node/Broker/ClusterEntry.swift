@@ -196,8 +196,9 @@ struct ClusterEntry {
         let image = await metadata.onChange { [network, published, follower] delta in
             changes.changed(delta, to: published.current)
             network?.learnMembers(from: published.current)
+            // Not from the task: the follower must get the deltas in their order.
+            follower.onLoop { $0.enqueue(delta) }
             Task.immediate(executorPreference: loop) {
-                await follower.enqueue(delta)
                 await duties?.changed(delta)
                 await survivors?.changed(delta)
             }

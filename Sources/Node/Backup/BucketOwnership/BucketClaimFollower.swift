@@ -34,6 +34,7 @@ package struct BucketClaimFollower: Sendable {
 
     /// Adopts the current claim before it returns, and later ones in the background.
     package func start() {
+        if let claim = published.current.bucketClaim { bucket.adopt(claim) }
         Task.immediate(executorPreference: metadata.loop) { await run() }
     }
 
