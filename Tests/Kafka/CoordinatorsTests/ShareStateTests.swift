@@ -48,6 +48,22 @@ import Testing
         )
     }
 
+    @Test func `of two imports that saw the same start, the second does not move it back`() throws {
+        let topic = try #require(coordinator.image.topic("t")).id
+        func version(_ index: Int32) -> ShareCoordinator.StateVersion? {
+            coordinator.shard.shares.stateVersion(of: "g", in: [(topic, index)])
+        }
+        let (seen, other) = (try #require(version(0)), try #require(version(1)))
+        let first = coordinator.resetShares([0: 100], ifUnchangedSince: seen)
+        #expect(version(0) == nil)
+        let second = coordinator.resetShares([0: 50], ifUnchangedSince: seen)
+        #expect(coordinator.answerShareCalls().map(\.start) == [.offset(100)])
+        #expect(try coordinator.shareCodes(first) == [ErrorCode.none])
+        #expect(try coordinator.shareCodes(second) == [.fencedStateEpoch])
+        _ = coordinator.resetShares([1: 7], ifUnchangedSince: other)
+        #expect(coordinator.answerShareCalls().map(\.start) == [.offset(7)])
+    }
+
     @Test func `a reset that no leader confirms times out, and still takes effect`() throws {
         let token = coordinator.resetShares([0: 5, 1: 5, 2: 5, -1: 5])
         var attempts = 0

@@ -44,7 +44,8 @@ import Testing
     ) throws {
         var config = RaftConfig()
         config.commitDelayMilliseconds = delay
-        let cluster = try Cluster(config: config)
+        // The count depends on how long a commit takes, which interleaving prolongs.
+        let cluster = try Cluster(scheduling: .continuing, config: config)
         try cluster.createGroup()
         let leader = try cluster.leader()
         cluster.run(100)

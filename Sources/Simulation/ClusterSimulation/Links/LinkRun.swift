@@ -370,9 +370,11 @@ package final class LinkRun: @unchecked Sendable {
         (outcome.faults, outcome.episodes, outcome.lastEvents) = (plan.faults, episodes, story)
         (outcome.trace, outcome.steps) = (plan.simulation.trace.description, plan.simulation.steps)
         outcome.time = plan.simulation.clock.monotonicNanoseconds
-        outcome.marks = (CoverageMark.mirroringMarks + CoverageMark.linksMarks).map {
-            ($0, $0.count)
-        }
+        outcome.marks =
+            (CoverageMark.mirroringMarks + CoverageMark.linksMarks + CoverageMark.simulatorMarks)
+            .map {
+                ($0, $0.count)
+            }
         return outcome
     }
 }

@@ -71,7 +71,11 @@ extension Coordinator {
         return intents
     }
 
-    func resetShares(_ offsets: KeyValuePairs<Int32, Int64>, of topic: String = "t") -> ReplyToken {
+    func resetShares(
+        _ offsets: KeyValuePairs<Int32, Int64>,
+        of topic: String = "t",
+        ifUnchangedSince version: ShareCoordinator.StateVersion? = nil
+    ) -> ReplyToken {
         var request = AlterShareGroupOffsetsRequest()
         (request.groupId, request.topics) = ("g", [.init()])
         request.topics[0].topicName = topic
@@ -80,7 +84,9 @@ extension Coordinator {
             (partition.partitionIndex, partition.startOffset) = (index, offset)
             return partition
         }
-        return perform { $0.shares.alterOffsets(request, token: $1, now: now) }
+        return perform {
+            $0.shares.alterOffsets(request, ifUnchangedSince: version, token: $1, now: now)
+        }
     }
 
     func deleteShares(of topics: [String]) -> ReplyToken {

@@ -64,8 +64,10 @@ import Testing
             cluster.nodes.up.allSatisfy { $0.image.bucketClaim?.isWritten == true }
         }
         // The first generation follows the claim at once.
-        try cluster.wait("the generation is written") { cluster.store.objects.count == 2 }
-        #expect(cluster.store.requests.puts == 2)
+        // Checked after every event: the first recovery point comes right behind it.
+        _ = cluster.nodes.simulation.run(for: .seconds(60)) { cluster.store.objects.count >= 2 }
+        #expect(cluster.store.objects.count == 2, "\(cluster.store.objects.keys)")
+        #expect(cluster.store.requests.puts == 2, "\(cluster.store.objects.keys)")
         try restart(cluster) { cluster.store.condition = .refusingCredentials }
         try cluster.wait("health reports it", seconds: 5) { try !storeErrors(cluster).isEmpty }
         cluster.store.condition = .healthy

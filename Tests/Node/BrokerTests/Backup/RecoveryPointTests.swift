@@ -348,6 +348,9 @@ import Testing
             $0.objectStorage?.uploadBytes = 1 << 20
         }
         try cluster.createTopic(partitions: 200)
+        // The point that a new cluster takes by itself must not be counted below.
+        _ = try request(cluster)
+        cluster.run(seconds: 2)
         for index in 0..<200 as Range<Int32> { try cluster.produce(1, to: "orders", index) }
         cluster.store.requests = .init()
         _ = try request(cluster)

@@ -109,8 +109,13 @@ import Testing
             Task(executorPreference: platform.loops[0]) { [proxy] in
                 box.value = await proxy.pass(passed, to: node)
             }
-            run(1)
+            settle()
             return box
+        }
+
+        /// Runs until the tasks that are ready have ended or wait, however long the loop stalls.
+        func settle() {
+            _ = platform.run(for: .seconds(1)) { for _ in 0..<20 { await Task.yield() } }
         }
 
         func run(_ milliseconds: Int64) {
@@ -136,7 +141,7 @@ import Testing
             #expect(world.calls.waiting.count <= 3)
             #expect(!world.calls.waiting.isEmpty, "\(number)")
             try world.calls.answer()
-            world.run(1)
+            world.settle()
         }
         #expect(world.calls.order == ["2:1", "2:2", "3:other", "2:3", "2:4", "2:5", "2:6"])
         #expect((passed + [other]).allSatisfy { Self.code($0) == ErrorCode.none })
@@ -148,7 +153,7 @@ import Testing
         _ = world.pass("small")
         #expect(world.calls.order == ["2:1", "2:2"])
         try world.calls.answer()
-        world.run(1)
+        world.settle()
         #expect(world.calls.order == ["2:1", "2:2", "2:3", "2:small"])
     }
 
@@ -157,13 +162,14 @@ import Testing
         let first = world.pass("first", timeout: 5_000)
         let short = world.pass("short", timeout: 100)
         let long = world.pass("long", timeout: 5_000)
-        world.run(99)
+        world.run(100)
+        world.settle()
         #expect(Self.code(short) == .requestTimedOut)
         try world.calls.answer()
-        world.run(1)
+        world.settle()
         #expect(world.calls.order == ["2:first", "2:long"])
         // The wait was of its time.
-        #expect(world.calls.waiting[0].patience < .milliseconds(5_250 - 99))
+        #expect(world.calls.waiting[0].patience < .milliseconds(5_250 - 100))
         #expect(Self.code(first) == ErrorCode.none && Self.code(long) == nil)
     }
 
@@ -174,7 +180,7 @@ import Testing
         let waiting = (0..<3).map { world.pass("\($0)") }
         world.isHeard = false
         try world.calls.answer(.failure(.unreachable))
-        world.run(1)
+        world.settle()
         // It may have done what it was asked, and nothing else.
         #expect(Self.code(first) == .requestTimedOut)
         #expect(waiting.allSatisfy { Self.code($0) == .notLeaderOrFollower })
@@ -191,12 +197,12 @@ import Testing
         for (error, code) in outcomes {
             let passed = world.pass("topic")
             try world.calls.answer(.failure(error))
-            world.run(1)
+            world.settle()
             #expect(Self.code(passed) == code)
         }
         let garbled = world.pass("topic")
         try world.calls.answer(.success(ByteSlice("no answer")))
-        world.run(1)
+        world.settle()
         #expect(Self.code(garbled) == .requestTimedOut)
     }
 

@@ -22,10 +22,11 @@ final class Cluster: @unchecked Sendable {
     init(
         _ count: Int = 3,
         seed: UInt64 = 1,
+        scheduling: Scheduling? = nil,
         loops: Int = 1,
         config: RaftConfig = RaftConfig()
     ) throws {
-        simulation = Simulation(seed: seed)
+        simulation = Simulation(seed: seed, scheduling: scheduling)
         self.config = config
         wire = Wire(simulation)
         for number in 1...count {
