@@ -3,11 +3,11 @@
 import ssl
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from broker import Broker
 from certificates import Authority
-from console_api import CHANGES, Caller
+from console_api import CHANGES, OPERATIONS, Caller
 
 TOKEN = "a-token-of-the-tests"
 RESET = {"group": "g", "topic": "t", "to": "end", "dry_run": True}
@@ -122,6 +122,24 @@ def test_a_node_without_logins_is_read_only_until_it_is_told_otherwise(node, sta
     assert caller.change("topic/create", topic="new")[0] == 200
     assert broker.stop() == 0
     assert 'request="POST /api/v1/topic/create" resource=topic:new' in broker.log
+
+
+@pytest.mark.parametrize("writers", [None, "users", "none"])
+def test_only_an_explicit_none_forbids_resetting_a_consumer_group(start, writers):
+    broker = start(*(["--admin-console-writers", writers] if writers else []))
+    produce(broker)
+    consumer = Consumer({"bootstrap.servers": broker.address, "group.id": "g"})
+    consumer.commit(offsets=[TopicPartition("t", 0, 0)], asynchronous=False)
+    caller, is_allowed = Caller(broker.admin_address), writers != "none"
+    assert caller.get("session")["caller"]["may"]["reset_offsets"] == is_allowed
+    assert caller.get("group", id="g")["may_reset"] == is_allowed
+    assert caller.reset(group="g", topic="t", to="end")[0] == (200 if is_allowed else 403)
+    assert consumer.committed([TopicPartition("t", 0)], 30)[0].offset == (1 if is_allowed else 0)
+    consumer.close()
+    others = {path for method, path in OPERATIONS if method == "POST" and path.startswith("/api/")}
+    for path in others - {"/api/v1/session", "/api/v1/group/reset"}:
+        status, error = caller.request("POST", path, {"dry_run": False})
+        assert status == 403 and "read-only" in error["error"], path
 
 
 def test_the_token_shows_figures_and_no_data(start, tmp_path):

@@ -155,7 +155,7 @@ extension ServerConfiguration {
                 )
                 && (adminAddress.isLoopback || !AdminAddress.at($0.address).isLoopback)
         }
-        return consoleWritersChoice ?? (takesPasswords ? "users" : "none")
+        return consoleWritersChoice ?? (takesPasswords ? "users" : "unset")
     }
 
     /// Whether the admin server may serve a request without credentials, given that it has no token.

@@ -506,7 +506,7 @@ package enum ServerSettings {
                 "admin.console.writers",
                 optional: \.consoleWritersChoice,
                 .choice(["none", "users", "all"]),
-                "Who may change the cluster through this node's console, within their ACLs: nobody, users who log in, or also anonymous callers. By default users if a Kafka listener takes their password without a certificate, and is on loopback only if the admin port is; otherwise none."
+                "Who may change the cluster through this node's console, within their ACLs: nobody, users who log in, or also anonymous callers. By default users if a Kafka listener takes their password without a certificate, and is on loopback only if the admin port is; otherwise nobody. Only an explicit none also forbids resetting a consumer group's offsets."
             ),
             Setting(
                 "metrics.max.series",

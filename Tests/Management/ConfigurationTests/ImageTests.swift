@@ -299,11 +299,11 @@ extension Parsed {
             files: Self.stores
         )
         #expect(parsed.server.adminTakesPasswords == opens)
-        #expect(parsed.server.consoleWriters == "none")
+        #expect(parsed.server.consoleWriters == "unset")
     }
 
     @Test(arguments: [
-        ("SASL_PLAINTEXT://:1", "users"), ("SASL_PLAINTEXT://127.0.0.1:1", "none"),
+        ("SASL_PLAINTEXT://:1", "users"), ("SASL_PLAINTEXT://127.0.0.1:1", "unset"),
     ])
     func `a password changes nothing in the console that it could not on a listener`(
         _ listener: String,

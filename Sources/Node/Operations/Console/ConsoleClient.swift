@@ -11,7 +11,7 @@ import Security
 
 /// The cluster as one caller of the console may use it.
 ///
-/// Changes other than a consumer group's reset also need the node's ``ConsoleWriters``.
+/// Changes also need the node's ``ConsoleWriters``.
 ///
 /// | caller | figures that the metrics have too | other Kafka requests | records and changes |
 /// |---|---|---|---|
@@ -92,6 +92,8 @@ struct ConsoleClient: Sendable {
             "this console is read-only without a login; set admin.console.writers=all on the node"
         }
     }
+
+    var mayResetConsumerGroups: Bool { mayTouchData && options.writers != .none }
 
     func requireWriteAccess() throws(ConsoleError) {
         if let reason = readOnlyReason { throw ConsoleError(403, reason) }

@@ -132,7 +132,7 @@ struct GroupPages {
                 ])
             }
             let mayReset =
-                (isShare ? client.readOnlyReason == nil : client.mayTouchData)
+                (isShare ? client.readOnlyReason == nil : client.mayResetConsumerGroups)
                 && access.allows(.read, on: .group(group.summary.id))
             return .object([
                 "group": json(of: group), "members": listed.map(JSONValue.array) ?? .null,

@@ -53,7 +53,9 @@ package final class NodeConsole: ConsoleBackend {
         var rights = ConsoleRights()
         rights.describeCluster = access.allows(.describe, on: .cluster)
         rights.readRecords = client.mayTouchData && access.allows(.read, onAny: .topic)
-        rights.resetOffsets = rights.readRecords && access.allows(.read, onAny: .group)
+        rights.resetOffsets =
+            client.mayResetConsumerGroups && rights.readRecords
+            && access.allows(.read, onAny: .group)
         rights.describeTransactions =
             client.maySendRequests && access.allows(.describe, onAny: .transactionalID)
         rights.describeSecurity = client.maySendRequests && rights.describeCluster
@@ -109,7 +111,7 @@ package final class NodeConsole: ConsoleBackend {
         case .tiering: return try await topics.tiering(ConsolePage(parameters))
         case .groups: return try await GroupPages(client: client).list(parameters)
         case .group: return try await GroupPages(client: client).details(of: parameters.text("id"))
-        case .reset: return try await OffsetReset(parameters, client: client).run()
+        case .reset: return try await run(OffsetReset.self)
         case .transactions:
             return try await TransactionPage(client: client).list(ConsolePage(parameters))
         case .clients: return try await ClientPages(client: client).list(ConsolePage(parameters))

@@ -28,33 +28,43 @@ struct ChangePlan: Sendable {
 ///
 /// Making it checks the ACLs and the input, and changes nothing.
 protocol ConsoleChange: Sendable {
+    /// Checks the node's ``ConsoleWriters``, before anything else.
+    static func requireAccess(of client: ConsoleClient) throws(ConsoleError)
+
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError)
 
     var plan: ChangePlan { get }
 
     /// Returns what happened, as a sentence.
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String
+
+    func response(summary: String, isDryRun: Bool) -> JSONValue
 }
 
 extension ConsoleChange {
+    static func requireAccess(of client: ConsoleClient) throws(ConsoleError) {
+        try client.requireWriteAccess()
+    }
+
+    func response(summary: String, isDryRun: Bool) -> JSONValue {
+        .object([
+            "dry_run": .bool(isDryRun), "summary": .string(summary),
+            "details": .array(plan.details.map { .string($0) }),
+            "warnings": .array(plan.warnings.map { .string($0) }),
+            "plan_id": .optional(plan.id),
+        ])
+    }
+
     /// The one way to a change: past the node's setting, after its plan, and into the audit log.
     static func run(
         _ operation: ConsoleOperation,
         _ parameters: ConsoleParameters,
         client: ConsoleClient
     ) async throws(ConsoleError) -> JSONValue {
-        try client.requireWriteAccess()
+        try requireAccess(of: client)
         let isDryRun = try parameters.flag("dry_run")
         let change = try await Self(parameters, client: client)
         let plan = change.plan
-        func json(_ summary: String) -> JSONValue {
-            .object([
-                "dry_run": .bool(isDryRun), "summary": .string(summary),
-                "details": .array(plan.details.map { .string($0) }),
-                "warnings": .array(plan.warnings.map { .string($0) }),
-                "plan_id": .optional(plan.id),
-            ])
-        }
         func audit(_ prefix: String) {
             client.sources.audit.changed(
                 client.caller.identity,
@@ -63,7 +73,7 @@ extension ConsoleChange {
                 detail: prefix + plan.summary
             )
         }
-        if isDryRun { return json(plan.summary) }
+        if isDryRun { return change.response(summary: plan.summary, isDryRun: true) }
         if let id = plan.id, try parameters.text("plan_id", default: "") != id {
             throw ConsoleError(
                 409,
@@ -74,7 +84,7 @@ extension ConsoleChange {
         do throws(ConsoleError) {
             let outcome = try await change.apply(as: client)
             audit("")
-            return json(outcome)
+            return change.response(summary: outcome, isDryRun: false)
         } catch  where error.status >= 500 {
             audit("failed, and may have taken effect: ")
             throw ConsoleError(error.status, "it may have taken effect: \(error.message)")

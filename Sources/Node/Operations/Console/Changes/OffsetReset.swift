@@ -3,12 +3,13 @@ import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import KafkaWire
 import NodeCore
 import Platform
 import Security
 
 /// Sets the offsets of a group without members in one topic, by a request of the caller's.
-struct OffsetReset {
+struct OffsetReset: ConsoleChange {
     private enum Kind: String, CaseIterable { case start, end, offset, time }
 
     private struct Change {
@@ -17,45 +18,51 @@ struct OffsetReset {
         let end: Int64
     }
 
-    private let client: ConsoleClient
-    private let groupID: String
+    private let group: GroupLag
     private let topic: MetadataImage.Topic
-    private let partitions: [Int32]
-    private let kind: Kind
-    private let target: OffsetTarget
-    private let isDryRun: Bool
+    private let changes: [Change]
+    let plan: ChangePlan
+
+    /// Consumer groups could be reset before the console had writers, so only `none` forbids it.
+    static func requireAccess(of client: ConsoleClient) throws(ConsoleError) {
+        if !client.mayResetConsumerGroups { try client.requireWriteAccess() }
+    }
 
     /// Checks what the commit will, so that a dry run is refused where the reset would be.
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) throws(ConsoleError) {
-        self.client = client
-        groupID = try parameters.text("group")
-        kind = try parameters.choice("to")
-        isDryRun = try parameters.flag("dry_run")
-        target =
+    init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
+        let groupID = try parameters.text("group")
+        let kind: Kind = try parameters.choice("to")
+        let target: OffsetTarget =
             switch kind {
             case .start: .start
             case .end: .end
             case .offset: .offset(Int64(try parameters.integer("offset")))
             case .time: .time(try parameters.time("time_ms"))
             }
-        try client.requireDataAccess()
-        try client.require(.read, on: .group(String(wireBytes: groupID.utf8)), for: .offsetCommit)
+        try client.require(.read, on: .group(groupID.asWireString), for: .offsetCommit)
         let topic = try client.topic(parameters.text("topic"), for: .read, .offsetCommit)
-        self.topic = topic
-        partitions =
+        let partitions =
             parameters.has("partitions")
             ? try parameters.partitions("partitions") : topic.partitions.map(\.index)
         if let unknown = partitions.first(where: { topic.partitions[checked: $0] == nil }) {
             throw ConsoleError(404, "there is no partition \(topic.name)-\(unknown)")
         }
-    }
-
-    func run() async throws(ConsoleError) -> JSONValue {
         let group = try await GroupPages(client: client).find(groupID)
         if group.summary.type == .share { try client.requireWriteAccess() }
         guard group.summary.members == 0 else { throw .groupHasMembers }
-        let changes = try await plan()
-        if !isDryRun { try await apply(changes, to: group.summary) }
+        let changes = try await Self.changes(to: target, of: partitions, in: topic, client)
+        let offsets = changes.prefix(32).map { "\($0.partition)=\($0.offset)" }
+        self.group = group
+        self.topic = topic
+        self.changes = changes
+        plan = ChangePlan(
+            resource: "group:\(group.summary.id)",
+            summary: "\(changes.count) partitions of \(topic.name) to \(kind): "
+                + offsets.joined(separator: " ")
+        )
+    }
+
+    func response(summary: String, isDryRun: Bool) -> JSONValue {
         var current: [Int32: Int64] = [:]
         for lag in group.partitions where lag.id.topic == topic.name {
             current[lag.id.partition] = lag.committedOffset
@@ -70,7 +77,12 @@ struct OffsetReset {
         return .object(["dry_run": .bool(isDryRun), "partitions": .array(rows)])
     }
 
-    private func plan() async throws(ConsoleError) -> [Change] {
+    private static func changes(
+        to target: OffsetTarget,
+        of partitions: [Int32],
+        in topic: MetadataImage.Topic,
+        _ client: ConsoleClient
+    ) async throws(ConsoleError) -> [Change] {
         let time: Int64? = if case .time(let time) = target { time } else { nil }
         let bounds = await client.bounds(of: partitions, in: topic, time: time)
         var changes: [Change] = []
@@ -89,26 +101,17 @@ struct OffsetReset {
         return changes
     }
 
-    private func apply(_ changes: [Change], to group: GroupSummary) async throws(ConsoleError) {
-        let node = try GroupPages(client: client).coordinator(of: group.id)
-        do throws(ConsoleError) {
-            if group.type == .share {
-                try await restart(changes, in: group.id, on: node)
-            } else {
-                try await commit(changes, in: group.id, on: node)
-            }
-        } catch  where error.status >= 500 {
-            audit(changes, in: group.id, "failed, and may have taken effect: ")
-            throw ConsoleError(error.status, "the reset may have taken effect: \(error.message)")
+    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+        let node = try GroupPages(client: client).coordinator(of: group.summary.id)
+        if group.summary.type == .share {
+            try await restart(on: node, as: client)
+        } else {
+            try await commit(on: node, as: client)
         }
-        audit(changes, in: group.id, "")
+        return "Reset the group \(group.summary.id.wireText)."
     }
 
-    private func restart(
-        _ changes: [Change],
-        in group: String,
-        on node: Int32
-    ) async throws(ConsoleError) {
+    private func restart(on node: Int32, as client: ConsoleClient) async throws(ConsoleError) {
         var entry = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestTopic()
         entry.topicName = topic.name
         entry.partitions = changes.map { change in
@@ -117,7 +120,7 @@ struct OffsetReset {
             return partition
         }
         var request = AlterShareGroupOffsetsRequest()
-        (request.groupId, request.topics) = (group, [entry])
+        (request.groupId, request.topics) = (group.summary.id, [entry])
         let response = try await client.send(request, version: 0, to: node)
         try ConsoleError.check(response.errorCode, response.errorMessage)
         for partition in response.responses.flatMap(\.partitions) {
@@ -125,11 +128,7 @@ struct OffsetReset {
         }
     }
 
-    private func commit(
-        _ changes: [Change],
-        in group: String,
-        on node: Int32
-    ) async throws(ConsoleError) {
+    private func commit(on node: Int32, as client: ConsoleClient) async throws(ConsoleError) {
         var entry = OffsetCommitRequest.OffsetCommitRequestTopic()
         entry.name = topic.name
         entry.partitions = changes.map { change in
@@ -140,22 +139,10 @@ struct OffsetReset {
             return partition
         }
         var request = OffsetCommitRequest()
-        (request.groupId, request.topics) = (group, [entry])
+        (request.groupId, request.topics) = (group.summary.id, [entry])
         let response = try await client.send(request, version: 9, to: node)
         for partition in response.topics.flatMap(\.partitions) {
             try ConsoleError.check(partition.errorCode)
         }
-    }
-
-    /// A client's commits are too many to audit; an operator's reset is not.
-    private func audit(_ changes: [Change], in group: String, _ prefix: String) {
-        let offsets = changes.prefix(32).map { "\($0.partition)=\($0.offset)" }
-        client.sources.audit.changed(
-            client.caller.identity,
-            request: "POST /api/v1/group/reset",
-            resource: "group:\(group)",
-            detail: "\(prefix)\(changes.count) partitions of \(topic.name) to \(kind): "
-                + offsets.joined(separator: " ")
-        )
     }
 }
