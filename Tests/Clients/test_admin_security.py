@@ -5,8 +5,10 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import socket
 import ssl
+import subprocess
 import time
 
 import pytest
@@ -19,8 +21,9 @@ from confluent_kafka.admin import (
     UserScramCredentialUpsertion,
 )
 
-from broker import Broker
+from broker import ENVIRONMENT, Broker
 from certificates import Authority
+from command import COMMAND
 from ports import free_address
 
 ADMIN = ("admin", "a password: of the admin")
@@ -182,3 +185,25 @@ def test_a_key_of_another_certificate_stops_the_start(tmp_path):
     broker.launch()
     assert broker.process.wait(timeout=30) == 78
     assert "admin.tls" in broker.read_log() and str(key) in broker.log
+
+
+def test_share_groups_are_named_only_to_those_who_may_describe_them(start):
+    broker = start("--authorization-enable", "--set", "super.users=User:ANONYMOUS")
+
+    def chronik(words, text=""):
+        command = [COMMAND, *words.split(), "--brokers", broker.address]
+        subprocess.run(command, input=text, text=True, env=ENVIRONMENT, check=True, timeout=60)
+
+    def groups(login=None):
+        return set(re.findall(r'group="(\w+)"', ask(broker, "/metrics", login)[1]))
+
+    chronik("user create watcher --password-stdin", "a-password\n")
+    chronik("acl grant --principal watcher --cluster --topic t --group open --operation describe")
+    chronik("produce t", "one\n")
+    for group in ("open", "hidden"):
+        chronik(f"group seek {group} --share --topic t --to-start --yes")
+    deadline = time.monotonic() + 30
+    while groups() != {"open", "hidden"}:
+        assert time.monotonic() < deadline
+        broker.read_log(0.2)
+    assert groups(("watcher", "a-password")) == {"open"}

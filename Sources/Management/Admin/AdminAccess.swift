@@ -21,10 +21,13 @@ package protocol AdminAccess: Sendable {
     /// Whether no topic of the cluster is hidden from the client.
     func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool
 
+    /// Whether no group, existing or not, is hidden from the client.
+    func mayDescribeEveryGroup(_ client: ClientIdentity) -> Bool
+
     /// Whether no ACL applies to the client, as to a super user.
     func isUnrestricted(_ client: ClientIdentity) -> Bool
 
-    /// Whether the client may describe the group that a metric's `consumergroup` label names.
+    /// Whether the client may describe the group that a metric's label names.
     func mayDescribeGroup(_ client: ClientIdentity, labelled label: String) -> Bool
 }
 

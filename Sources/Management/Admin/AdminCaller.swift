@@ -2,6 +2,8 @@ import Security
 
 /// Who sent a request, and what the ACLs let them do and see.
 struct AdminCaller: Sendable {
+    private static let kindsNamingGroups = ["dead_letter", "share_", "queue_", "link_"]
+
     let identity: ClientIdentity
     /// `nil` for the token's holder, to whom no ACL applies.
     let acls: (any AdminAccess)?
@@ -29,15 +31,20 @@ struct AdminCaller: Sendable {
 
     /// The problems whose details the caller may read.
     ///
-    /// A node's conditions and the errors of an object store may name any partition.
+    /// A node's conditions and the errors of an object store may name any partition, and the
+    /// conditions of share groups and links any group too.
     func visible(_ problems: [ClusterHealth.Problem]) -> [ClusterHealth.Problem] {
         lazy var seesEveryTopic = acls?.mayDescribeEveryTopic(identity) ?? true
+        lazy var seesEveryGroup = acls?.mayDescribeEveryGroup(identity) ?? true
         return problems.filter { problem in
             switch problem {
             case .leaderless(let topic, _), .underReplicated(let topic, _, _),
                 .offline(_, let topic, _), .twoReplicas(let topic):
                 mayDescribe(topic: topic)
             case .damaged(_, let records): mayDescribe(topic: records.topic)
+            case .condition(_, let kind, _)
+            where Self.kindsNamingGroups.contains(where: kind.hasPrefix):
+                seesEveryTopic && seesEveryGroup
             case .objectStore, .condition: seesEveryTopic
             case .nodeDown, .diskFull, .other: true
             }

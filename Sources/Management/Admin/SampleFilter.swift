@@ -41,7 +41,9 @@ enum SampleFilter {
             let name = line[start..<quote].dropFirst()
             let value = Bytes(rebasing: line[(quote + 1)..<min(end, line.count)])
             if name.elementsEqual("topic=".utf8), !test(.topic, value) { return false }
-            if name.elementsEqual("consumergroup=".utf8), !test(.group, value) { return false }
+            let isGroup =
+                name.elementsEqual("consumergroup=".utf8) || name.elementsEqual("group=".utf8)
+            if isGroup, !test(.group, value) { return false }
             start = end + 1
         }
         return true

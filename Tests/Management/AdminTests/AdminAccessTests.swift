@@ -8,7 +8,7 @@ import Testing
 @testable import Admin
 
 /// The password of every user is `pass:word`; `reader` may describe the cluster and the topic
-/// `open`, and `operator` may do everything.
+/// `open`, `watcher` the cluster and every topic, and `operator` may do everything.
 private final class ScriptedAccess: AdminAccess {
     private final class Sink: AuditSink {
         let events = Mutex<[AuditEvent]>([])
@@ -40,12 +40,17 @@ private final class ScriptedAccess: AdminAccess {
         on type: ResourceType,
         _ name: String
     ) -> Bool {
-        mayDescribeEveryTopic(client)
+        client.principal.name == "operator"
+            || client.principal.name == "watcher" && operation == .describe && type != .group
             || client.principal.name == "reader" && operation == .describe
                 && (type == .cluster || name == "open")
     }
 
     func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool {
+        ["operator", "watcher"].contains(client.principal.name)
+    }
+
+    func mayDescribeEveryGroup(_ client: ClientIdentity) -> Bool {
         client.principal.name == "operator"
     }
 }
@@ -142,9 +147,12 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
     }
 
     @Test(arguments: ["/admin/links", "/admin/links/move"])
-    func `a link's status needs Describe, and goes by the topics' ACLs`(path: String) async {
+    func `a link's status needs Describe, and goes by the ACLs of topics and groups`(
+        path: String
+    ) async {
         #expect(await ask(path, login("nobody")).status == 403)
         #expect(await ask(path, login("reader")).body == "\"some\"\n")
+        #expect(await ask(path, login("watcher")).body == "\"some\"\n")
         #expect(await ask(path, login("operator")).body == "\"all\"\n")
     }
 
@@ -196,6 +204,21 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         #expect(health.hasPrefix(#"{"healthy":false,"counts":{"leaderless":2,"#))
         let partitions = await ask("/admin/cluster/partitions", login("reader")).body
         #expect(partitions == #"{"partitions":[]}"# + "\n")
+    }
+
+    @Test(arguments: ["dead_letters", "share_group_refused", "link_delayed"])
+    func `groups that the caller may not describe are not named`(kind: String) async {
+        view.health = ClusterHealth([
+            .condition(node: 1, kind: kind, message: "group hidden waits"),
+            .condition(node: 1, kind: "stale_replica", message: "open-0 is stale"),
+        ])
+        _ = view.metrics.gauge("backlog", "", labels: ["group": "hidden", "topic": "open"])
+        _ = view.metrics.gauge("size", "", labels: ["topic": "open"])
+        for path in ["/metrics", "/admin/cluster/health"] {
+            let body = await ask(path, login("watcher")).body
+            #expect(body.contains("open") && !body.contains("hidden"), "\(body)")
+            #expect(await ask(path, login("operator")).body.contains("hidden"))
+        }
     }
 
     @Test func `refusals and changes are audited, and reads are not`() async {

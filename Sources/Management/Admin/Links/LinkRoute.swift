@@ -139,7 +139,9 @@ extension LinkRequest.PromotedTopic {
 
 extension AdminCaller {
     var linkAudience: LinkAudience {
-        guard let acls, !acls.mayDescribeEveryTopic(identity) else { return .unrestricted }
+        guard let acls,
+            !acls.mayDescribeEveryTopic(identity) || !acls.mayDescribeEveryGroup(identity)
+        else { return .unrestricted }
         return .restricted { mayDescribe(topic: $0) }
     }
 }

@@ -23,7 +23,7 @@ struct LinkStatus {
         if case .restricted(let mayDescribe) = audience {
             shown = topics.filter { mayDescribe($0.topic.name) }
             if !problems.isEmpty {
-                problems = ["the link has problems, which need Describe on every topic to be shown"]
+                problems = ["the link has problems; they need Describe on every topic and group"]
             }
         }
         let fetched = shown.filter(\.isFetched).flatMap(\.partitions)

@@ -78,6 +78,16 @@ package final class NodeAdminAccess: AdminAccess {
         allows(client, .describe, on: .group, GroupLabel.id(of: label))
     }
 
+    package func mayDescribeEveryGroup(_ client: ClientIdentity) -> Bool {
+        let permissions = authorizer.permissions(of: client)
+        // Only a wildcard matches the empty name; any other group is decided like a name in an ACL.
+        var names = [""]
+        if case .byAcls(let acls, _, _) = permissions {
+            names += acls.filter { $0.resourceType == .group }.map(\.resourceName)
+        }
+        return names.allSatisfy { permissions.operations(on: .group, $0).contains(.describe) }
+    }
+
     package func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool {
         let permissions = authorizer.permissions(of: client)
         if case .everything = permissions { return true }

@@ -11,7 +11,7 @@ final class ShareMetrics: Sendable {
         let summary: SharePartitionSummary
 
         init(_ group: String, _ partition: TopicPartition, _ summary: SharePartitionSummary) {
-            labels = [group.wireText, partition.topic, "\(partition.partition)"]
+            labels = [GroupLabel.text(of: group), partition.topic, "\(partition.partition)"]
             self.summary = summary
         }
     }
@@ -69,7 +69,7 @@ final class ShareMetrics: Sendable {
 
     private var all: [Sample] {
         let byLoop = samples.withLock { $0 }.sorted { $0.key < $1.key }
-        // Ids that differ only in bytes that are not UTF-8 have the same label.
+        // A topic that was created again may be in the samples of two loops.
         return Array(byLoop.flatMap(\.value).distinct(by: \.labels).prefix(maxSamples))
     }
 }

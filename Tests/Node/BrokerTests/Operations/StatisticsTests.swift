@@ -1,6 +1,7 @@
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import NodeCore
 import Testing
 
 @testable import ControlPlane

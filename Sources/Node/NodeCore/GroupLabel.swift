@@ -1,13 +1,13 @@
-import KafkaMessages
+import KafkaWire
 
 /// A group id as the value of a label, which must be UTF-8 and differ between groups.
 ///
 /// An id that is UTF-8 stays as it is, unless it has a control character other than a newline or has
 /// U+FFFD. In any other, each byte outside printable ASCII becomes U+FFFD and two hex digits.
-enum GroupLabel {
+package enum GroupLabel {
     private static let mark: Unicode.Scalar = "\u{fffd}"
 
-    static func text(of id: String) -> String {
+    package static func text(of id: String) -> String {
         // Bytes that are not UTF-8 read as the mark.
         let text = id.wireText
         let needsEscapes = text.unicodeScalars.contains {
@@ -21,7 +21,7 @@ enum GroupLabel {
         }.joined()
     }
 
-    static func id(of text: String) -> String {
+    package static func id(of text: String) -> String {
         let parts = text.unicodeScalars.split(separator: mark, omittingEmptySubsequences: false)
         var bytes = Array(Substring(parts[0]).utf8)
         for part in parts.dropFirst() {
