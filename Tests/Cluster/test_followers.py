@@ -2,6 +2,7 @@
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 import record_batches
 from cluster import METADATA, eventually
@@ -62,6 +63,25 @@ def test_a_consumer_reads_from_the_replica_in_its_rack(racks, history, topic):
     assert grown(far) < total * 5_000 / 10
     racks_known = {node: rack for node, (_, rack) in near.metadata().brokers.items()}
     assert racks_known == {1: "a", 2: "b", 3: "c"}
+
+
+def test_a_follower_sends_a_consumer_to_the_leader_for_what_it_lacks(racks, history, topic):
+    create_topic(racks, history, topic, 1)
+    load = ProducerLoad(racks, history, topic, 1, rate=2_000).start()
+    load.wait_acknowledged(10)
+    load.finish()
+    admin = AdminClient({"bootstrap.servers": racks.bootstrap})
+    for deletion in admin.delete_records([TopicPartition(topic, 0, 5)]).values():
+        deletion.result()
+    leader = racks.wait_leader(topic, 0)
+    near, _ = racks.others(leader)
+    with near.reader() as reader:
+        eventually(lambda: reader.fetch(topic, 0, 5).low == 5, "the follower's log begins at 5")
+        referred = reader.fetch(topic, 0, 2, rack=rack(near))
+        assert (referred.error, referred.preferred) == (0, leader.number)
+        assert reader.fetch(topic, 0, 5, rack=rack(near)).preferred == -1
+        # Without a rack it has come by old metadata, and must refresh that.
+        assert reader.fetch(topic, 0, 2).error == NOT_LEADER_OR_FOLLOWER
 
 
 def test_replicas_are_spread_over_racks(cluster_factory, history, topic):

@@ -35,11 +35,9 @@ struct DescribeClusterHandler: RequestHandler {
         }
         let metadataLeader = await metadata.leader
         let addresses = ClientAddresses(for: context.client, in: cache)
-        let leader = addresses.controller(whenLedBy: metadataLeader)
         let brokers =
             request.includeFencedBrokers ? cache.image.brokers : cache.brokersForClients(isolation)
         response.clusterId = cache.clusterID
-        response.controllerId = brokers.first { $0.id == leader }?.id ?? -1
         response.brokers = brokers.compactMap { known in
             guard let address = addresses.address(of: known.id) else { return nil }
             var node = DescribeClusterResponse.DescribeClusterBroker()
@@ -50,6 +48,11 @@ struct DescribeClusterHandler: RequestHandler {
             node.isFenced = known.isFenced && request.includeFencedBrokers
             return node
         }
+        response.controllerId = cache.controller(
+            among: response.brokers.map(\.brokerId),
+            leader: metadataLeader,
+            isolation
+        )
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = context.access.authorizedOperationsOnCluster
         }

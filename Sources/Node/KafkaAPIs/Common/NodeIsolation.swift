@@ -54,6 +54,8 @@ final class NodeIsolation: Sendable {
         return !broker.isStopping && network.hasHeard(broker, within: Self.longestStall)
     }
 
+    fileprivate var isCutOff: Bool { network.isCutOff }
+
     /// Called for each request that asks for a leader or a coordinator, on its connection's loop.
     func admitLookup(from client: ClientConnection) throws(ConnectionEnd) {
         let (now, isCutOff) = (client.loop.clock.monotonicNanoseconds, network.isCutOff)
@@ -108,5 +110,14 @@ extension MetadataCache {
     /// The brokers that clients may be sent to.
     func brokersForClients(_ isolation: NodeIsolation?) -> [MetadataImage.Broker] {
         image.brokers.filter { !$0.isFenced || isolation?.keepsListing($0) == true }
+    }
+
+    /// The broker for administrative requests: the metadata's leader if it is listed, or else this node.
+    ///
+    /// Every node forwards those requests, and waits for an election. sarama, kafka-go and KafkaJS fail
+    /// the call if no controller is named, so that is left to a node that could not serve it.
+    func controller(among listed: [Int32], leader: Int32?, _ isolation: NodeIsolation?) -> Int32 {
+        if let leader, listed.contains(leader) { return leader }
+        return listed.contains(nodeID) && isolation?.isCutOff != true ? nodeID : -1
     }
 }

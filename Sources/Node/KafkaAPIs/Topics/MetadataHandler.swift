@@ -65,10 +65,14 @@ struct MetadataHandler: RequestHandler {
             on: context.client.loop
         )
         if hasWaited == true { addresses = ClientAddresses(for: context.client, in: cache) }
-        response.controllerId = addresses.controller(whenLedBy: leader) ?? -1
         response.brokers = cache.brokersForClients(isolation).compactMap {
             Self.node($0, at: addresses)
         }
+        response.controllerId = cache.controller(
+            among: response.brokers.map(\.nodeId),
+            leader: leader,
+            isolation
+        )
         response.clusterId = cache.clusterID
         let image = addresses.image
         if asksForAll {

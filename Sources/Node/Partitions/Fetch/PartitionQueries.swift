@@ -52,10 +52,12 @@ extension PartitionShard {
             logEnd: partition.log.logEndOffset
         )
         // An epoch before all of ours is a source's, and may have lasted until the mirror's end.
-        if let mirror = partition.mirror, found.epoch.rawValue == epoch, epoch >= 0,
+        // Epoch 0 is no Raft term, but kafka-go and sarama commit offsets with it. Had it ended at
+        // the log's start, the next consumer would see a truncation and read everything again.
+        if partition.mirror != nil || epoch == 0, found.epoch.rawValue == epoch, epoch >= 0,
             LeaderEpoch(epoch) < partition.log.epochs.entries.first?.epoch ?? .none
         {
-            let end = mirror.promotion?.offset ?? partition.log.logEndOffset.rawValue
+            let end = partition.mirror?.promotion?.offset ?? partition.log.logEndOffset.rawValue
             return (.none, epoch, max(end, found.end.rawValue))
         }
         return (.none, found.epoch.rawValue, found.end.rawValue)

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import ControlPlane
 import KafkaMessages
 import KafkaProtocol
@@ -122,7 +123,9 @@ package struct FetchHandler: CallbackHandler {
         reader.countTraffic()
         reader.rememberReferrals()
         reader.nameLeaders(version >= 16)
-        var response = sessions.close(plan, authorization.results(with: reader.results))
+        var results = authorization.results(with: reader.results)
+        if mayFollow, !request.rackId.isEmpty { referToLeaders(&results) }
+        var response = sessions.close(plan, results)
         if version < 6 { response.translateErrors() }
         response.nodeEndpoints = LeaderHints.endpoints(
             at: ClientAddresses(for: context.client, in: cache),
@@ -131,6 +134,21 @@ package struct FetchHandler: CallbackHandler {
             $0.outcome.leader
         }
         return response
+    }
+
+    /// Names the leader as the preferred replica where this follower cannot serve an offset.
+    ///
+    /// KafkaJS stays with a preferred replica for five minutes despite NOT_LEADER_OR_FOLLOWER, and
+    /// rejoins its group after each. Only a replica that admits the consumer gives a high watermark.
+    private func referToLeaders(_ results: inout [FetchResult]) {
+        for index in results.indices where results[index].outcome.error == .notLeaderOrFollower {
+            guard results[index].outcome.highWatermark >= 0,
+                let partition = cache.image.partition(ofGroup: results[index].groupID),
+                let leader = cache.otherLeader(of: partition)
+            else { continue }
+            results[index].outcome.error = .none
+            results[index].outcome.preferredReplica = leader
+        }
     }
 }
 

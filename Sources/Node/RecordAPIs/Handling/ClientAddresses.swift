@@ -30,9 +30,4 @@ package struct ClientAddresses: Sendable {
             ? BrokerEndpoint(listener.advertisedAddress)
             : image.broker(id)?.address(ofListener: listener.name)
     }
-
-    /// The broker for administrative requests; every node forwards those to the metadata's leader.
-    package func controller(whenLedBy leader: Int32?) -> Int32? {
-        leader.map { unreachable.contains($0) ? nodeID : $0 }
-    }
 }

@@ -1,0 +1,44 @@
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+
+@testable import Broker
+@testable import ControlPlane
+@testable import Partitions
+
+/// What franz-go, kafka-go, KafkaJS and sarama rely on, and Raft alone would not give them.
+@Suite struct ClientAssumptionTests {
+    @Test func `an offset that was committed with leader epoch 0 is not truncated`() throws {
+        let cluster = try PartitionCluster()
+        let leader = try cluster.leader()
+        for number in 0..<3 { try leader.produce(.of("\(number)")) }
+        let end = try leader.on { shard in
+            await shard.endOffset(
+                of: PartitionCluster.topic,
+                group: PartitionCluster.group,
+                epoch: 0,
+                clientEpoch: -1
+            )
+        }
+        #expect(end.error == .none && end.epoch == 0 && end.endOffset == 3)
+    }
+
+    @Test func `a listed broker is the controller while the metadata elects its leader`() throws {
+        let cluster = try NodeCluster(seed: 1)
+        let old = try cluster.told(of: [], by: cluster.machine(1)).controllerId
+        let asked = try #require(cluster.machines.first { $0.id != old })
+        let metadata = try #require(asked.node).admin.metadata
+        // It loses the leader, and still hears a majority.
+        cluster.simulation.network.partition("node\(old)", "node\(asked.id)")
+        _ = cluster.simulation.run(for: .seconds(10))
+        try #require(try cluster.perform { _ in await metadata.leader } == nil)
+        #expect(try cluster.told(of: [], by: asked).controllerId == asked.id)
+
+        for other in cluster.machines where other.id != asked.id { other.kill() }
+        _ = cluster.simulation.run(for: .seconds(10))
+        let alone = try cluster.told(of: [], by: asked)
+        #expect(alone.controllerId == -1 && alone.brokers.contains { $0.nodeId == asked.id })
+    }
+}
