@@ -15,6 +15,8 @@ struct BatchWindow {
         /// Bytes of all batches through this one, since the window began.
         let end: Int
         let bytes: ByteSlice
+        /// Only a mirror appends gap batches.
+        var isGap = false
 
         var memory: Int { bytes.count + BatchWindow.overhead }
     }
@@ -39,7 +41,8 @@ struct BatchWindow {
             nextOffset: batch.nextOffset.rawValue,
             maxTimestamp: batch.maxTimestamp,
             end: end,
-            bytes: batch.bytes
+            bytes: batch.bytes,
+            isGap: batch.isGap
         )
         slots.append(slot)
         memory += slot.memory
@@ -47,30 +50,38 @@ struct BatchWindow {
         return slot.memory
     }
 
-    func read(from offset: Offset, maxBytes: Int, minOneBatch: Bool) -> ByteRope {
-        var place = place(of: offset.rawValue)
+    /// The batches that overlap `offsets`, of which memory holds the first.
+    func read(_ offsets: Range<Offset>, maxBytes: Int, minOneBatch: Bool) -> ReadBatches {
+        var place = place(of: offsets.lowerBound.rawValue)
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .fetchSkips, offset.rawValue % 64 == 63 {
+        if PlantedMistake.inForce == .fetchSkips, offsets.lowerBound.rawValue % 64 == 63 {
             place = min(place + 1, slots.count - 1)
         }
         #endif
+        let limit = slots[place...].firstPlace { $0.baseOffset >= offsets.upperBound.rawValue }
+        while place < limit - 1, slots[place].isGap { place += 1 }
         var (after, count, copied) = (place, 0, 0)
-        while after < slots.count {
-            let length = slots[after].bytes.count
-            guard count + length <= maxBytes || (minOneBatch && after == place) else { break }
+        for next in place..<limit where next == place || !slots[next].isGap {
+            let length = slots[next].bytes.count
+            guard count + length <= maxBytes || (minOneBatch && next == place) else { break }
             count += length
             if length < ByteWriter.spliceThreshold { copied += length }
-            after += 1
+            after = next + 1
         }
-        guard copied > 0, after - place > 1 else {
+        guard after > place else { return ReadBatches(ByteRope(), end: offsets.lowerBound) }
+        let end = Offset(slots[after - 1].nextOffset)
+        guard after - place > 1 else {
+            return ReadBatches(ByteRope(slots[place].bytes), end: end, isGap: slots[place].isGap)
+        }
+        guard copied > 0 else {
             var rope = ByteRope()
-            for slot in slots[place..<after] { rope.append(slot.bytes) }
-            return rope
+            for slot in slots[place..<after] where !slot.isGap { rope.append(slot.bytes) }
+            return ReadBatches(rope, end: end)
         }
         // Small batches are gathered into one piece, large ones go as they are.
         var out = ByteWriter(capacity: copied)
-        for slot in slots[place..<after] { out.write(slot.bytes) }
-        return out.finish()
+        for slot in slots[place..<after] where !slot.isGap { out.write(slot.bytes) }
+        return ReadBatches(out.finish(), end: end)
     }
 
     /// Bytes from the batch that holds an offset to the end.
@@ -78,14 +89,6 @@ struct BatchWindow {
         let place = place(of: offset.rawValue)
         guard place < slots.count else { return 0 }
         return end - slots[place].end + slots[place].bytes.count
-    }
-
-    /// The offset after the whole batches that take `byteCount` bytes from an offset on.
-    func endOfRead(from offset: Offset, byteCount: Int) -> Offset {
-        let target = end - bytes(from: offset) + byteCount
-        let rest = slots[place(of: offset.rawValue)...]
-        let after = rest.firstPlace { $0.end > target }
-        return after > rest.startIndex ? Offset(slots[after - 1].nextOffset) : offset
     }
 
     /// The batch that holds an offset: the first that ends after it.

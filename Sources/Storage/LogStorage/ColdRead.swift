@@ -26,21 +26,21 @@ package struct ColdRead: Sendable {
         try read(with: buffers).records
     }
 
-    /// Checked batches, from the first that ends at or after the offset, and the offset after them.
+    /// Checked batches, from the first that ends at or after the offset.
     ///
     /// They are in a buffer where one is free; otherwise they are a region of the file, whose pages
     /// the check has read, so that sending them does not block. Gap batches are left out, unless
     /// nothing else follows in the segment before `end`. The read ends before a damaged batch.
     ///
     /// - Throws: ``SegmentDamage`` or `FileError`, when not even the first batch can be read.
-    package func read(with buffers: ReadBuffers?) throws -> (records: ByteRope, end: Offset) {
+    package func read(with buffers: ReadBuffers?) throws -> ReadBatches {
         let limit = min(maxBytes, ReadBuffers.bytes)
         if let buffer = buffers?.take() {
             var reader = try SegmentReader(segment, from: offset, epochs: epochs, access: .direct)
             try reader.fill(buffer, count: limit + Self.slackBytes, requestBytes: requestBytes)
             if let found = try collect(&reader, limit: limit, withinBuffer: true) {
                 let isWhole = !copies && found.runs.count == 1 && found.count >= Self.copiedBytes
-                return (ByteRope(isWhole ? found.runs[0] : found.copied()), found.nextOffset)
+                return found.result(ByteRope(isWhole ? found.runs[0] : found.copied()))
             }
         }
         var reader = try SegmentReader(
@@ -50,15 +50,15 @@ package struct ColdRead: Sendable {
             chunkBytes: min(limit + Self.slackBytes, 256 << 10)
         )
         guard let found = try collect(&reader, limit: limit, withinBuffer: false) else {
-            return (ByteRope(), offset)
+            return ReadBatches(ByteRope(), end: offset)
         }
         // A rewrite or retention may have removed the file since the batches were read.
         guard !copies, found.count >= Self.copiedBytes, found.end - found.start == found.count,
             let file = try? segment.files.leaseLog()
-        else { return (ByteRope(found.copied()), found.nextOffset) }
+        else { return found.result(ByteRope(found.copied())) }
         var rope = ByteRope()
         rope.append(ByteRope.FileRegion(file: file, offset: found.start, count: found.count))
-        return (rope, found.nextOffset)
+        return found.result(rope)
     }
 
     /// `nil` when the first batch must lie within the reader's buffer, and does not.
@@ -106,6 +106,7 @@ private struct Batches {
     private(set) var start = 0
     private(set) var end = 0
     private(set) var nextOffset: Offset
+    private var isGap = false
 
     init(from offset: Offset) { nextOffset = offset }
 
@@ -123,7 +124,11 @@ private struct Batches {
         if count == 0 { start = position }
         count += bytes.count
         end = position + bytes.count
-        nextOffset = batch.nextOffset
+        (nextOffset, isGap) = (batch.nextOffset, batch.isGap)
+    }
+
+    func result(_ records: ByteRope) -> ReadBatches {
+        ReadBatches(records, end: nextOffset, isGap: isGap)
     }
 
     func copied() -> ByteSlice {

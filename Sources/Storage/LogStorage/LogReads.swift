@@ -6,7 +6,7 @@ import Platform
 /// what the manifest names.
 extension PartitionLog {
     package enum ReadResult {
-        case bytes(ByteRope)
+        case bytes(ReadBatches)
         case cold(ColdRead)
         case offsetOutOfRange
     }
@@ -27,10 +27,10 @@ extension PartitionLog {
         minOneBatch: Bool
     ) -> ReadResult {
         guard offset >= logStartOffset, offset <= logEndOffset else { return .offsetOutOfRange }
-        if offset >= end ?? logEndOffset { return .bytes(ByteRope()) }
+        if offset >= end ?? logEndOffset { return .bytes(ReadBatches(ByteRope(), end: offset)) }
         if isInMemory(offset) {
-            let limit = min(maxBytes, end.map { bytesInMemory(from: offset, before: $0) } ?? .max)
-            return .bytes(tail.read(from: offset, maxBytes: limit, minOneBatch: minOneBatch))
+            let offsets = offset..<(end ?? logEndOffset)
+            return .bytes(tail.read(offsets, maxBytes: maxBytes, minOneBatch: minOneBatch))
         }
         // The first local batch must not pass for the next after records that are in the bucket.
         guard offset >= localStartOffset || !remote.isTiered,
@@ -56,9 +56,9 @@ extension PartitionLog {
         max(0, tail.bytes(from: offset) - (end.map(tail.bytes(from:)) ?? 0))
     }
 
-    /// The offset after a read of `byteCount` bytes from memory.
-    package func endOfRead(from offset: Offset, byteCount: Int) -> Offset {
-        tail.endOfRead(from: offset, byteCount: byteCount)
+    /// The batches in memory from the one that holds `offset` on, gaps included, for another replica.
+    package func batchesInMemory(from offset: Offset, maxBytes: Int) -> [RecordBatch] {
+        isInMemory(offset) ? tail.batches(from: offset, maxBytes: maxBytes) : []
     }
 
     /// Bytes in segments and not yet in them.

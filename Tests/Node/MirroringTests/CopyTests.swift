@@ -35,11 +35,13 @@ struct CopyTests {
         try cluster.waitFor(start + 1..<far + 4)
         for (index, node) in cluster.nodes.enumerated() {
             #expect(try node.batches().content == sent.content)
+            #expect(try node.batches().count == sent.count, "no gap batch comes from memory")
             if index > 0 { try node.flush() }
             node.kill()
             try node.start()
             try cluster.waitFor(start + 1..<far + 4)
             #expect(try node.batches().content == sent.content)
+            #expect(try node.batches().count == sent.count, "nor from a run of segments")
             let log = try #require(node.partitions["a"]).log
             #expect(log.lastStableOffset == Offset(far + 3))
             #expect(log.producers.transactions.aborted.count == 1)

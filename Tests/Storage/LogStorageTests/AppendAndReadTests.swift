@@ -103,10 +103,11 @@ import Testing
         fixture.append(count: 5, valueBytes: 50)
         fixture.append(LogFixture.batch(valueBytes: 50_000))
         let result = fixture.log.read(from: .zero, maxBytes: 1 << 20, minOneBatch: true)
-        guard case .bytes(let rope) = result else {
+        guard case .bytes(let found) = result else {
             Issue.record("not in memory")
             return
         }
+        let rope = found.records
         #expect(rope.pieces.count == 2)
         guard case .bytes(let large) = rope.pieces[1] else { return }
         #expect(large.start == fixture.batches[5].bytes.start, "not a copy")

@@ -4,7 +4,7 @@ import Testing
 
 @testable import LogStorage
 
-/// What a read from memory copies.
+/// What a read from memory returns and copies.
 @Suite struct BatchWindowTests {
     @Test func `a lone batch is not copied, and small ones are gathered`() {
         var window = BatchWindow()
@@ -14,13 +14,39 @@ import Testing
             _ = window.append(batch)
             return batch.bytes
         }
-        let lone = window.read(from: .zero, maxBytes: 1, minOneBatch: true)
+        let all = Offset.zero..<Offset(4)
+        let lone = window.read(all, maxBytes: 1, minOneBatch: true).records
         #expect(lone.contiguous?.start == batches[0].start && lone.count == batches[0].count)
-        #expect(window.read(from: .zero, maxBytes: 1, minOneBatch: false).isEmpty)
+        #expect(window.read(all, maxBytes: 1, minOneBatch: false).records.isEmpty)
         for (first, pieces) in [(0, 3), (1, 3), (2, 2)] {
-            let rope = window.read(from: Offset(Int64(first)), maxBytes: .max, minOneBatch: false)
+            let offsets = Offset(Int64(first))..<all.upperBound
+            let rope = window.read(offsets, maxBytes: .max, minOneBatch: false).records
             #expect(rope.pieces.count == pieces)
             #expect(rope.joined()?.array == batches[first...].flatMap(\.array))
         }
+    }
+
+    @Test func `gap batches are left out, unless no record follows`() {
+        var window = BatchWindow()
+        let batches = (0..<9).map { (offset: Int64) -> RecordBatch in
+            let gap = RecordBatch.gap(.zero..<Offset(1), leaderEpoch: .none)
+            let batch = offset == 3 || offset == 6 ? LogFixture.batch() : gap
+            batch.assign(baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(1))
+            _ = window.append(batch)
+            return batch
+        }
+        let reads: [(offsets: Range<Int64>, maxBytes: Int, expected: [Int])] = [
+            (0..<9, 1, [3]), (0..<9, .max, [3, 6]), (4..<9, 1, [6]), (4..<6, .max, [5]),
+            (7..<9, 1, [8]),
+        ]
+        for (offsets, maxBytes, expected) in reads {
+            let range = Offset(offsets.lowerBound)..<Offset(offsets.upperBound)
+            let found = window.read(range, maxBytes: maxBytes, minOneBatch: true)
+            let last = batches[expected[expected.count - 1]]
+            #expect(found.records.joined()?.array == expected.flatMap { batches[$0].bytes.array })
+            #expect(found.end == last.nextOffset && found.isGap == last.isGap)
+        }
+        let small = window.read(.zero..<Offset(9), maxBytes: 70, minOneBatch: false)
+        #expect(small.records.isEmpty && small.end == .zero && !small.isGap)
     }
 }

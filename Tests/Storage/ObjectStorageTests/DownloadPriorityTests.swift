@@ -70,9 +70,9 @@ import Testing
                 var next = Offset.zero
                 while next < Offset(12), finished == 0 {
                     await sample.world.platform.loops[0].sleep(nanoseconds: .milliseconds(100))
-                    if case .records(_, let end) = sample.read(next..<Offset(12), maxBytes: 1 << 20)
+                    if case .records(let found) = sample.read(next..<Offset(12), maxBytes: 1 << 20)
                     {
-                        next = end
+                        next = found.end
                     }
                 }
                 #expect(next == Offset(12))

@@ -34,11 +34,11 @@ import Testing
             }
             while rests.contains(where: { !$0.isEmpty }) {
                 for (number, rest) in rests.enumerated() where !rest.isEmpty {
-                    guard case .records(_, let end) = sample.read(rest, stream: UInt64(number))
+                    guard case .records(let found) = sample.read(rest, stream: UInt64(number))
                     else {
                         continue
                     }
-                    rests[number] = end..<rest.upperBound
+                    rests[number] = found.end..<rest.upperBound
                 }
                 await sample.world.platform.loops[0].sleep(nanoseconds: .milliseconds(1))
             }
@@ -169,13 +169,9 @@ import Testing
         sample.extents = [cut]
         sample.append(extents: 1, of: 2)
         let read = try sample.world.run { await sample.consume(Offset(5)..<sample.end) }
-        #expect(
-            read.batches.first.map { [$0.baseOffset, $0.nextOffset] } == [Offset(5), Offset(50)]
-        )
-        #expect(read.batches.filter { !$0.isGap } == sample.batches)
-        // Once what follows is cached, the gap is left out.
-        let again = try sample.world.run { await sample.consume(Offset(5)..<sample.end) }
-        #expect(again.batches == sample.batches)
+        #expect(read.batches == sample.batches)
+        let alone = try sample.world.run { await sample.consume(cut.offsets) }
+        #expect(alone.batches.map { [$0.baseOffset, $0.nextOffset] } == [[Offset(5), Offset(50)]])
         let listed = try sample.world.run { try await sample.reader.batches(of: cut, from: .zero) }
         #expect(listed == [.gap(cut.offsets, leaderEpoch: LeaderEpoch(1))])
     }
@@ -186,11 +182,33 @@ import Testing
         let hole = RemoteExtent.gap(.zero..<Offset(5 << 31), at: 0)
         sample.extents = [hole]
         sample.append(extents: 1, of: 2)
-        let read = try sample.consumeAll()
-        #expect(read.batches.map(\.isGap) == [true, false, false])
-        #expect(read.batches.first?.nextOffset == hole.offsets.upperBound)
+        #expect(try sample.consumeAll().batches == sample.batches)
+        let alone = try sample.world.run { await sample.consume(hole.offsets) }
+        #expect(alone.batches.map(\.nextOffset) == [hole.offsets.upperBound])
         let listed = try sample.world.run { try await sample.reader.batches(of: hole, from: .zero) }
         #expect(listed.map(\.nextOffset) == [Offset(1 << 31)])
+    }
+
+    @Test func `a fetch finds the record behind more gap batches than the cache holds`() throws {
+        let sample = RemoteSample(cacheBytes: 3_000, blockBytes: 512)
+        for _ in 0..<4 {
+            let start = sample.end
+            sample.append(
+                (0..<50).map { (step: Int64) -> RecordBatch in
+                    .gap(start + step..<start + step + 1, leaderEpoch: LeaderEpoch(1))
+                }
+            )
+        }
+        sample.append(extents: 1, of: 2)
+        let all = Offset.zero..<sample.end
+        let first = try sample.world.run { try await sample.fetch(all, maxBytes: 1) }
+        #expect(RemoteSample.batches(in: first.records) == [sample.batches[0]])
+        let gets = sample.store.requests.gets
+        let small = try sample.world.run {
+            try await sample.fetch(all, maxBytes: 100, minOneBatch: false)
+        }
+        #expect(small.records.isEmpty && small.end == .zero)
+        #expect(sample.store.requests.gets - gets <= 2, "the gaps are not read again")
     }
 
     @Test func `an extent is listed block by block with its gaps`() throws {

@@ -130,7 +130,7 @@ final class RemoteSample: @unchecked Sendable {
                 stream: stream,
                 waits: waits
             ) {
-            case .records(let records, let end): return (records, end)
+            case .records(let found): return (found.records, found.end)
             case .failed(let error): throw error
             case .pending where !waits: waits = true
             case .pending(let download):

@@ -57,7 +57,7 @@ struct RangeService: NodeCallHandler {
         guard offset >= log.logStartOffset else { return .deleted(logStart: log.logStartOffset) }
         // Taken in the same turn as the segment, which they describe.
         let marks = log.cleaningMarks
-        let bytes: ByteSlice?
+        let bytes: ByteSlice
         if let segment = log.segments.first(where: { $0.offsets.contains(offset) }) {
             let epochs = log.epochs
             let (read, error) = await shard.scheduler.run(.repair) {
@@ -70,19 +70,17 @@ struct RangeService: NodeCallHandler {
                 return nil
             }
             bytes = read
-        } else if case .bytes(let rope) = log.read(
-            from: offset,
-            maxBytes: RangeResponse.targetBytes,
-            minOneBatch: true
-        ) {
-            bytes = rope.joined()
         } else {
-            bytes = nil
+            var writer = ByteWriter(capacity: 4096)
+            let limit = RangeResponse.targetBytes
+            for batch in log.batchesInMemory(from: offset, maxBytes: limit) {
+                guard writer.count == 0 || writer.count + batch.bytes.count <= limit else { break }
+                batch.bytes.withUnsafeBytes { writer.write(contentsOf: $0) }
+            }
+            bytes = writer.finishContiguous()
         }
-        guard let piece = bytes?.dropFirst(request.skippedBytes).prefix(RangeResponse.maxBytes),
-            !piece.isEmpty
-        else { return .unavailable }
-        return .batches(piece, marks)
+        let piece = bytes.dropFirst(request.skippedBytes).prefix(RangeResponse.maxBytes)
+        return piece.isEmpty ? .unavailable : .batches(piece, marks)
     }
 
     /// The checked batches before the first error; blocks.

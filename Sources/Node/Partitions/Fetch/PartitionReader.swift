@@ -61,32 +61,52 @@ final class PartitionReader {
 
     /// Reads what is in memory or in the cache of the object store.
     ///
-    /// - Returns: The read to perform if the records are in segments.
+    /// - Returns: The read that it has started if the records are in segments.
     func readRecords(
         _ partition: Partition,
         _ item: ReadItem,
+        from start: ReadCursor,
         _ charge: RecordsCharge?,
         into outcome: inout ReadOutcome
-    ) -> ColdRead? {
+    ) -> SegmentFetch? {
         guard item.offset >= outcome.logStartOffset, item.offset <= outcome.highWatermark else {
             outcome.error = partition.outOfRange
             return nil
         }
-        let end = item.isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
-        guard item.offset < end else { return nil }
-        guard partition.log.isOnlyRemote(Offset(item.offset)) else {
-            return readFromMemory(partition, item, charge, into: &outcome)
+        let (log, end) = (partition.log, outcome.readableEnd(for: item))
+        var cursor = start
+        guard cursor.offset.rawValue < end else { return nil }
+        while log.isOnlyRemote(cursor.offset) {
+            guard let space = item.mode.space else {
+                outcome.omission = .deferred(bytes: item.maxBytes)
+                return nil
+            }
+            let offset = cursor.offset
+            guard
+                let found = remote.read(
+                    partition,
+                    item,
+                    from: offset,
+                    within: space,
+                    charge,
+                    into: &outcome
+                )
+            else { return nil }
+            if cursor.skip(found, before: end) { continue }
+            outcome.setRecords(found, of: partition, for: item, isFinal: true)
+            if item.isReadCommitted {
+                outcome.aborted = log.abortedInBucket.overlapping(offset..<found.end)
+            }
+            charge?.add(bytes: found.records.residentBytes)
+            return nil
         }
-        if let space = item.mode.space {
-            remote.read(partition, item, within: space, charge, into: &outcome)
-        } else {
-            outcome.omission = .deferred(bytes: item.maxBytes)
-        }
-        return nil
+        return readFromMemory(partition, item, from: cursor.offset, charge, into: &outcome)
+            .map { self.start($0, at: cursor, partition, item, charge) }
     }
 
-    func start(
+    private func start(
         _ cold: ColdRead,
+        at cursor: ReadCursor,
         _ partition: Partition,
         _ item: ReadItem,
         _ charge: RecordsCharge?
@@ -97,38 +117,40 @@ final class PartitionReader {
             commits: environment.wal.commitCount,
             now: remote.loop.clock.monotonicNanoseconds
         )
-        let fetch = SegmentFetch(cold, of: partition, for: item, buffers: environment.readBuffers)
+        let buffers = environment.readBuffers
+        let fetch = SegmentFetch(cold, at: cursor, of: partition, for: item, buffers: buffers)
         charge?.add(bytes: fetch.chargedBytes)
         fetch.start(on: environment.coldReader(of: item.groupID))
         return fetch
     }
 
-    /// - Returns: False if the segment was replaced or dropped meanwhile: the read must begin again.
+    /// - Returns: Where to read on, if the segment had only gaps, or was replaced or dropped meanwhile.
     func finish(
         _ fetch: SegmentFetch,
         _ partition: Partition,
         _ item: ReadItem,
         _ charge: RecordsCharge?,
         into outcome: inout ReadOutcome
-    ) async -> Bool {
-        let found = await fetch.result()
-        partition.checkIndexes(of: fetch.cold.segment)
-        switch found {
-        case .success(let read):
-            outcome.setRecords(read.records, of: partition, from: item.offset, to: read.end)
-            outcome.isFinal = true
-            outcome.aborted = fetch.aborted?.overlapping(Offset(item.offset)..<read.end) ?? []
+    ) async -> ReadCursor? {
+        let result = await fetch.result()
+        let (segment, offset) = (fetch.cold.segment, fetch.cursor.offset)
+        partition.checkIndexes(of: segment)
+        defer { charge?.add(bytes: outcome.records.residentBytes - fetch.chargedBytes) }
+        switch result {
+        case .success(let found):
+            var cursor = fetch.cursor
+            if cursor.skip(found, in: segment, before: outcome.readableEnd(for: item)) {
+                return cursor
+            }
+            outcome.setRecords(found, of: partition, for: item, isFinal: true)
+            outcome.aborted = fetch.aborted?.overlapping(offset..<found.end) ?? []
             if !outcome.aborted.isEmpty { CoverageMark.abortedReadFromSegment.hit() }
         case .failure(let error)
-        where partition.log.isOfReplacedSegment(error)
-            || partition.log.isOnlyRemote(Offset(item.offset)):
-            charge?.add(bytes: -fetch.chargedBytes)
-            return false
-        case .failure(let error):
-            outcome.error = cannotRead(partition, from: Offset(item.offset), error)
+        where partition.log.isOfReplacedSegment(error) || partition.log.isOnlyRemote(offset):
+            return fetch.cursor
+        case .failure(let error): outcome.error = cannotRead(partition, from: offset, error)
         }
-        charge?.add(bytes: outcome.records.residentBytes - fetch.chargedBytes)
-        return true
+        return nil
     }
 
     /// Checks for memory, reads and counts without a suspension, so that no other read comes between.
@@ -137,10 +159,10 @@ final class PartitionReader {
     private func readFromMemory(
         _ partition: Partition,
         _ item: ReadItem,
+        from offset: Offset,
         _ charge: RecordsCharge?,
         into outcome: inout ReadOutcome
     ) -> ColdRead? {
-        let offset = Offset(item.offset)
         let log = partition.log
         let end = item.isReadCommitted ? Offset(outcome.lastStableOffset) : nil
         let inMemory = log.bytesInMemory(from: offset, before: end)
@@ -157,14 +179,13 @@ final class PartitionReader {
         if charge?.pool.isFull == true { outcome.omission = .noMemory }
         guard outcome.omission == nil else { return nil }
         switch log.read(from: offset, before: end, maxBytes: limit, minOneBatch: mustReturnOne) {
-        case .bytes(let rope):
-            let next = log.endOfRead(from: offset, byteCount: rope.count)
-            outcome.setRecords(rope, of: partition, from: item.offset, to: next)
-            outcome.isFinal = inMemory > rope.count
+        case .bytes(let found):
+            let hasMore = found.end < end ?? log.logEndOffset
+            outcome.setRecords(found, of: partition, for: item, isFinal: hasMore)
             if item.isReadCommitted, log.producers.transactions.aborted.count > 0 {
-                outcome.aborted = log.producers.transactions.aborted.overlapping(offset..<next)
+                outcome.aborted = log.producers.transactions.aborted.overlapping(offset..<found.end)
             }
-            charge?.add(bytes: rope.residentBytes)
+            charge?.add(bytes: found.records.residentBytes)
         case .offsetOutOfRange: outcome.error = partition.outOfRange
         case .cold(let cold):
             if item.mode.space != nil { return cold }

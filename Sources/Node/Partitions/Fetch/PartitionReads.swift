@@ -64,6 +64,8 @@ package struct ReadOutcome: Sendable {
     package var aborted: [AbortedTransaction] = []
     /// There is no use in waiting for more, as it ended at a limit; nor are segments read twice for it.
     package var isFinal = false
+    /// The records are one gap batch: the log has no record from the offset on, for now.
+    package private(set) var isGap = false
     /// Who leads instead, where the client came to the wrong node.
     package var leader: KnownLeader?
     /// Where the client should rather read; then there are no records.
@@ -85,14 +87,22 @@ package struct ReadOutcome: Sendable {
 
     package init(error: ErrorCode) { self.error = error }
 
+    /// What counts towards the bytes that a fetch waits for.
+    package var recordBytes: Int { isGap ? 0 : records.count }
+
     mutating func setRecords(
-        _ rope: ByteRope,
+        _ found: ReadBatches,
         of partition: Partition,
-        from offset: Int64,
-        to end: Offset
+        for item: ReadItem,
+        isFinal: Bool
     ) {
-        records = rope
-        source = (partition.traffic, max(0, end.rawValue - offset))
+        (records, isGap) = (found.records, found.isGap)
+        self.isFinal = isFinal && !isGap
+        source = (partition.traffic, records.isEmpty ? 0 : found.end.rawValue - item.offset)
+    }
+
+    func readableEnd(for item: ReadItem) -> Int64 {
+        item.isReadCommitted ? lastStableOffset : highWatermark
     }
 
     fileprivate mutating func setOffsets(of log: PartitionLog) {
@@ -141,7 +151,7 @@ package struct ResponseSpace: Sendable {
     package mutating func take(_ outcome: ReadOutcome, partitionMaxBytes: Int) {
         if !outcome.records.isEmpty {
             bytes = max(0, bytes - outcome.records.count)
-            mustReturnOne = false
+            if !outcome.isGap { mustReturnOne = false }
         } else if outcome.isFinal && bytes < partitionMaxBytes {
             // A batch did not fit. Looking for smaller ones would cost a read per partition.
             bytes = 0
@@ -173,18 +183,19 @@ extension PartitionShard {
         var finished = 0
         while outcomes.count < items.count || finished < started.count {
             var index = outcomes.count
+            var resumed: ReadCursor?
             if index == items.count {
                 let next = started[finished]
                 finished += 1
                 index = next.index
-                let isRead = await reader.finish(
+                resumed = await reader.finish(
                     next.read,
                     next.partition,
                     items[index],
                     charge,
                     into: &outcomes[index]
                 )
-                if isRead { continue }
+                if resumed == nil { continue }
             }
             let item = items[index]
             var outcome = ReadOutcome(error: .notLeaderOrFollower)
@@ -215,9 +226,11 @@ extension PartitionShard {
                 }
                 if isEpochUnknown {
                     outcome.error = partition.outOfRange
-                } else if let cold = reader.readRecords(partition, item, charge, into: &outcome) {
-                    started.append((index, partition, reader.start(cold, partition, item, charge)))
+                    break reading
                 }
+                let cursor = resumed ?? ReadCursor(at: item.offset)
+                let read = reader.readRecords(partition, item, from: cursor, charge, into: &outcome)
+                if let read { started.append((index, partition, read)) }
             }
             if index < outcomes.count {
                 outcomes[index] = outcome

@@ -20,19 +20,22 @@ package struct RemoteLogReader: Sendable {
     let limiter: LogLimiter
 
     /// Reads what the cache has of records that are only in the bucket; it never waits for the store.
+    ///
+    /// - Returns: `nil` if there is nothing now; then `outcome` says why.
     func read(
         _ partition: Partition,
         _ item: ReadItem,
+        from offset: Offset,
         within space: ResponseSpace,
         _ charge: RecordsCharge?,
         into outcome: inout ReadOutcome
-    ) {
-        guard !space.isUsedUp else { return }
+    ) -> ReadBatches? {
+        guard !space.isUsedUp else { return nil }
         guard charge?.pool.isFull != true else {
             outcome.omission = .noMemory
-            return
+            return nil
         }
-        let (log, offset) = (partition.log, Offset(item.offset))
+        let log = partition.log
         let end = item.isReadCommitted ? log.lastStableOffset : log.logEndOffset
         let fetch = RemoteFetch(
             log.remote.extents(from: offset),
@@ -45,14 +48,9 @@ package struct RemoteLogReader: Sendable {
         )
         do {
             switch try remoteReader(for: log, from: offset).read(fetch) {
-            case .records(let records, let next):
+            case .records(let found):
                 CoverageMark.remoteRead.hit()
-                outcome.setRecords(records, of: partition, from: item.offset, to: next)
-                outcome.isFinal = true
-                if item.isReadCommitted {
-                    outcome.aborted = log.abortedInBucket.overlapping(offset..<next)
-                }
-                charge?.add(bytes: records.residentBytes)
+                return found
             case .pending(let download):
                 CoverageMark.remoteReadDeferred.hit()
                 outcome.download = download
@@ -61,6 +59,7 @@ package struct RemoteLogReader: Sendable {
         } catch {
             outcome.error = cannotRead(partition, error)
         }
+        return nil
     }
 
     /// A search among the records that are only in the bucket, from one of them on, and where they end.

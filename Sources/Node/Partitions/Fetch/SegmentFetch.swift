@@ -1,4 +1,3 @@
-import Bytes
 import KafkaProtocol
 import LogStorage
 import NodeCore
@@ -7,9 +6,11 @@ import Platform
 /// A read of one segment for a fetch; it runs on a worker while the loop starts the next.
 final class SegmentFetch: @unchecked Sendable {
     // Unchecked: the worker only reads `cold` and sets `found`, before it fires `done`.
-    typealias Found = Result<(records: ByteRope, end: Offset), any Error>
+    typealias Found = Result<ReadBatches, any Error>
 
     let cold: ColdRead
+    /// Where it begins.
+    let cursor: ReadCursor
     /// As of the segment that is read: compaction or retention may remove entries meanwhile.
     let aborted: AbortedIndex?
     /// Counted ahead, or all reads that wait for the disk would find the same memory free.
@@ -18,8 +19,15 @@ final class SegmentFetch: @unchecked Sendable {
     private let done = Signal()
     private var found: Found?
 
-    init(_ cold: ColdRead, of partition: Partition, for item: ReadItem, buffers: ReadBuffers) {
+    init(
+        _ cold: ColdRead,
+        at cursor: ReadCursor,
+        of partition: Partition,
+        for item: ReadItem,
+        buffers: ReadBuffers
+    ) {
         self.cold = cold
+        self.cursor = cursor
         self.buffers = buffers
         aborted = item.isReadCommitted ? partition.log.producers.transactions.aborted : nil
         if case .overlapping(let bytes) = item.mode {

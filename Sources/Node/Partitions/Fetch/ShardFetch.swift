@@ -87,7 +87,7 @@ package final class ShardFetch: @unchecked Sendable {
         var bytes = 0
         for index in outcomes.indices {
             if outcomes[index].mustBeTold || outcomes[index].isFinal { return true }
-            bytes += outcomes[index].records.count
+            bytes += outcomes[index].recordBytes
         }
         return bytes >= minBytes
     }

@@ -109,7 +109,7 @@ struct FetchReader {
 
     /// Counts the records of the response as fetched.
     func countTraffic() {
-        for place in known where !results[place].outcome.records.isEmpty {
+        for place in known where results[place].outcome.recordBytes > 0 {
             guard let (traffic, offsets) = results[place].outcome.source else { continue }
             traffic.fetched(records: offsets, bytes: results[place].outcome.records.count)
         }
@@ -182,14 +182,16 @@ struct FetchReader {
                 await waitForMemory(atMost: end - now)
             } else {
                 // A request that only waits must not keep others from being read.
-                guard now < deadline, !budget.isExhausted else { return }
+                let hasGap = results.contains { $0.outcome.isGap }
+                let end = hasGap ? deadline + Self.gapDelay : deadline
+                guard now < end, !budget.isExhausted else { return }
                 // A shard has not registered if its records seemed enough, and then did not fit.
                 if mustPromoteDownloads || !shards.isRegistered {
                     waits = true
                     await readOnce(.always)
                     continue
                 }
-                await waitForRecords(until: min(deadline, now + Self.longestWait))
+                await waitForRecords(until: min(end, now + Self.longestWait))
             }
             await readOnce(registration)
             // Pause, so that not every commit causes a full read.
@@ -198,6 +200,9 @@ struct FetchReader {
     }
 
     private static let pause = Int64.milliseconds(5)
+    /// A gap batch alone arrives after the client's own deadline, which it has rounded down to the
+    /// wait that it sent. Before that deadline, kafka-go takes one to mean offset 1.
+    private static let gapDelay = Int64.milliseconds(2)
     /// After this a waiting fetch checks again whether the node needs its memory.
     private static let longestWait = Int64.seconds(1)
     /// Then it is answered without records, whatever it would wait for: a client that has stopped
@@ -232,7 +237,7 @@ struct FetchReader {
         for download in downloads { download.completion.forget(download.token) }
     }
 
-    private var isNothing: Bool { results.allSatisfy(\.outcome.records.isEmpty) }
+    private var isNothing: Bool { results.allSatisfy { $0.outcome.recordBytes == 0 } }
 
     private var lacksMemory: Bool { results.contains { $0.outcome.omission == .noMemory } }
 
@@ -241,7 +246,7 @@ struct FetchReader {
         var bytes = 0
         for place in known {
             if results[place].outcome.mustBeTold { return true }
-            bytes += results[place].outcome.records.count
+            bytes += results[place].outcome.recordBytes
         }
         // Even a fetch that never waits for records waits for memory, or its client would spin.
         if lacksMemory { return bytes > 0 }

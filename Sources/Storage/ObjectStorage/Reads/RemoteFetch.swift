@@ -6,9 +6,8 @@ import Platform
 /// A consumer's read of records that are only in the bucket.
 package struct RemoteFetch: Sendable {
     package enum Outcome: Sendable {
-        /// Whole batches and the offset after them; none if the first does not fit.
-        case records(ByteRope, end: Offset)
-        /// The first block is not in the cache yet.
+        case records(ReadBatches)
+        /// The first block with a record is not in the cache yet.
         case pending(DownloadCompletion)
         case failed(ObjectStoreError)
     }
@@ -53,6 +52,8 @@ struct FetchedBatches {
     private var count = 0
     private var mayShare = true
     private var endOfRecords: Offset
+    /// Whether it has come to a batch with records, even one that did not fit.
+    private(set) var hasMetRecord = false
     /// Where the read goes on; beyond `endOfRecords` after gaps.
     private(set) var next: Offset
 
@@ -61,8 +62,6 @@ struct FetchedBatches {
         next = fetch.offsets.lowerBound
         endOfRecords = next
     }
-
-    var hasAdvanced: Bool { next > fetch.offsets.lowerBound }
 
     var isFull: Bool { count > 0 && count + RecordBatch.headerBytes > fetch.maxBytes }
 
@@ -78,6 +77,7 @@ struct FetchedBatches {
                 next = min(batch.nextOffset, end)
                 continue
             }
+            hasMetRecord = true
             let bytes = batch.bytes
             guard count + bytes.count <= fetch.maxBytes || count == 0 && fetch.minOneBatch else {
                 return false
@@ -100,24 +100,24 @@ struct FetchedBatches {
         return true
     }
 
-    /// Where there were only gaps, one gap batch moves the consumer past them (decision 31).
-    var outcome: RemoteFetch.Outcome {
+    /// Where there were only gaps, one gap batch stands for them (decision 31).
+    var result: ReadBatches {
         guard count > 0 else {
-            guard hasAdvanced, fetch.minOneBatch || RecordBatch.headerBytes <= fetch.maxBytes else {
-                return .records(ByteRope(), end: endOfRecords)
-            }
+            guard !hasMetRecord, next > endOfRecords,
+                fetch.minOneBatch || RecordBatch.headerBytes <= fetch.maxBytes
+            else { return ReadBatches(ByteRope(), end: endOfRecords) }
             CoverageMark.remoteGapRead.hit()
             let start = max(endOfRecords, next - RecordBatch.longestGap)
             let gap = RecordBatch.gap(start..<next, leaderEpoch: fetch.epochs.epoch(at: next - 1))
-            return .records(ByteRope(gap.bytes), end: next)
+            return ReadBatches(ByteRope(gap.bytes), end: next, isGap: true)
         }
         guard mayShare, count >= Self.copiedBytes * runs.count else {
             var writer = ByteWriter(capacity: count)
             for run in runs { run.withUnsafeBytes { writer.write(contentsOf: $0) } }
-            return .records(ByteRope(writer.finishContiguous()), end: endOfRecords)
+            return ReadBatches(ByteRope(writer.finishContiguous()), end: endOfRecords)
         }
         var rope = ByteRope()
         for run in runs { rope.append(run) }
-        return .records(rope, end: endOfRecords)
+        return ReadBatches(rope, end: endOfRecords)
     }
 }

@@ -13,6 +13,7 @@ package final class RemoteReader: Sendable {
         var cache: BlockCache
         var isTimerSet = false
         var health = ReadHealth()
+        var gaps = KnownGaps()
     }
 
     /// Stands for all reads but fetches.
@@ -83,7 +84,7 @@ package final class RemoteReader: Sendable {
 
     /// The cached batches from the first offset on, without gap batches; starts the read-ahead.
     ///
-    /// The read ends before a block that is not cached or is damaged.
+    /// Once it has a record, the read ends before a block that is not cached or is damaged.
     package func read(_ fetch: RemoteFetch) -> RemoteFetch.Outcome {
         let reader = BlockCache.Reader(stream: fetch.stream, waits: fetch.waits)
         var found = FetchedBatches(for: fetch)
@@ -98,9 +99,14 @@ package final class RemoteReader: Sendable {
                 found.skip(to: end)
                 continue
             }
-            // What follows is left to the read-ahead, whose requests are larger.
             let next = found.next
-            if found.hasAdvanced, !state.withLock({ $0.cache.holds(next, of: content) }) { break }
+            if found.hasMetRecord {
+                // What follows is left to the read-ahead, whose requests are larger.
+                guard state.withLock({ $0.cache.holds(next, of: content) }) else { break }
+            } else if let known = state.withLock({ $0.gaps.end(ofGapAt: next, in: content) }) {
+                found.skip(to: min(known, end))
+                continue
+            }
             switch serve(next, of: content, to: reader) {
             case .ready(let one):
                 served = (extents, min(one.block.offsets.upperBound, end))
@@ -108,9 +114,13 @@ package final class RemoteReader: Sendable {
                     window = max(window, wanted) + ReadAhead.growth * one.block.bytes.count
                 }
                 guard found.take(one.block, before: end, isLent: one.isLent) else { break reading }
+                if !found.hasMetRecord {
+                    let gap = next..<found.next
+                    state.withLock { $0.gaps.insert(gap, in: content) }
+                }
                 if one.endsDownload || found.next >= end { release(one.download) }
-            case .pending(let completion) where !found.hasAdvanced: return .pending(completion)
-            case .failed(let error) where !found.hasAdvanced: return .failed(error)
+            case .pending(let completion) where !found.hasMetRecord: return .pending(completion)
+            case .failed(let error) where !found.hasMetRecord: return .failed(error)
             case .pending, .failed: break reading
             }
         }
@@ -118,9 +128,9 @@ package final class RemoteReader: Sendable {
             let rest = served.end..<fetch.offsets.upperBound
             readAhead(served.extents, rest, window: window, stream: fetch.stream)
         }
-        let outcome = found.outcome
-        if case .records(let records, _) = outcome { fetchedBytes.increment(by: records.count) }
-        return outcome
+        let result = found.result
+        fetchedBytes.increment(by: result.records.count)
+        return .records(result)
     }
 
     /// A block for a sequential reader.

@@ -308,7 +308,7 @@ import Testing
 }
 
 extension FetchResponse.PartitionData {
-    fileprivate func batches() throws -> [RecordBatch] {
+    func batches() throws -> [RecordBatch] {
         var (batches, rest) = ([RecordBatch](), records?.joined() ?? ByteSlice())
         while !rest.isEmpty {
             batches.append(try RecordBatch.framed(rest))
@@ -334,7 +334,7 @@ extension TieredCluster {
     }
 
     /// The partitions of the response, and how much virtual time it took.
-    fileprivate func timedFetch(
+    func timedFetch(
         _ request: FetchRequest,
         on node: Int32 = 1
     ) throws -> (parts: [FetchResponse.PartitionData], time: Int64) {

@@ -138,7 +138,7 @@ final class CompactedLog: CleaningHost {
         while next < log.logEndOffset {
             var rest: ByteSlice
             switch log.read(from: next, maxBytes: maxBytes, minOneBatch: true) {
-            case .bytes(let rope): rest = try LogFixture.contents(of: rope)
+            case .bytes(let found): rest = try LogFixture.contents(of: found.records)
             case .cold(let read): rest = try LogFixture.contents(of: read.perform())
             case .offsetOutOfRange: rest = ByteSlice()
             }

@@ -132,7 +132,7 @@ final class LogFixture {
     ) throws -> (bytes: ByteSlice, source: Source)? {
         switch log.read(from: Offset(offset), maxBytes: maxBytes, minOneBatch: minOneBatch) {
         case .offsetOutOfRange: nil
-        case .bytes(let rope): (try Self.contents(of: rope), .memory)
+        case .bytes(let found): (try Self.contents(of: found.records), .memory)
         case .cold(let read): (try Self.contents(of: read), .segments)
         }
     }

@@ -99,16 +99,16 @@ extension CompactedLog {
         from offset: Offset,
         maxBytes: Int
     ) throws -> (ByteSlice, [AbortedTransaction]) {
-        let found: (records: ByteRope, end: Offset)
+        let found: ReadBatches
         switch log.read(
             from: offset,
             before: log.lastStableOffset,
             maxBytes: maxBytes,
             minOneBatch: true
         ) {
-        case .bytes(let rope): found = (rope, log.endOfRead(from: offset, byteCount: rope.count))
+        case .bytes(let read): found = read
         case .cold(let read): found = try read.read(with: nil)
-        case .offsetOutOfRange: found = (ByteRope(), offset)
+        case .offsetOutOfRange: found = ReadBatches(ByteRope(), end: offset)
         }
         let aborted = transactions.aborted.overlapping(offset..<found.end)
         return (try LogFixture.contents(of: found.records), aborted)

@@ -1,0 +1,20 @@
+import Bytes
+import KafkaProtocol
+
+/// What one read for a consumer has found in memory, in one segment or in the bucket.
+///
+/// Gap batches are left out, unless the read has found nothing else (decision 31).
+package struct ReadBatches: Sendable {
+    /// Whole batches; none if the first with records does not fit.
+    package let records: ByteRope
+    /// The offset after them, or where the read began if there are none.
+    package let end: Offset
+    /// Whether no offset before ``end`` has a record; then ``records`` is one gap batch.
+    package let isGap: Bool
+
+    package init(_ records: ByteRope, end: Offset, isGap: Bool = false) {
+        self.records = records
+        self.end = end
+        self.isGap = isGap
+    }
+}
