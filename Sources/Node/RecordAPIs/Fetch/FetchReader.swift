@@ -200,8 +200,9 @@ struct FetchReader {
     }
 
     private static let pause = Int64.milliseconds(5)
-    /// A gap batch alone arrives after the client's own deadline, which it has rounded down to the
-    /// wait that it sent. Before that deadline, kafka-go takes one to mean offset 1.
+    /// Lets a gap batch alone arrive after the client's own deadline.
+    ///
+    /// A client rounds its wait down. Before its deadline, kafka-go takes such a batch to mean offset 1.
     private static let gapDelay = Int64.milliseconds(2)
     /// After this a waiting fetch checks again whether the node needs its memory.
     private static let longestWait = Int64.seconds(1)
