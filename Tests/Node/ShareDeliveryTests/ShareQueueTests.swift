@@ -79,6 +79,20 @@ import Testing
         #expect(rig.progress.ranges == [ShareUpdate(3..<4, .archiving(deliveries: 5, .exhausted))])
     }
 
+    @Test(arguments: [false, true])
+    func `redeliveries halve from the size of the delivery that failed`(failsOver: Bool) throws {
+        var rig = QueueRig { $0.deliveryLimit = 10 }
+        rig.append(count: 100)
+        var sizes: [Int] = []
+        for attempt in 1...10 {
+            if failsOver, attempt == 7 { rig.failOver() }
+            let delivery = rig.fetch(records: attempt < 7 ? 500 : 100)
+            sizes.append(delivery.recordCount)
+            try rig.acknowledge(try #require(delivery.acquired.first).offsets, .release)
+        }
+        #expect(sizes == [100, 100, 100, 100, 100, 50, 25, 12, 6, 1])
+    }
+
     @Test func `scenario 29: a failover with the start inside a batch gives no overlapping ranges`()
         throws
     {
@@ -152,8 +166,10 @@ import Testing
         #expect(rig.fetch(records: 3).recordCount == 3)
     }
 
-    @Test func `markers and aborted records are settled without a delivery`() throws {
-        var rig = QueueRig { $0.readsCommitted = true }
+    @Test(arguments: [Acknowledgement.Kind.gap, .accept, .release, .reject, nil])
+    func `aborted records are never acquired, and markers once`(kind: Acknowledgement.Kind?) throws
+    {
+        var rig = QueueRig { ($0.readsCommitted, $0.ordersByKey) = (true, true) }
         for (producer, outcome) in [(7, TransactionMarker.Outcome.abort), (7, .commit)] {
             rig.append(keys: [nil, nil], producer: Int64(producer))
             let identity = ProducerIdentity(id: Int64(producer), epoch: 0)
@@ -166,9 +182,14 @@ import Testing
         rig.aborted = [
             AbortedTransaction(producerID: 7, firstOffset: .zero, markerOffset: Offset(2))
         ]
-        #expect(rig.fetch().offsets == [3, 4])
+        #expect(rig.fetch().offsets == [2, 3, 4, 5])
         try rig.acknowledge(3..<5, .accept)
-        #expect(rig.progress.start == 6)
+        if let kind {
+            for marker: Int64 in [2, 5] { try rig.acknowledge(marker..<marker + 1, kind) }
+        } else {
+            rig.advance(rig.queue.configuration.lockDurationMs + 1)
+        }
+        #expect(rig.progress.start == 6 && rig.progress.totals == ShareProgress.Totals())
     }
 
     @Test func `the back-off doubles up to its limit, also across a failover`() throws {

@@ -83,7 +83,11 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
             var partition = group.topics[place.topic].partitions[place.partition]
             partition.errorCode = summary.error.rawValue
             if summary.error == .none {
-                (partition.startOffset, partition.lag) = (summary.startOffset, summary.lag)
+                // Kafka has no start offset in a partition that never had a record. Our own
+                // clients know by the lag that the group has started there.
+                let isEmpty = summary.startOffset == 0 && summary.lag == 0
+                partition.startOffset = isEmpty ? -1 : summary.startOffset
+                partition.lag = summary.lag
                 partition.leaderEpoch = summary.leaderEpoch
             }
             group.topics[place.topic].partitions[place.partition] = partition

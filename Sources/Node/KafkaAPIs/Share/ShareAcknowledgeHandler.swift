@@ -17,11 +17,14 @@ struct ShareAcknowledgeHandler: RequestHandler {
     ) async -> ShareAcknowledgeResponse? {
         var response = ShareAcknowledgeResponse()
         let (sessions, epoch) = (requests.service.sessions, request.shareSessionEpoch)
-        let key: ShareSessions.Key
-        let member: ShareMember
+        let session: ShareSessions.Session
         do {
-            key = try requests.sessionKey(group: request.groupId, member: request.memberId)
-            member = try sessions.resume(key, epoch: epoch, on: context.client).member
+            let key = try requests.sessionKey(
+                group: request.groupId,
+                member: request.memberId,
+                context
+            )
+            session = try sessions.resume(key, epoch: epoch)
         } catch {
             (response.errorCode, response.errorMessage) = (error.code.rawValue, error.message)
             return response
@@ -36,8 +39,8 @@ struct ShareAcknowledgeHandler: RequestHandler {
                 acknowledgements.add(partition.acknowledgementBatches, for: id)
             }
         }
-        let errors = await requests.commit(acknowledgements, by: member, context)
-        if epoch == ShareSessions.closingEpoch { sessions.close(key, on: context.client) }
+        let errors = await requests.commit(acknowledgements, by: session.member, context)
+        if epoch == ShareSessions.closingEpoch { sessions.close(session) }
 
         var leaders: [KnownLeader?] = []
         for entries in zip(acknowledgements.partitions, errors).grouped(by: \.0.topicID) {
@@ -56,7 +59,7 @@ struct ShareAcknowledgeHandler: RequestHandler {
             response.responses.append(topic)
         }
         response.nodeEndpoints = requests.endpoints(of: leaders, for: context.client)
-        response.acquisitionLockTimeoutMs = requests.lockTimeoutMs(of: member.group)
+        response.acquisitionLockTimeoutMs = requests.lockTimeoutMs(of: session.member.group)
         return response
     }
 }

@@ -62,8 +62,10 @@ struct ShareAcquisition {
             for (shard, targets) in shards { shard.endWait(in: targets, of: member.group, signal) }
         }
         var results: Results = []
-        while !client.hasEnded, !member.hasLeft {
+        member.beginFetch(firing: signal)
+        while !client.hasEnded {
             signal.reset()
+            guard member.isFetching(with: signal) else { break }
             let limits = DeliveryLimits(
                 records: Int(request.maxRecords),
                 bytes: min(maxBytes, pool.share),

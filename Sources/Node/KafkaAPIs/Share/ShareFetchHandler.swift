@@ -22,15 +22,18 @@ struct ShareFetchHandler: CallbackHandler {
         _ context: RequestContext,
         _ answer: Answer<ShareFetchRequest>
     ) {
+        // As in Kafka, such a request only acknowledges; a renewal is one.
+        let wantsRecords = request.maxBytes != 0 && request.maxRecords != 0
         var request = request
         let isIncremental = request.shareSessionEpoch != ShareSessions.openingEpoch
         let isWithinQuota =
             answer.pending.usage?.limit(maxBytes: &request.maxBytes, isIncremental: isIncremental)
             ?? true
+        let acquires = wantsRecords && isWithinQuota
         Task.immediate(executorPreference: context.client.loop) { [request] in
             var response = ShareFetchResponse()
             do throws(ShareError) {
-                response = try await respond(to: request, context, acquires: isWithinQuota)
+                response = try await respond(to: request, context, acquires: acquires)
             } catch {
                 (response.errorCode, response.errorMessage) = (error.code.rawValue, error.message)
                 // Clients open the next session at once.
@@ -54,7 +57,7 @@ struct ShareFetchHandler: CallbackHandler {
         acquires: Bool
     ) async throws(ShareError) -> ShareFetchResponse {
         let arrival = context.client.loop.clock.monotonicNanoseconds
-        let key = try requests.sessionKey(group: request.groupId, member: request.memberId)
+        let key = try requests.sessionKey(group: request.groupId, member: request.memberId, context)
         try Self.check(request)
         var named: [SharePartitionID] = []
         var acknowledgements = ShareAcknowledgements(allowsRenewal: request.isRenewAck)
@@ -89,8 +92,7 @@ struct ShareFetchHandler: CallbackHandler {
                 key,
                 epoch: epoch,
                 adding: named,
-                forgetting: Set(forgotten),
-                on: context.client
+                forgetting: Set(forgotten)
             )
         }
         let errors = await requests.commit(acknowledgements, by: session.member, context)
@@ -98,8 +100,8 @@ struct ShareFetchHandler: CallbackHandler {
             outcomes[id].acknowledgeError = error
         }
         if epoch == ShareSessions.closingEpoch {
-            sessions.close(key, on: context.client)
-        } else if acquires, !request.isRenewAck {
+            sessions.close(session)
+        } else if acquires {
             let acquisition = ShareAcquisition(
                 request,
                 session,

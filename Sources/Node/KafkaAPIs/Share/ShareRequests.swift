@@ -20,7 +20,11 @@ struct ShareRequests: Sendable {
     let service: ShareService
     let gate: any ProduceAdmitting
 
-    func sessionKey(group: String?, member: String?) throws(ShareError) -> ShareSessions.Key {
+    func sessionKey(
+        group: String?,
+        member: String?,
+        _ context: RequestContext
+    ) throws(ShareError) -> ShareSessions.Key {
         let maxBytes = GroupConfigurationKey.maxGroupIDBytes
         guard let group, (1...maxBytes).contains(group.wireByteCount) else {
             throw ShareError(.invalidRequest, "the id of a share group has 1 to \(maxBytes) bytes")
@@ -28,7 +32,11 @@ struct ShareRequests: Sendable {
         guard let member, (1...Self.maxMemberIDBytes).contains(member.wireByteCount) else {
             throw ShareError(.invalidRequest, "a member id has 1 to \(Self.maxMemberIDBytes) bytes")
         }
-        return ShareSessions.Key(group: group, member: member)
+        return ShareSessions.Key(
+            group: group,
+            member: member,
+            principal: context.identity.principal
+        )
     }
 
     func lockTimeoutMs(of group: String) -> Int32 {

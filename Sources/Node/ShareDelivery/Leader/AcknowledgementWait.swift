@@ -11,6 +11,7 @@ package final class AcknowledgementWait: Sendable {
 
         func finish(_ error: ShareError?) {
             let isLast = wait.state.withLock {
+                precondition($0.remaining > 0, "partition \(place) finishes after all have")
                 $0.errors[place] = error
                 $0.remaining -= 1
                 return $0.remaining == 0

@@ -226,6 +226,10 @@ final class SharePartition: @unchecked Sendable {
         proposalCount += 1
         partition.replica.propose(RaftPayload(PartitionCommand.share(command).encoded())) {
             result in
+            precondition(
+                self.proposalCount > 0 && self.state != .retired,
+                "one of \(self.proposalCount) proposals ends in the state \(self.state)"
+            )
             self.proposalCount -= 1
             if case .failure(let error) = result {
                 self.retire()

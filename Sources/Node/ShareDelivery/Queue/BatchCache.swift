@@ -35,6 +35,10 @@ struct BatchCache {
         byteCount += kept.reduce(0) { $0 + $1.byteCount }
         byteCount -= batches[places].reduce(0) { $0 + $1.byteCount }
         batches.replaceSubrange(places, with: kept)
+        precondition(
+            byteCount >= 0 && batches.isEmpty == (byteCount == 0),
+            "\(batches.count) batches are counted as \(byteCount) bytes"
+        )
     }
 
     /// What to send for some records of a batch: the whole batch, unless it is cheap to send less.

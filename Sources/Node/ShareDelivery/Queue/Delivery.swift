@@ -44,14 +44,18 @@ package struct DeliveryLimits: Sendable {
 
     mutating func useUp() { records = 0 }
 
-    /// How many records may be delivered together with one that has failed so often.
+    /// How many records may be delivered together with one that may have failed before.
     ///
-    /// From half the delivery limit on the number halves, and the last attempt is made alone, so
-    /// that a record which crashes its worker takes no others into the dead letters.
-    func groupSize(afterDeliveries deliveries: Int16, limit: Int) -> Int {
-        let excess = Int(deliveries) - max(2, (limit + 1) / 2)
+    /// From half the delivery limit on, each delivery is half as large as the record's last, and the
+    /// last attempt is made alone, so that a record which crashes its worker takes no others into
+    /// the dead letters.
+    func groupSize(of record: RecordWindow.Record, limit: Int) -> Int {
+        let excess = Int(record.deliveries) - max(2, (limit + 1) / 2)
         guard excess >= 0 else { return .max }
-        return Int(deliveries) >= limit - 1 ? 1 : max(1, requestedRecords >> (excess + 1))
+        guard Int(record.deliveries) < limit - 1 else { return 1 }
+        // A new leader takes the earlier deliveries to have been as large as they could be.
+        let last = Int(record.lastDeliverySize)
+        return max(1, (last > 0 ? last : requestedRecords >> excess) / 2)
     }
 }
 

@@ -4,7 +4,11 @@ import LogStorage
 ///
 ///     delayed ─► available ─► locked ─► committing ─► available, delayed, archiving or gone
 ///
-/// The records of one key form a chain, of which only the first can be delivered.
+/// The records of one key form a chain, of which only the first can be delivered. Invariants:
+///
+/// - Offsets ascend, and a settled record never changes again.
+/// - A chain links exactly the unsettled records of its key, both ways, and ends at `lastOfKey`.
+/// - The counters are those of the records, and no deliverable record lies below `deliverableFrom`.
 struct RecordWindow {
     enum Phase: Equatable {
         case available
@@ -23,7 +27,11 @@ struct RecordWindow {
         let offset: Int64
         fileprivate(set) var phase: Phase
         fileprivate(set) var deliveries: Int16
+        /// How many records its last delivery had; 0 if that was another leader's.
+        fileprivate(set) var lastDeliverySize: Int16 = 0
         fileprivate let key: UInt32?
+        /// A transaction's marker, which members acquire and acknowledge as a gap.
+        let isMarker: Bool
         /// The offsets of its neighbours in its key's chain, or `noOffset`.
         fileprivate var previous = noOffset
         fileprivate var next = noOffset
@@ -61,8 +69,11 @@ struct RecordWindow {
     /// The place of the oldest deliverable record.
     mutating func firstDeliverable() -> Int? {
         guard deliverableCount > 0 else { return nil }
-        let place = firstDeliverable(from: place(of: deliverableFrom))
-        if let place { deliverableFrom = records[place].offset }
+        let start = records.firstPlace { $0.offset >= deliverableFrom }
+        guard let place = firstDeliverable(from: start) else {
+            preconditionFailure("\(deliverableCount) deliverable, none from \(deliverableFrom) on")
+        }
+        deliverableFrom = records[place].offset
         return place
     }
 
@@ -71,37 +82,67 @@ struct RecordWindow {
     }
 
     /// Adds a record after all others; `key` is a hash, or `nil` for a record that needs no order.
-    mutating func append(offset: Int64, key: UInt32?, deliveries: Int16, _ phase: Phase) {
-        var record = Record(offset: offset, phase: phase, deliveries: deliveries, key: key)
+    mutating func append(
+        offset: Int64,
+        key: UInt32?,
+        deliveries: Int16,
+        isMarker: Bool = false,
+        _ phase: Phase
+    ) {
+        let before = records.last?.offset ?? .min
+        precondition(offset > before, "offset \(offset) is appended after \(before)")
+        var record = Record(
+            offset: offset,
+            phase: phase,
+            deliveries: deliveries,
+            key: key,
+            isMarker: isMarker
+        )
         if let key, let last = lastOfKey.updateValue(offset, forKey: key) {
             record.previous = last
-            records[place(of: last)].next = offset
+            relink(next: offset, insteadOf: Self.noOffset, after: last)
         }
         records.append(record)
         tally(record, 1)
     }
 
     mutating func lock(_ place: Int, for owner: UInt32, until deadline: Int64) {
+        precondition(records[place].isDeliverable, "\(records[place]) is locked for \(owner)")
         change(place) {
             $0.phase = .locked(owner: owner, until: deadline)
             if $0.deliveries < .max { $0.deliveries += 1 }
         }
     }
 
-    mutating func set(_ place: Int, to phase: Phase) { change(place) { $0.phase = phase } }
+    /// Notes that the records at `offsets` were part of a delivery of `size` records.
+    mutating func setDeliverySize(_ size: Int, of offsets: Range<Int64>) {
+        for place in places(of: offsets) { records[place].lastDeliverySize = Int16(clamping: size) }
+    }
+
+    mutating func set(_ place: Int, to phase: Phase) {
+        precondition(phase != .settled, "\(records[place]) is settled within its chain")
+        change(place) { $0.phase = phase }
+    }
 
     /// Takes a record out, which may make the next one of its key deliverable.
     mutating func settle(_ place: Int) {
         let record = records[place]
-        set(place, to: .settled)
+        change(place) { $0.phase = .settled }
         guard let key = record.key else { return }
         if record.previous != Self.noOffset {
-            records[self.place(of: record.previous)].next = record.next
+            relink(next: record.next, insteadOf: record.offset, after: record.previous)
         }
         if record.next != Self.noOffset {
-            change(self.place(of: record.next)) { $0.previous = record.previous }
+            change(self.place(of: record.next)) {
+                precondition($0.previous == record.offset, "\($0) does not follow \(record)")
+                $0.previous = record.previous
+            }
         } else {
-            lastOfKey[key] = record.previous == Self.noOffset ? nil : record.previous
+            let last =
+                record.previous == Self.noOffset
+                ? lastOfKey.removeValue(forKey: key)
+                : lastOfKey.updateValue(record.previous, forKey: key)
+            precondition(last == record.offset, "the chain of \(record) ends at \(last ?? -1)")
         }
     }
 
@@ -109,16 +150,39 @@ struct RecordWindow {
     mutating func compact() {
         guard count < records.count - count else { return }
         records = records.filter { $0.phase != .settled }
+        precondition(records.count == count, "\(records.count) records are counted as \(count)")
+        precondition(lastOfKey.count <= count, "\(lastOfKey.count) chains of \(count) records")
         if count == 0 { lastOfKey = [:] }
     }
 
-    private func place(of offset: Int64) -> Int { records.firstPlace { $0.offset >= offset } }
+    /// The place of a record that a chain names.
+    private func place(of offset: Int64) -> Int {
+        let place = records.firstPlace { $0.offset >= offset }
+        precondition(
+            place < records.count && records[place].offset == offset
+                && records[place].phase != .settled,
+            "a chain names offset \(offset), which has no unsettled record"
+        )
+        return place
+    }
+
+    private mutating func relink(next: Int64, insteadOf old: Int64, after offset: Int64) {
+        let place = place(of: offset)
+        precondition(records[place].next == old, "\(records[place]) is not followed by \(old)")
+        records[place].next = next
+    }
 
     @inline(__always)
     private mutating func change(_ place: Int, _ body: (inout Record) -> Void) {
+        precondition(records[place].phase != .settled, "\(records[place]) changes again")
         tally(records[place], -1)
         body(&records[place])
         tally(records[place], 1)
+        precondition(
+            min(deliverableCount, lockedCount, delayedCount) >= 0
+                && deliverableCount + lockedCount + delayedCount <= count,
+            "\(deliverableCount) deliverable, \(lockedCount) locked, \(delayedCount) delayed of \(count)"
+        )
     }
 
     @inline(__always)

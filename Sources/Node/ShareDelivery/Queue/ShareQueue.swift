@@ -102,12 +102,18 @@ struct ShareQueue {
         now: Int64
     ) -> Bool {
         cursor = range.offsets.lowerBound
-        func add(_ offset: Int64, key: UInt32?, due: Int64) -> Bool {
+        func add(_ offset: Int64, key: UInt32?, due: Int64, isMarker: Bool) -> Bool {
+            // The window ascends, whatever the batches claim.
+            guard offset >= cursor else { return true }
             guard window.count < windowLimit else { return false }
             skip(to: offset, in: range)
             cursor = offset + 1
             guard case .released(let deliveries, let retry) = range.outcome else {
                 window.append(offset: offset, key: key, deliveries: 0, .archiving)
+                return true
+            }
+            guard !isMarker else {
+                window.append(offset: offset, key: nil, deliveries: 0, isMarker: true, .available)
                 return true
             }
             #if CHRONIK_PLANT
@@ -128,12 +134,13 @@ struct ShareQueue {
         for data in excerpt.batches(in: range.offsets) {
             let delay = configuration.deliveryDelayMs
             let due = delay > 0 ? min(data.batch.maxTimestamp, .max - delay) + delay : 0
+            let isMarker = data.batch.isControl
             let isComplete =
                 data.index?.entries(in: range.offsets).allSatisfy {
-                    add($0.offset, key: $0.key, due: max(due, $0.due))
+                    add($0.offset, key: $0.key, due: max(due, $0.due), isMarker: isMarker)
                 }
                 ?? data.offsets.clamped(to: range.offsets).allSatisfy {
-                    add($0, key: nil, due: due)
+                    add($0, key: nil, due: due, isMarker: isMarker)
                 }
             guard isComplete else { return false }
         }
@@ -213,15 +220,15 @@ struct ShareQueue {
             limits.take(records: delivery.recordCount - before, bytes: bytes.count)
             earliest.monotonic = min(earliest.monotonic, deadline)
         }
+        for range in delivery.acquired {
+            window.setDeliverySize(delivery.recordCount, of: range.offsets)
+        }
         if size < .max, delivery.recordCount > 0 { limits.useUp() }
         return delivery
     }
 
     private func groupSize(at place: Int, _ limits: DeliveryLimits) -> Int {
-        limits.groupSize(
-            afterDeliveries: window[place].deliveries,
-            limit: configuration.deliveryLimit
-        )
+        limits.groupSize(of: window[place], limit: configuration.deliveryLimit)
     }
 
     /// The first places that are chosen, as runs of adjacent ones.
@@ -327,7 +334,14 @@ struct ShareQueue {
     /// What is to be proposed, ascending and without overlap.
     mutating func takeUpdates() -> [ShareUpdate] {
         defer { updates = [] }
-        return updates.sorted { $0.offsets.lowerBound < $1.offsets.lowerBound }
+        let sorted = updates.sorted { $0.offsets.lowerBound < $1.offsets.lowerBound }
+        for (update, next) in zip(sorted, sorted.dropFirst()) {
+            precondition(
+                update.offsets.upperBound <= next.offsets.lowerBound,
+                "\(update) overlaps \(next)"
+            )
+        }
+        return sorted
     }
 
     /// Takes in committed updates: its own, and those that settle dead letters.
@@ -347,9 +361,11 @@ struct ShareQueue {
         cache.removeSettled(in: first.offsets.lowerBound..<last.offsets.upperBound, of: window)
     }
 
+    /// A marker is acquired at most once: however its lock ends, it is settled.
     private mutating func propose(_ outcome: ShareUpdate.Outcome, for place: Int) {
+        let record = window[place]
         window.set(place, to: .committing)
-        note(ShareUpdate(window[place].offset..<window[place].offset + 1, outcome))
+        note(ShareUpdate(record.offset..<record.offset + 1, record.isMarker ? .skipped : outcome))
     }
 
     private mutating func note(_ update: ShareUpdate) {

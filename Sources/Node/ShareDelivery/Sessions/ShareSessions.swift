@@ -3,6 +3,7 @@ import KafkaProtocol
 import KafkaWire
 import NodeCore
 import Platform
+import Security
 import Synchronization
 
 package struct SharePartitionID: Hashable, Sendable {
@@ -19,7 +20,9 @@ package struct SharePartitionID: Hashable, Sendable {
 package final class ShareMember: Sendable {
     package let group: String
     let id: UInt32
-    fileprivate let left = Atomic(false)
+    private let left = Atomic(false)
+    /// The signal of its latest fetch.
+    private let fetch = Mutex<Signal?>(nil)
 
     init(group: String, id: UInt32) {
         self.group = group
@@ -27,19 +30,46 @@ package final class ShareMember: Sendable {
     }
 
     package var hasLeft: Bool { left.load(ordering: .sequentiallyConsistent) }
+
+    /// Ends the wait of the member's earlier fetch.
+    ///
+    /// Otherwise small requests on many connections could each wait at all partitions of its session.
+    package func beginFetch(firing signal: Signal) { replaceFetch(by: signal) }
+
+    /// Whether the fetch with this signal may still acquire; the signal fires when that ends.
+    package func isFetching(with signal: Signal) -> Bool {
+        !hasLeft && fetch.withLock { $0 === signal }
+    }
+
+    fileprivate func leave() {
+        left.store(true, ordering: .sequentiallyConsistent)
+        replaceFetch(by: nil)
+    }
+
+    private func replaceFetch(by signal: Signal?) {
+        let earlier = fetch.withLock { current in
+            defer { current = signal }
+            return current
+        }
+        earlier?.fire()
+    }
 }
 
 /// The share sessions of a node: per member, the next request's epoch and the partitions to fetch.
 ///
-/// A session belongs to the connection that opened it, and ends with it.
+/// A session belongs to its member, who may use it on any connection. As in Kafka, it ends with the
+/// connection that opened it.
 package final class ShareSessions: Sendable {
     package struct Key: Hashable, Sendable {
         let group: String
         let member: String
+        /// Member ids are no secret, so another principal that names one is another member.
+        let principal: Principal
 
-        package init(group: String, member: String) {
+        package init(group: String, member: String, principal: Principal) {
             self.group = group
             self.member = member
+            self.principal = principal
         }
     }
 
@@ -47,15 +77,19 @@ package final class ShareSessions: Sendable {
     package struct Session: Sendable {
         package let member: ShareMember
         package fileprivate(set) var partitions: [SharePartitionID] = []
+        fileprivate let key: Key
+        /// Tells it from the member's earlier and later sessions.
+        fileprivate let number: UInt32
+        /// The one that opened it.
         fileprivate let connection: any RequestOrigin
         /// For ``RequestOrigin/forget(_:)``.
-        fileprivate var watch = 0
+        fileprivate var watch: Int?
         fileprivate var nextEpoch: Int32 = 1
     }
 
     private struct State {
         var sessions: [Key: Session] = [:]
-        var lastMemberID: UInt32 = 0
+        var lastNumber: UInt32 = 0
         let charge: MemoryCharge
     }
 
@@ -90,38 +124,40 @@ package final class ShareSessions: Sendable {
                     "this node has \(limit) share sessions (group.share.max.share.sessions)"
                 )
             }
-            state.lastMemberID &+= 1
+            state.lastNumber &+= 1
             var session = Session(
-                member: old?.member ?? ShareMember(group: key.group, id: state.lastMemberID),
+                member: old?.member ?? ShareMember(group: key.group, id: state.lastNumber),
+                key: key,
+                number: state.lastNumber,
                 connection: connection
             )
             session.partitions = partitions.distinct(by: \.self)
             try Self.set(key, to: session, in: &state)
             return (session, old)
         }
-        if let old { old.connection.forget(old.watch) }
-        let watch = connection.onEnd { [weak self, weak connection] in
-            if let connection { self?.close(key, on: connection) }
+        if let old, let watch = old.watch { old.connection.forget(watch) }
+        let number = session.number
+        let watch = connection.onEnd { [weak self] in self?.close(key, number: number) }
+        let isOpen = state.withLock { state in
+            guard state.sessions[key]?.number == number else { return false }
+            state.sessions[key]?.watch = watch
+            return true
         }
-        state.withLock {
-            if $0.sessions[key]?.connection === connection { $0.sessions[key]?.watch = watch }
-        }
+        // A request on another loop has closed or replaced it meanwhile.
+        if !isOpen { connection.forget(watch) }
         return session
     }
 
-    /// Checks a request's epoch, and takes its changes; after the closing epoch ``close(_:on:)`` is due.
+    /// Checks a request's epoch, and takes its changes; after the closing epoch ``close(_:)`` is due.
     package func resume(
         _ key: Key,
         epoch: Int32,
         adding added: [SharePartitionID] = [],
-        forgetting forgotten: Set<SharePartitionID> = [],
-        on connection: any RequestOrigin
+        forgetting forgotten: Set<SharePartitionID> = []
     ) throws(ShareError) -> Session {
         try state.withLock { (state) throws(ShareError) in
             guard epoch != Self.openingEpoch else { throw ShareError(.invalidShareSessionEpoch) }
-            guard var session = state.sessions[key], session.connection === connection else {
-                throw ShareError(.shareSessionNotFound)
-            }
+            guard var session = state.sessions[key] else { throw ShareError(.shareSessionNotFound) }
             guard epoch != Self.closingEpoch else { return session }
             guard epoch == session.nextEpoch else { throw ShareError(.invalidShareSessionEpoch) }
             session.nextEpoch = epoch == .max ? 1 : epoch + 1
@@ -134,18 +170,18 @@ package final class ShareSessions: Sendable {
         }
     }
 
-    /// Ends the session, unless another connection has replaced it, and releases its records.
-    package func close(_ key: Key, on connection: any RequestOrigin) {
+    /// Ends the session, unless the member has opened another, and releases its records.
+    package func close(_ session: Session) { close(session.key, number: session.number) }
+
+    private func close(_ key: Key, number: UInt32) {
         let closed = state.withLock { state -> Session? in
-            guard let session = state.sessions[key], session.connection === connection else {
-                return nil
-            }
+            guard let session = state.sessions[key], session.number == number else { return nil }
             try? Self.set(key, to: nil, in: &state)
             return session
         }
         guard let closed else { return }
-        connection.forget(closed.watch)
-        closed.member.left.store(true, ordering: .sequentiallyConsistent)
+        if let watch = closed.watch { closed.connection.forget(watch) }
+        closed.member.leave()
         for shard in shards { shard.releaseAll(of: closed.member) }
     }
 
@@ -157,7 +193,9 @@ package final class ShareSessions: Sendable {
     ) throws(ShareError) {
         func bytes(_ session: Session?) -> Int {
             guard let session else { return 0 }
+            let key = session.key
             return bytesPerSession + key.group.utf8.count + key.member.utf8.count
+                + key.principal.name.utf8.count
                 + session.partitions.count * MemoryLayout<SharePartitionID>.stride
         }
         let growth = bytes(session) - bytes(state.sessions[key])
@@ -169,5 +207,9 @@ package final class ShareSessions: Sendable {
         }
         state.charge.bytes += growth
         state.sessions[key] = session
+        precondition(
+            state.sessions.isEmpty == (state.charge.bytes == 0),
+            "\(state.sessions.count) sessions are counted as \(state.charge.bytes) bytes"
+        )
     }
 }

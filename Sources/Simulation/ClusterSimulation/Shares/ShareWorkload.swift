@@ -166,7 +166,7 @@ final class ShareWorkload: @unchecked Sendable {
                 unfinished = "\(place) does not list its offsets"
                 return false
             }
-            guard let found, found.errorCode == 0, found.startOffset >= end else {
+            guard let found, found.errorCode == 0, found.startOffset >= end || end == 0 else {
                 let state = found.map { "\($0.startOffset), error \($0.errorCode)" } ?? "nothing"
                 unfinished = "\(group.name) is at \(state) in \(place), which ends at \(end)"
                 return false

@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Security
@@ -42,13 +43,13 @@ import Testing
             let response = try? cluster.askCoordinator(heartbeat, version: 1)
             return response?.assignment?.topicPartitions.map(\.partitions) == [[0, 1]]
         }
-        #expect(try cluster.shareOffsets() == ["t-0 at 10, lag 0", "t-1 at 0, lag 0"])
+        #expect(try cluster.shareOffsets() == ["t-0 at 10, lag 0", "t-1 at -1, lag 0"])
         let reset = AlterShareGroupOffsetsRequest("g", "t", to: [4, 99])
         #expect(try cluster.askCoordinator(reset, version: 0).errors == [.nonEmptyGroup])
         heartbeat.memberEpoch = -1
         #expect(try cluster.askCoordinator(heartbeat, version: 1).errors == [])
         #expect(try cluster.askCoordinator(reset, version: 0).errors == [])
-        #expect(try cluster.shareOffsets() == ["t-0 at 4, lag 6", "t-1 at 0, lag 0"])
+        #expect(try cluster.shareOffsets() == ["t-0 at 4, lag 6", "t-1 at -1, lag 0"])
         #expect(
             try cluster.askCoordinator(DeleteShareGroupOffsetsRequest("g", "t"), version: 0).errors
                 == []
@@ -95,7 +96,7 @@ import Testing
         let new = try TieredCluster.empty(1, objects: old.store.objects)
         try new.restore()
         try new.wait("the group's partitions are started") {
-            try new.nodes.shareOffsets() == ["orders-0 at 4, lag 6", "orders-1 at 0, lag 0"]
+            try new.nodes.shareOffsets() == ["orders-0 at 4, lag 6", "orders-1 at -1, lag 0"]
         }
     }
 
@@ -145,6 +146,9 @@ extension NodeCluster {
         (request.groups[0].groupId, request.groups[0].topics) = ("g", nil)
         let response = try askCoordinator(request, version: 1)
         try #require(response.errors == [])
+        for partition in response.groups[0].topics.flatMap(\.partitions) {
+            #expect(partition.start == max(0, partition.startOffset), "what a link copies")
+        }
         return response.groups[0].topics.flatMap { topic in
             topic.partitions.map {
                 "\(topic.topicName)-\($0.partitionIndex) at \($0.startOffset), lag \($0.lag)"
