@@ -56,6 +56,7 @@ class Authority:
         hosts: str = "",
         days: int = 90,
         key_type: tuple[str, ...] = CURVE,
+        digest: str = "sha256",
     ) -> Identity:
         """With `days` below 0 it has expired."""
         number = next(self.numbers)
@@ -70,7 +71,7 @@ class Authority:
         )
         openssl(
             *("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self.key),
-            *("-days", days, "-extfile", extensions, "-out", certificate),
+            *(f"-{digest}", "-days", days, "-extfile", extensions, "-out", certificate),
         )
         certificate.write_text(certificate.read_text() + self.chain)
         return Identity(str(certificate), str(key))

@@ -129,6 +129,40 @@ def test_both_versions_work_and_weak_ciphers_do_not(start, root, authority):
     assert len(logged(broker, "no shared cipher")) == 1
 
 
+def test_sha1_is_served_and_not_accepted(start, root, authority):
+    weak = {"usage": "serverAuth,clientAuth", "hosts": "IP:127.0.0.1", "digest": "sha1"}
+    broker = start("ssl.client.auth=required", identity=authority.issue("/CN=s", **weak))
+
+    def ask(identity, version):
+        context = ssl.create_default_context(cafile=root.certificate)
+        # Like Java, this client accepts and presents such certificates.
+        context.set_ciphers("DEFAULT:@SECLEVEL=0")
+        context.load_cert_chain(*identity)
+        context.minimum_version = context.maximum_version = version
+        with RawClient(broker) as client:
+            client.socket = context.wrap_socket(client.socket, server_hostname="127.0.0.1")
+            return client.ask(API_VERSIONS).take("h")
+
+    for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+        assert ask(authority.client("/CN=c"), version) == 0
+        with pytest.raises(ssl.SSLError, match="BAD_CERTIFICATE"):
+            ask(authority.issue("/CN=c", **weak), version)
+    assert logged(broker, "digest algorithm too weak")
+
+
+def test_a_key_that_is_too_weak_is_refused_with_the_remedy(tmp_path, authority):
+    identity = authority.issue("/CN=s", usage="serverAuth", key_type=("-newkey", "rsa:1024"))
+    broker = Broker(
+        tmp_path / "data",
+        *("--set", "listener.security.protocol.map=PLAINTEXT:SSL"),
+        *("--set", f"ssl.cert.file={identity.certificate}"),
+        *("--set", f"ssl.key.file={identity.key}"),
+    )
+    broker.launch()
+    assert broker.process.wait(timeout=SECONDS) == 78
+    assert "an RSA key of at least 2048 bits" in broker.read_log()
+
+
 def test_a_version_can_be_turned_off(start, root):
     broker = start("ssl.enabled.protocols=TLSv1.3")
     assert refusal(broker, root, version=ssl.TLSVersion.TLSv1_2) == "TLSV1_ALERT_PROTOCOL_VERSION"

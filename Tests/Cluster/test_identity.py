@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import socket
 import subprocess
 
 import pytest
@@ -215,3 +216,12 @@ def test_a_file_with_nodes_starts_a_cluster(cluster_factory, history, topic, tmp
     create_topic(cluster, history, topic, 3)
     known = cluster.node(1).metadata().brokers
     assert known == {node.number: (node.address, None) for node in cluster.nodes}
+
+
+def test_a_handshake_that_times_out_is_not_called_invalid_input(cluster_factory):
+    node = cluster_factory().nodes[0]
+    node.start()
+    host, port = node.raft_address.split(":")
+    with eventually(lambda: socket.create_connection((host, int(port))), "the Raft port is open"):
+        eventually(lambda: "timedOut" in node.log(), "the handshake times out")
+    assert "handshake timed out" in node.log() and "invalid input" not in node.log()

@@ -5,6 +5,7 @@ import pathlib
 import pytest
 
 from certificates import Authority
+from cluster import eventually
 
 pytestmark = pytest.mark.parametrize("transport", ["framed", "grpc"], indirect=True)
 
@@ -49,3 +50,15 @@ def test_what_only_the_peers_can_judge_is_a_warning(cluster_factory, transport, 
     cluster.wait_ready()
     assert "fails verification" in first.log()
     assert "this node is known as 127.0.0.9" in first.log()
+
+
+def test_a_node_with_a_sha1_certificate_is_warned(cluster_factory, transport, tmp_path):
+    root = Authority(tmp_path, "root")
+    weak = root.issue("/CN=n", usage="serverAuth,clientAuth", hosts="IP:127.0.0.1", digest="sha1")
+    first, second, _ = cluster_factory(transport=transport).nodes
+    first.start(*options(weak, root.certificate))
+    second.start(*options(root.server(), root.certificate))
+    eventually(lambda: "issue it again, signed with SHA-256" in first.log(), "the remedy is named")
+    # gRPC only reports a closed socket.
+    if transport == "framed":
+        eventually(lambda: "too weak" in second.log(), "its peer refuses it")

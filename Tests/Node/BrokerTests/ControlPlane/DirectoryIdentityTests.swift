@@ -98,6 +98,18 @@ import Testing
         #expect(own.objection(to: peer) == nil && peer.objection(to: own) == .otherCluster)
     }
 
+    @Test func `only a stamp of the witnessed branch may have been overtaken`() {
+        let before = stamp(cluster: 100, directory: 1)
+        var (own, peer) = (before, stamp(cluster: 100, directory: 2))
+        let seen = lineage([1], each: 5).current
+        own.witness = Witness(directory: Self.id(2), epoch: 7, position: seen)
+        peer.lineage = lineage([1])
+        #expect(own.objection(to: peer, after: before) == nil)
+        #expect(own.objection(to: peer, after: own) == .rolledBack(seen: seen))
+        peer.lineage = lineage([2], from: peer.lineage)
+        #expect(own.objection(to: peer, after: before) == .rolledBack(seen: seen))
+    }
+
     @Test func `the largest stamp fits a handshake`() throws {
         var own = stamp(cluster: 100, directory: 1, knows: 2)
         own.lineage = lineage(Array(1...100))
