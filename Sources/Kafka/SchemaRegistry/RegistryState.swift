@@ -123,6 +123,7 @@ struct RegistryState {
 
     private mutating func insert(_ version: StoredVersion) {
         let place = version.place
+        precondition(version.id <= highestID, "id \(version.id) is above the highest, \(highestID)")
         if let other = holders[version.id]?.first.flatMap({ self[$0] }),
             !other.content.text.utf8.elementsEqual(version.content.text.utf8)
         {
@@ -144,9 +145,12 @@ struct RegistryState {
     private mutating func remove(_ place: SubjectVersion) {
         guard let old = subjects[place.subject]?.removeValue(forKey: place.version) else { return }
         if subjects[place.subject]?.isEmpty == true { subjects[place.subject] = nil }
-        holders[old.id]?.removeAll { $0 == place }
+        guard let holder = holders[old.id]?.firstIndex(of: place),
+            let index = ids[old.guid]?.lastIndex(of: old.id)
+        else { preconditionFailure("\(place) is not indexed by id \(old.id) and GUID \(old.guid)") }
+        holders[old.id]?.remove(at: holder)
         if holders[old.id]?.isEmpty == true { holders[old.id] = nil }
-        if let index = ids[old.guid]?.lastIndex(of: old.id) { ids[old.guid]?.remove(at: index) }
+        ids[old.guid]?.remove(at: index)
         if ids[old.guid]?.isEmpty == true { ids[old.guid] = nil }
         for reference in old.content.references {
             referrers[reference.target]?.remove(place)
@@ -154,6 +158,11 @@ struct RegistryState {
         }
         versionCount -= 1
         versionBytes -= old.byteCount
+        precondition(
+            subjects.isEmpty
+                ? versionCount == 0 && versionBytes == 0 : versionCount >= subjects.count,
+            "\(versionCount) versions of \(versionBytes) bytes in \(subjects.count) subjects"
+        )
         touched.append(place)
     }
 

@@ -138,7 +138,8 @@ final class SchemaIndex {
             fingerprint: schema.map(version.content.fingerprint),
             admissions: Self.admissions(of: version, recordName: schema?.recordName)
         )
-        entries[version.place] = entry
+        let old = entries.updateValue(entry, forKey: version.place)
+        precondition(old == nil, "\(version.place) is indexed twice")
         admissionChanges += entry.admissions.map { ($0, 1) }
         if let key = entry.fingerprint { byFingerprint[key, default: []].insert(version.place) }
     }

@@ -182,6 +182,7 @@ struct SchemaRegistration {
             guard place.version == last + 1 else {
                 throw RegistryError(.invalidSchema, "Version is not one more than previous version")
             }
+            precondition(state[place] == nil, "\(place) exists, though the last version is \(last)")
             added = try evolved(candidate, at: place)
         }
         var records = [added.record]
@@ -233,6 +234,10 @@ struct SchemaRegistration {
         guard let id = Int32(exactly: Int64(state.highestID) + skippedIDs + 1) else {
             throw RegistryError(.notPermitted, "The highest id is in use; import with a free one.")
         }
+        precondition(
+            state.holders[id] == nil,
+            "the new id \(id) belongs to \(state.holders[id] ?? [])"
+        )
         return version(place, id: id, content)
     }
 

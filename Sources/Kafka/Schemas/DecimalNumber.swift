@@ -37,6 +37,10 @@ struct DecimalNumber: Sendable, Comparable, CustomStringConvertible {
 
     /// `divisor` is positive, and has at most `maxDivisorDigits`.
     func isMultiple(of divisor: DecimalNumber) -> Bool {
+        precondition(
+            !divisor.isNegative && (1...Self.maxDivisorDigits).contains(divisor.digits.count),
+            "the divisor \(divisor) is not positive with at most \(Self.maxDivisorDigits) digits"
+        )
         guard !digits.isEmpty else { return true }
         guard exponent >= divisor.exponent else { return false }
         let modulus = divisor.digits.reduce(UInt128(0)) { $0 * 10 + UInt128($1) }

@@ -11,12 +11,14 @@ struct Verdicts<Pair: Hashable> {
 
     /// Returns the mark for `finish`.
     mutating func begin(_ pair: Pair) -> Int {
-        known[pair] = []
+        let old = known.updateValue([], forKey: pair)
+        precondition(old == nil, "\(pair) is compared again")
         compatible.append(pair)
         return compatible.count - 1
     }
 
     mutating func finish(_ mark: Int, with found: [Incompatibility]) {
+        precondition(mark < compatible.count, "mark \(mark) of \(compatible.count) assumed pairs")
         guard let first = found.first else { return }
         for pair in compatible[mark...] { known[pair] = nil }
         known[compatible[mark]] = [first]

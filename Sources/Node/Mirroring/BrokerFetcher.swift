@@ -262,6 +262,7 @@ final class BrokerFetcher: @unchecked Sendable {
     private func hold(_ bytes: Int) {
         budget.add(bytes)
         uncommittedBytes += bytes
+        precondition(uncommittedBytes >= 0, "\(uncommittedBytes) uncommitted bytes after \(bytes)")
         if bytes < 0 { committed.fire() }
     }
 

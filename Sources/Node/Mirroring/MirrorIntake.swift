@@ -138,6 +138,10 @@ package struct MirrorIntake: Sendable {
         // A source that merges its gap batches may send one that we have in part.
         guard base >= end else { return fill(to: next) }
         fill(to: base)
+        precondition(
+            end == base && next <= highWatermark,
+            "offsets \(base)..<\(next) after \(end), with the high watermark \(highWatermark)"
+        )
         batches.append(batch)
         end = next
     }

@@ -139,6 +139,10 @@ final class PartitionMirror: @unchecked Sendable {
         done: @escaping () -> Void
     ) throws(RaftError) {
         guard let first = position?.offset else { preconditionFailure("a fetch without a start") }
+        precondition(
+            checkpoint?.promotion == nil,
+            "\(partition.id) copies \(first) after its promotion"
+        )
         // While a partition waits for its first turn, the source's start may still move.
         guard hasBegun || !intake.batches.isEmpty || intake.reachesEnd else { return done() }
         if !hasBegun, first > 0 { CoverageMark.mirrorBeganLate.hit() }
@@ -212,6 +216,14 @@ final class PartitionMirror: @unchecked Sendable {
 
     private func save(_ checkpoint: MirrorCheckpoint) throws(RaftError) {
         guard checkpoint != proposed else { return }
+        // Within a link, neither the copy's origin nor the offset of its promotion ever moves.
+        if let old = self.checkpoint {
+            let keepsPromotion = old.promotion.map { $0.offset == checkpoint.promotion?.offset }
+            precondition(
+                old.origin == checkpoint.origin && keepsPromotion ?? true,
+                "\(partition.id): \(checkpoint) after \(old)"
+            )
+        }
         try propose(.mirror(checkpoint))
         proposed = checkpoint
     }

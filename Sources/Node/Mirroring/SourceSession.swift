@@ -82,6 +82,10 @@ package struct SourceSession {
             add(position, maxBytes: maxBytes, to: &request)
         }
         if sent.count > positions.count { forgetAll(but: positions, in: &request) }
+        precondition(
+            sent.count == positions.count,
+            "a session of \(sent.count) partitions for \(positions.count)"
+        )
         if version < 7 { (request.sessionId, request.sessionEpoch) = (0, -1) }
         return request
     }

@@ -145,6 +145,10 @@ actor RegistryFollower: LoopActor {
             let isAtEnd = replica.position?.offset ?? end >= end
             return (replica.position, isAtEnd ? replica.publish() : nil)
         }
+        precondition(
+            reached?.groupID == start.groupID && reached?.offset ?? -1 >= start.offset,
+            "a replay from \(start) has reached \(reached as Any)"
+        )
         position = reached
         if let statistics { monitor.update(statistics) }
     }

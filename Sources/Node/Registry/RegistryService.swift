@@ -217,6 +217,10 @@ package actor RegistryService: LoopActor {
         writers.append(turn)
         if writers.count > 1 { await turn.wait() }
         defer {
+            precondition(
+                writers.first === turn,
+                "a change was made out of turn, among \(writers.count)"
+            )
             writers.removeFirst()
             writers.first?.fire()
         }

@@ -47,6 +47,7 @@ package final class SchemaTable: SchemaValidating {
         {
             counts.withLock {
                 let count = $0[admission, default: 0] + change
+                precondition(count >= 0, "\(count) versions admit \(admission)")
                 $0[admission] = count > 0 ? count : nil
             }
         }

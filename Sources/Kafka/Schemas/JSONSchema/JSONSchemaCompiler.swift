@@ -46,6 +46,10 @@ struct JSONSchemaCompiler {
         }
         while let link = links.popLast() {
             let target = try resolve(link)
+            precondition(
+                target < nodes.count,
+                "a reference to subschema \(target) of \(nodes.count)"
+            )
             nodes[link.node].allOf.append(target)
         }
         return root

@@ -23,7 +23,13 @@ struct CutOver: Sendable {
 
     /// Returns what the promotion waits for; nothing once it has taken a step.
     func advance() async throws -> [String] {
-        switch promotion.step {
+        for known in topics {
+            precondition(
+                known.link.id == link.id && known.mirror.state == .promoting(promotion),
+                "\(known.topic.name) of \(known.link.name) is \(known.mirror.state), not in \(promotion) of \(link.name)"
+            )
+        }
+        return switch promotion.step {
         case .draining where link.state == .paused: ["the link is paused"]
         case .draining: try await follower.withSource(of: link) { try await drain($0) }
         case .committing: try await commit()

@@ -106,6 +106,11 @@ struct CutOverRules {
         isForced: Bool
     ) -> PromotionResult {
         let own = topic.partitions.compactMap { reports[$0] }
+        // The result is indexed by partition.
+        precondition(
+            own.count == topic.topic.partitions.count,
+            "\(own.count) of \(topic.topic.partitions.count) partitions of \(topic.topic.name) are promoted"
+        )
         var result = PromotionResult(
             time: time,
             isForced: isForced,
