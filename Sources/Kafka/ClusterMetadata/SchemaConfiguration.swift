@@ -26,6 +26,7 @@ extension EffectiveTopicConfiguration {
         holdsSchemas = true
         (retentionMilliseconds, retentionBytes) = (-1, -1)
         (tiering.mode, tiering.localMilliseconds, tiering.localBytes) = (.uploading, -1, -1)
+        tiering.copyLag = nil
         guard var kept = compaction else { return }
         kept.alsoDeletes = false
         kept.deleteRetentionMilliseconds = max(

@@ -1,7 +1,7 @@
 import KafkaProtocol
 import ServerDefaults
 
-/// Every topic key of Kafka 4.3 is in ``ConfigurationKey/all``, under Kafka's name.
+/// Every topic key of Kafka 4.4 is in ``ConfigurationKey/all``, under Kafka's name.
 package typealias TopicConfigurationKey = ConfigurationKey
 
 /// A configuration key: its meaning, its values and its default.
@@ -303,6 +303,24 @@ extension ConfigurationKey {
             broker: "log.preallocate",
             support: .noEffect(reason: "segments are written in large pieces"),
             "Whether segment files are allocated in advance."
+        ),
+        .init(
+            "remote.copy.lag.bytes",
+            .long(-1...Int64.max),
+            "-1",
+            broker: "log.remote.copy.lag.bytes",
+            support: .since(.level4),
+            "Newer bytes at which a segment is uploaded before remote.copy.lag.ms has passed;"
+                + " -1: local.retention.bytes."
+        ),
+        .init(
+            "remote.copy.lag.ms",
+            .long(-1...Int64.max),
+            "0",
+            broker: "log.remote.copy.lag.ms",
+            support: .since(.level4),
+            "The age at which a segment is uploaded, unless a recovery point needs it earlier;"
+                + " 0: no delay; -1: local.retention.ms."
         ),
         .init(
             "remote.log.copy.disable",

@@ -10,6 +10,12 @@ package struct TopicTiering: Sendable, Equatable {
         case deletingRemote
     }
 
+    /// How long uploads wait (KIP-1241): until either limit is reached. -1: no limit.
+    package struct CopyLag: Sendable, Equatable {
+        package let bytes: Int64
+        package let milliseconds: Int64
+    }
+
     /// The value of a local limit that stands for the limit of the whole log.
     private static let sameAsTotal: Int64 = -2
     private static let enable = "remote.storage.enable"
@@ -20,6 +26,8 @@ package struct TopicTiering: Sendable, Equatable {
     package var localBytes: Int64
     /// -1: no limit.
     package var localMilliseconds: Int64
+    /// `nil` if uploads do not wait.
+    package var copyLag: CopyLag?
 
     /// Never `deletingRemote`: only a topic's own values may delete records.
     init(_ lookup: (TopicConfigurationKey) -> String) {
@@ -31,6 +39,16 @@ package struct TopicTiering: Sendable, Equatable {
         mode = uploads ? .uploading : .notUploading
         localBytes = limit(Keys.localBytes, or: Keys.bytes)
         localMilliseconds = limit(Keys.localMilliseconds, or: Keys.milliseconds)
+        // An inherited lag is not checked, and must not keep records on the disk for longer.
+        func lag(_ key: TopicConfigurationKey, within local: Int64) -> Int64 {
+            let value = Int64(lookup(key)) ?? 0
+            return value < 0 || (0..<value).contains(local) ? local : value
+        }
+        let bytes = lag(Keys.lagBytes, within: localBytes)
+        let milliseconds = lag(Keys.lagMilliseconds, within: localMilliseconds)
+        if bytes != 0 && milliseconds != 0 {
+            copyLag = CopyLag(bytes: bytes, milliseconds: milliseconds)
+        }
     }
 
     /// Whether a topic's own values ask for the deletion of its remote records.
@@ -44,11 +62,13 @@ package struct TopicTiering: Sendable, Equatable {
         static let deleteOnDisable = ConfigurationKey.known("remote.log.delete.on.disable")
         static let localBytes = ConfigurationKey.known("local.retention.bytes")
         static let localMilliseconds = ConfigurationKey.known("local.retention.ms")
+        static let lagBytes = ConfigurationKey.known("remote.copy.lag.bytes")
+        static let lagMilliseconds = ConfigurationKey.known("remote.copy.lag.ms")
         static let bytes = ConfigurationKey.known("retention.bytes")
         static let milliseconds = ConfigurationKey.known("retention.ms")
     }
 
-    /// Kafka's rules for a change of a topic's values (KIP-405, KIP-950).
+    /// Kafka's rules for a change of a topic's values (KIP-405, KIP-950, KIP-1241).
     ///
     /// A local limit that the topic inherits is not checked: the smaller limit applies anyway, and a
     /// broker-wide default must not fail the creation of a topic with short retention.
@@ -78,6 +98,13 @@ package struct TopicTiering: Sendable, Equatable {
             if value(Keys.enable, new) == "true" {
                 try checkLimit(Keys.localBytes, within: Keys.bytes)
                 try checkLimit(Keys.localMilliseconds, within: Keys.milliseconds)
+                let tiering = TopicTiering { value($0, new) }
+                try checkLag(Keys.lagBytes, within: Keys.localBytes, tiering.localBytes)
+                try checkLag(
+                    Keys.lagMilliseconds,
+                    within: Keys.localMilliseconds,
+                    tiering.localMilliseconds
+                )
             } else if let old, value(Keys.enable, old) == "true", !deletesRemote(new) {
                 throw .init(
                     .invalidConfig,
@@ -94,6 +121,20 @@ package struct TopicTiering: Sendable, Equatable {
                 dynamicBroker: defaults,
                 staticBroker: settings.brokerConfigs
             ).value(of: key)
+        }
+
+        private func checkLag(
+            _ key: TopicConfigurationKey,
+            within localKey: TopicConfigurationKey,
+            _ local: Int64
+        ) throws(MetadataProblem) {
+            guard let lag = new[key.name].flatMap({ Int64($0) }), local >= 0, lag > local else {
+                return
+            }
+            throw .init(
+                .invalidConfig,
+                "\(key.name) is \(lag); expected at most \(localKey.name), which comes to \(local)"
+            )
         }
 
         private func checkLimit(

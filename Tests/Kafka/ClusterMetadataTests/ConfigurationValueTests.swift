@@ -120,7 +120,7 @@ import Testing
     @Test func `the internal segment size wins, and is listed only where it is set`() {
         let overrides = ["internal.segment.bytes": "100", "segment.bytes": "2000000"]
         #expect(effective(overrides).segmentBytes == 100)
-        #expect(TopicConfigurationKey.listed(for: overrides).count == 34)
-        #expect(TopicConfigurationKey.listed(for: [:]).count == 33)
+        #expect(TopicConfigurationKey.listed(for: overrides).count == 36)
+        #expect(TopicConfigurationKey.listed(for: [:]).count == 35)
     }
 }

@@ -11,9 +11,13 @@ import Testing
     private struct Cluster {
         var controller: MetadataController
 
-        init(hasStore: Bool = true, defaults: [String: String] = [:]) {
+        init(
+            hasStore: Bool = true,
+            defaults: [String: String] = [:],
+            at level: FeatureLevel = .level2
+        ) {
             var image = MetadataImage()
-            image.replay(.featureLevel(.level2))
+            image.replay(.featureLevel(level))
             controller = MetadataController(
                 settings: .init(nodeID: 1, brokerConfigs: defaults, hasObjectStore: hasStore),
                 committed: image
@@ -114,6 +118,31 @@ import Testing
         #expect(Self.tiering(["remote.log.copy.disable": "true"], broker: on).mode == .notUploading)
         let off = consent.merging([Self.enable: "false"]) { $1 }
         #expect(Self.tiering(off, broker: on).mode == .deletingRemote)
+    }
+
+    @Test(arguments: ["bytes", "ms"])
+    func `a copy lag needs level 4, and stays within local retention`(unit: String) {
+        let (lag, local) = ("remote.copy.lag.\(unit)", "local.retention.\(unit)")
+        let topic = [Self.enable: "true", "retention.\(unit)": "100", lag: "100"]
+        var held = Cluster(at: .level3)
+        #expect(held.create("t", topic).contains("needs level 4"))
+        var cluster = Cluster(at: .level4)
+        #expect(cluster.create("t", topic) == "")
+        #expect(cluster.alter("t", [lag: "101"]).hasPrefix(lag))
+        #expect(cluster.alter("t", [lag: "-2"]).hasPrefix(lag))
+        #expect(cluster.alter("t", [local: "99"]).hasPrefix(lag))
+        #expect(cluster.alter("t", [local: "99", lag: "-1"]) == "")
+    }
+
+    @Test func `a copy lag of 0 waits for nothing, and one of -1 for local retention`() {
+        let (bytes, milliseconds) = ("remote.copy.lag.bytes", "remote.copy.lag.ms")
+        #expect(Self.tiering([bytes: "5"]).copyLag == nil)
+        #expect(Self.tiering([bytes: "0", milliseconds: "5"]).copyLag == nil)
+        let local = ["local.retention.ms": "9"]
+        for inherited in ["-1", "10"] {
+            let lag = Self.tiering(local, broker: ["log." + milliseconds: inherited]).copyLag
+            #expect(lag == .init(bytes: -1, milliseconds: 9))
+        }
     }
 
     @Test func `a local limit of -2 is the whole log's`() {

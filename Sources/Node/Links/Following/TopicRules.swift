@@ -25,7 +25,8 @@ struct TopicRules {
         "min.insync.replicas", "leader.replication.throttled.replicas",
         "follower.replication.throttled.replicas", "local.retention.ms", "local.retention.bytes",
         "remote.storage.enable", "remote.log.copy.disable", "remote.log.delete.on.disable",
-        "file.delete.delay.ms", "preallocate", "segment.jitter.ms",
+        "file.delete.delay.ms", "preallocate", "segment.jitter.ms", "remote.copy.lag.bytes",
+        "remote.copy.lag.ms",
     ]
 
     let link: ClusterLink

@@ -8,6 +8,8 @@ struct PackedUpload: Sendable {
         let plan: UploadPlan
         let batches: LocalBatches
         let cleanedThrough: Offset
+        /// No batch that begins here or later is taken; `nil` if all are.
+        var end: Offset?
     }
 
     struct Outcome: Sendable {
@@ -36,6 +38,7 @@ struct PackedUpload: Sendable {
                 try part.batches.forEach { batch in
                     batches.append(batch)
                     left -= batch.bytes.count
+                    if let end = part.end, batch.nextOffset >= end { return false }
                     return left > 0 || batch.nextOffset <= part.plan.firstNew
                 }
             } catch {

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import NodeCore
@@ -54,6 +55,9 @@ final class PartitionUploads: @unchecked Sendable {
 
     var log: PartitionLog { partition.log }
 
+    /// With a lag, only the records below ``wanted`` are uploaded.
+    var copyLag: TopicTiering.CopyLag? { partition.configuration.tiering.copyLag }
+
     var objects: [ObjectName] { inFlight.map(\.object) }
 
     var isReading: Bool { inFlight.last.map { $0.stage.extent == nil } ?? false }
@@ -62,6 +66,18 @@ final class PartitionUploads: @unchecked Sendable {
     var nextOffset: Offset {
         let sent = inFlight.compactMap(\.stage.extent).last?.offsets.upperBound ?? .zero
         return max(sent, log.uploadedEndOffset, log.localStartOffset)
+    }
+
+    /// Raises ``wanted`` over the records that have waited for the topic's lag, if it has one.
+    func applyCopyLag(now: Int64) {
+        guard let copyLag else { return }
+        let end = log.endOfDueRecords(
+            from: nextOffset,
+            bytes: copyLag.bytes,
+            milliseconds: copyLag.milliseconds,
+            now: now
+        )
+        wanted = max(wanted, end)
     }
 
     // MARK: Stages

@@ -11,6 +11,8 @@ import Platform
 /// A partition is due once it has `object.store.upload.bytes` that are not uploaded, and with
 /// whatever it has at each `object.store.upload.interval.ms`. Partitions that are due together share
 /// objects. One object is read and built at a time, while a few earlier ones are being written.
+///
+/// With `remote.copy.lag.*` only the records that have waited are due, and those that a request names.
 package final class Uploader: CommitObserver, @unchecked Sendable {
     // Unchecked: confined to the loop of its shard.
 
@@ -131,7 +133,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
             refresh.run(on: shard)
         }
         for uploads in ordered {
-            uploads.wanted = uploads.log.logEndOffset
+            if uploads.copyLag == nil { uploads.wanted = uploads.log.logEndOffset }
             evaluate(uploads)
         }
     }
@@ -178,6 +180,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         }
         let missing = settings.uploadBytes - log.estimatedBytes(from: uploads.nextOffset)
         uploads.checksAt = log.appendedBytes + (missing > 0 ? missing : settings.uploadBytes)
+        uploads.applyCopyLag(now: loop.clock.wallMilliseconds)
         guard uploads.scheduling == .idle, isDue(uploads) else { return }
         uploads.scheduling = .queued
         queue.append(uploads)
@@ -189,7 +192,8 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         let next = uploads.nextOffset
         guard uploads.partition.isUploading, !uploads.isReading else { return false }
         return next < uploads.wanted
-            || uploads.log.estimatedBytes(from: next) >= settings.uploadBytes
+            || (uploads.copyLag == nil
+                && uploads.log.estimatedBytes(from: next) >= settings.uploadBytes)
     }
 
     private func report(_ uploads: PartitionUploads, pending: Int, remote: Int) {
@@ -286,11 +290,12 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
             let plan = uploads.begin(name, absorbing: absorbed, now: upload.now)
             if plan.absorbedExtents > 0 { CoverageMark.extentsAbsorbed.hit() }
             let batches = uploads.log.localBatches(from: plan.start, maxBytes: upload.maxBytes)
+            let end = uploads.copyLag == nil ? nil : uploads.wanted
             upload.parts.append(
-                PackedUpload.Part(plan: plan, batches: batches, cleanedThrough: clean)
+                PackedUpload.Part(plan: plan, batches: batches, cleanedThrough: clean, end: end)
             )
             members.append(uploads)
-            bytes += plan.estimatedBytes
+            bytes += plan.estimatedBytes - (end.map { uploads.log.estimatedBytes(from: $0) } ?? 0)
         }
         return (upload, members)
     }

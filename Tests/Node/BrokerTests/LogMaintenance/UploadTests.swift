@@ -226,6 +226,35 @@ extension TieredCluster {
         #expect(try cluster.uploaded() == Array(cluster.produced()[Int(offset)...]))
     }
 
+    @Test func `with a copy lag, records are uploaded when they are old, or on request`() throws {
+        let cluster = try TieredCluster(1)
+        try cluster.passFirstPoint()
+        try cluster.createTopic(Self.topic, ["remote.copy.lag.ms": "20000"])
+        try cluster.produce(40, bytes: 1_000)
+        cluster.run(seconds: 15)
+        #expect(try cluster.remote().extents.isEmpty)
+        try cluster.waitUploaded(seconds: 10)
+        try cluster.produce(1)
+        cluster.run(seconds: 5)
+        #expect(try cluster.uploaded().count == 40)
+        #expect(try cluster.requestUpload() == nil)
+        #expect(try cluster.uploaded() == cluster.produced())
+    }
+
+    @Test func `with a copy lag in bytes, only the newest segments wait`() throws {
+        let cluster = try TieredCluster(1)
+        try cluster.passFirstPoint()
+        let lag = ["remote.copy.lag.ms": "-1", "remote.copy.lag.bytes": "20000"]
+        try cluster.createTopic(Self.topic, lag)
+        try cluster.produce(80, bytes: 1_000)
+        try cluster.flush()
+        cluster.run(seconds: 5)
+        let uploaded = try cluster.uploaded()
+        // A segment has up to 16 records, and 19 make up the lag.
+        #expect((45...61).contains(uploaded.count))
+        #expect(uploaded == Array(cluster.produced().prefix(uploaded.count)))
+    }
+
     // KAFKA-15351
     @Test(arguments: [false, true])
     func `the start stays remote when the only replica restarts`(isKilled: Bool) throws {

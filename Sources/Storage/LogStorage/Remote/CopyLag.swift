@@ -1,0 +1,30 @@
+import KafkaProtocol
+
+extension PartitionLog {
+    /// Where the records from `offset` on end whose delayed upload is due.
+    ///
+    /// A segment is due once its newest record is `milliseconds` old, or `bytes` follow it; -1 is no
+    /// limit. What is in memory alone counts as a last segment, so an idle partition is uploaded whole.
+    package func endOfDueRecords(
+        from offset: Offset,
+        bytes: Int64,
+        milliseconds: Int64,
+        now: Int64
+    ) -> Offset {
+        // A timestamp in the future would hold the upload back for any length of time.
+        func isOld(_ timestamp: Int64) -> Bool {
+            milliseconds >= 0 && (timestamp > now || timestamp <= max(0, now) - milliseconds)
+        }
+        let waiting = segments[segments.firstPlace { $0.nextOffset > offset }...]
+        var following = waiting.reduce(unflushedBytes) { $0 + $1.size }
+        for segment in waiting {
+            following -= segment.size
+            guard isOld(segment.maxTimestamp) || (bytes >= 0 && following >= bytes) else {
+                return max(offset, segment.baseOffset)
+            }
+        }
+        let flushed = max(offset, flushedOffset)
+        let newest = tail.batchOfMaxTimestamp(from: flushed)
+        return isOld(newest?.maxTimestamp ?? RecordBatch.noTimestamp) ? logEndOffset : flushed
+    }
+}
