@@ -74,7 +74,7 @@ def test_an_unknown_version_of_api_versions_is_answered_in_version_0(broker):
     _, correlation, code, count = struct.unpack(">iihi", answer[:14])
     assert (correlation, code) == (42, 35)
     # As in Kafka, it names only the versions of ApiVersions itself.
-    assert count == 1 and answer[14:] == struct.pack(">hhh", 18, 0, 4)
+    assert count == 1 and answer[14:] == struct.pack(">hhh", 18, 0, 5)
 
 
 def batch(records=b"\x0e\0\0\0\x01\x02x\0", magic=2, count=1, delta=0, crc=None, attributes=0):

@@ -19,11 +19,12 @@ def admin_of(broker):
 def test_a_new_node_is_at_the_newest_level(broker):
     with admin_of(broker) as admin:
         assert admin.describe_features() == {
-            FEATURE: {"supported": (1, 4), "finalized": (4, 4), "finalized_epoch": 2},
-            "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 2},
-            "share.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 2},
-            "streams.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 2},
-            "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 2},
+            FEATURE: {"supported": (1, 4), "finalized": (4, 4), "finalized_epoch": 3},
+            "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 3},
+            "metadata.version": {"supported": (21, 29), "finalized": (29, 29), "finalized_epoch": 3},
+            "share.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 3},
+            "streams.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 3},
+            "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 3},
         }
         assert admin.update_features({FEATURE: 4}) == {FEATURE: "OK"}
         with pytest.raises(InvalidUpdateVersionError):

@@ -116,7 +116,7 @@ KAFKA_ONLY |= {
 # The feature's name in ApiVersions, and a topic key that is described only where it is set.
 UNLISTED = {"chronik.version", "internal.segment.bytes"}
 # Kafka's features.
-UNLISTED |= {"group.version", "transaction.version"}
+UNLISTED |= {"group.version", "metadata.version", "transaction.version"}
 # The keys of groups, and the keys of brokers that exist only as dynamic values.
 UNLISTED |= {
     "consumer.assignment.interval.ms",
@@ -156,11 +156,16 @@ UNLISTED |= {
     "share.retry.backoff.ms",
     "share.session.timeout.ms",
     "share.version",
+    "streams.acceptable.recovery.lag",
     "streams.assignment.interval.ms",
+    "streams.assignor.name",
     "streams.heartbeat.interval.ms",
     "streams.initial.rebalance.delay.ms",
     "streams.num.standby.replicas",
+    "streams.num.warmup.replicas",
+    "streams.rack.aware.assignment.tags",
     "streams.session.timeout.ms",
+    "streams.task.offset.interval.ms",
     "streams.version",
 }
 

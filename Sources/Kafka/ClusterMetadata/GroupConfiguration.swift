@@ -77,10 +77,17 @@ package struct ShareMembershipConfiguration: Sendable, Equatable {
 
 /// What is in force for a streams group.
 package struct StreamsGroupConfiguration: Sendable, Equatable {
+    /// The name of the only task assignor.
+    package static let assignor = "sticky"
+
     package var timers: GroupTimers
     package var maxSize: Int
     package var standbyReplicas: Int
     package var initialRebalanceDelayMs: Int32
+    /// The keys of the client tags in which the copies of a task should differ.
+    package var rackAwareTags: [String]
+    package var taskOffsetIntervalMs: Int32
+    package var acceptableRecoveryLag: Int64
 }
 
 /// `staticBroker` is the node's settings as given: `BrokerSettings.brokerConfigs`.
@@ -139,7 +146,10 @@ extension MetadataImage {
             timers: GroupTimers(.streams, lookup),
             maxSize: staticBroker["group.streams.max.size"].flatMap { Int($0) } ?? Int(Int32.max),
             standbyReplicas: lookup.number(.standbyReplicas),
-            initialRebalanceDelayMs: lookup.number(.initialRebalanceDelay)
+            initialRebalanceDelayMs: lookup.number(.initialRebalanceDelay),
+            rackAwareTags: ConfigurationValueType.elements(of: lookup.text(.rackAwareTags) ?? ""),
+            taskOffsetIntervalMs: lookup.number(.taskOffsetInterval),
+            acceptableRecoveryLag: lookup.number(.acceptableRecoveryLag)
         )
     }
 }

@@ -43,10 +43,12 @@ package struct GroupConfigurationKey: Sendable {
         _ defaultValue: String,
         broker: String? = nil,
         maximum: Bound? = nil,
+        since level: FeatureLevel = .level3,
         _ documentation: String
     ) {
         definition = ConfigurationKey(name, type, defaultValue, broker: broker, documentation)
         self.maximum = maximum
+        self.level = level
     }
 
     private static let upToAYear = ConfigurationValueType.long(0...365 * 86_400_000)
@@ -134,13 +136,49 @@ package struct GroupConfigurationKey: Sendable {
         broker: "group.streams.initial.rebalance.delay.ms",
         "Time that a new group waits for more members before its first assignment."
     )
+    static let rackAwareTags = Self(
+        "streams.rack.aware.assignment.tags",
+        .textList,
+        "",
+        since: .level4,
+        "The client tags in which a standby should differ from the other copies of its task."
+    )
+    static let taskOffsetInterval = Self(
+        "streams.task.offset.interval.ms",
+        .int(15_000...Int64(Int32.max)),
+        "60000",
+        since: .level4,
+        "Time between two reports of how far a member's state stores have come."
+    )
+    static let acceptableRecoveryLag = Self(
+        "streams.acceptable.recovery.lag",
+        .long(0...Int64.max),
+        "10000",
+        since: .level4,
+        "The lag at which members take a warm-up task as caught up; none is ever assigned."
+    )
+    static let warmupReplicas = Self(
+        "streams.num.warmup.replicas",
+        .int(0...20),
+        "2",
+        since: .level4,
+        "The most warm-up tasks of the group. Met by any value: none is ever assigned."
+    )
+    static let assignorName = Self(
+        "streams.assignor.name",
+        .choice([StreamsGroupConfiguration.assignor]),
+        StreamsGroupConfiguration.assignor,
+        since: .level4,
+        "The group's task assignor."
+    )
 
     /// Sorted by name.
     package static let all: [Self] =
         (BoundedGroupSetting.all.map(Self.init) + [
             offsetReset, isolationLevel, renewal, retryBackoff, retryBackoffMax, deliveryDelay,
             deliveryTimeHeader, ordering, deadLetterTopic, copiesDeadLetters, standbyReplicas,
-            initialRebalanceDelay,
+            initialRebalanceDelay, rackAwareTags, taskOffsetInterval, acceptableRecoveryLag,
+            warmupReplicas, assignorName,
         ]).sorted { $0.definition.name < $1.definition.name }
 
     /// The topic that setting `key` to `value` would send dead letters to; the client needs WRITE on it.

@@ -36,6 +36,13 @@ enum StreamsRequests {
         if fields & 8 != 0 { request.rackId = strings.instance(&input) }
         if fields & 16 != 0 { request.clientTags = [pair(strings.name(&input))] }
         request.shutdownApplication = fields & 32 != 0
+        if fields & 64 != 0 { request.instanceId = "instance \(member >> 2 & 1)" }
+        if fields & 128 != 0 {
+            var stored = Request.TaskOffset()
+            (stored.subtopologyId, stored.partition) = ("0", Int32(epoch & 3) - 1)
+            stored.offset = Int64(Int8(bitPattern: member))
+            request.taskOffsets = [stored]
+        }
         return request
     }
 

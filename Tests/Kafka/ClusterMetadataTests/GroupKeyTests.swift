@@ -90,6 +90,22 @@ import Testing
         #expect(set(Self.prefix, "x", of: nil) == .invalidRequest)
     }
 
+    @Test(arguments: [
+        ("rack.aware.assignment.tags", "zone, room", "zone,,room"),
+        ("task.offset.interval.ms", "15000", "14999"), ("num.warmup.replicas", "20", "21"),
+        ("acceptable.recovery.lag", "0", "-1"), ("assignor.name", "sticky", "uniform"),
+    ])
+    mutating func `the streams keys of Kafka 4.4 need level 4, and keep its bounds`(
+        key: String,
+        valid: String,
+        invalid: String
+    ) {
+        #expect(set("streams." + key, valid) == .invalidConfig)
+        start(at: .level4)
+        #expect(set("streams." + key, valid) == nil)
+        #expect(set("streams." + key, invalid) == .invalidConfig)
+    }
+
     @Test mutating func `the cluster's prefix binds dead-letter topics, which are never internal`()
     {
         #expect(set(Self.target, "dlq.orders") == nil)

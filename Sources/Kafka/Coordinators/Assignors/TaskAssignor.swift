@@ -1,13 +1,21 @@
 /// The sticky assignor of streams groups.
 ///
 /// Every task is active on one member, and the members' numbers of active tasks differ by one at most.
-/// A task stays where it was, else goes where its standby was. No process has a task twice.
+/// A task stays where it was, else goes where its standby was, else where most of its state is on disk.
+/// No process has a task twice.
 struct TaskAssignor {
+    /// Bounds the comparisons of client tags in one assignment, which runs on the event loop.
+    private static let tagComparisons = 2_000_000
+
     struct Member {
         let id: String
         let process: String
         /// The member's previous target, which may name tasks that are gone.
         let previous: Set<StreamsTask>
+        /// How far the state on its disk has come.
+        var stored: [TaskID: Int64] = [:]
+        /// Its value of each client tag by which standbys are spread; all members have as many.
+        var tags: [String?] = []
     }
 
     struct Subtopology {
@@ -28,6 +36,8 @@ struct TaskAssignor {
     /// The members of each process.
     private let threads: [[Int]]
     private var previousOwners: [StreamsTask: [Int]] = [:]
+    /// The members with state of each task on their disks, the most advanced first.
+    private var stores: [TaskID: [(offset: Int64, member: Int)]] = [:]
     /// By member.
     private var targets: [Set<StreamsTask>]
     /// The number of tasks of each process.
@@ -48,7 +58,12 @@ struct TaskAssignor {
         assignor.assignActive(subtopologies.flatMap(\.tasks))
         let copies = min(standbys, assignor.threads.count - 1)
         if copies > 0 {
-            assignor.assignStandbys(subtopologies.filter(\.isStateful).flatMap(\.tasks), copies)
+            let stateful = subtopologies.filter(\.isStateful).flatMap(\.tasks)
+            if members[0].tags.isEmpty {
+                assignor.assignStandbys(stateful, copies)
+            } else {
+                assignor.spreadStandbys(stateful, copies)
+            }
         }
         return Dictionary(zip(assignor.members.map(\.id), assignor.targets)) { first, _ in first }
     }
@@ -66,7 +81,11 @@ struct TaskAssignor {
         for (index, turn) in turns.enumerated() {
             threads[turn.process].append(index)
             for task in turn.member.previous { previousOwners[task, default: []].append(index) }
+            for (task, offset) in turn.member.stored {
+                stores[task, default: []].append((offset, index))
+            }
         }
+        stores = stores.mapValues { $0.sorted { ($1.offset, $0.member) < ($0.offset, $1.member) } }
         self.threads = threads
         members = turns.map(\.member)
         processOf = turns.map(\.process)
@@ -82,6 +101,18 @@ struct TaskAssignor {
 
     private func previous(_ role: StreamsTask.Role, of task: TaskID) -> [Int] {
         previousOwners[StreamsTask(id: task, role: role)] ?? []
+    }
+
+    private func storing(_ task: TaskID) -> [Int] { stores[task]?.map(\.member) ?? [] }
+
+    /// The members on which a standby has least to restore, the best first.
+    private func warm(for task: TaskID) -> [Int] {
+        previous(.standby, of: task) + previous(.active, of: task) + storing(task)
+    }
+
+    /// The tasks that each member has if all have as many, rounded up.
+    private func quota(withStandbys count: Int) -> Int {
+        (holders.count + count + members.count - 1) / members.count
     }
 
     /// In this order, a member with too many tasks gives up some of every subtopology.
@@ -102,6 +133,14 @@ struct TaskAssignor {
                 give(task, as: .active, to: owner)
             }
         }
+        for task in ordered where holders[task] == nil {
+            let limit = share + min(extras, 1)
+            guard let owner = storing(task).first(where: { targets[$0].count < limit }) else {
+                continue
+            }
+            if targets[owner].count == share { extras -= 1 }
+            give(task, as: .active, to: owner)
+        }
         var heap = MemberHeap(members.indices) { targets[$0].count }
         for task in tasks where holders[task] == nil {
             guard let member = heap.first(key: { targets[$0].count }) else { return }
@@ -110,10 +149,9 @@ struct TaskAssignor {
     }
 
     private mutating func assignStandbys(_ tasks: [TaskID], _ copies: Int) {
-        let total = holders.count + tasks.count * copies
-        let quota = (total + members.count - 1) / members.count
+        let quota = quota(withStandbys: tasks.count * copies)
         for task in Self.byPartition(tasks) {
-            for owner in previous(.standby, of: task) + previous(.active, of: task) {
+            for owner in warm(for: task) {
                 let held = holders[task] ?? []
                 if held.count <= copies, !held.contains(processOf[owner]),
                     targets[owner].count < quota
@@ -137,6 +175,45 @@ struct TaskAssignor {
                 give(task, as: .standby, to: member)
             }
             for process in passed { processes.insert(process, key: load(of: process)) }
+        }
+    }
+
+    /// Puts each standby where it shares fewest client tags with the task's other copies.
+    ///
+    /// That goes before its previous place, and that before balance. In a very large group only some
+    /// of the processes are compared for each standby, in turns.
+    private mutating func spreadStandbys(_ tasks: [TaskID], _ copies: Int) {
+        let quota = quota(withStandbys: tasks.count * copies)
+        let perProcess = max(1, tasks.count * copies * copies * members[0].tags.count)
+        let compared = min(threads.count, max(copies + 1, Self.tagComparisons / perProcess))
+        var heaps = threads.map { MemberHeap($0) { targets[$0].count } }
+        var first = 0
+        for task in Self.byPartition(tasks) {
+            while let held = holders[task], held.count <= copies {
+                let processes = (first..<first + compared).map { $0 % threads.count }
+                first = (first + compared) % threads.count
+                let warm = warm(for: task).filter { !held.contains(processOf[$0]) }
+                let best = (processes.filter { !held.contains($0) } + warm.map { processOf[$0] })
+                    .map { (shared: sharedTags(of: $0, with: held), load: load(of: $0), id: $0) }
+                    .min { $0 < $1 }
+                guard let best else { break }
+                let kept = warm.first {
+                    targets[$0].count < quota
+                        && sharedTags(of: processOf[$0], with: held) == best.shared
+                }
+                guard let member = kept ?? heaps[best.id].first(key: { targets[$0].count }) else {
+                    break
+                }
+                give(task, as: .standby, to: member)
+            }
+        }
+    }
+
+    /// A tag that the process lacks counts as shared: nothing says that it is elsewhere.
+    private func sharedTags(of process: Int, with others: [Int]) -> Int {
+        let own = members[threads[process][0]].tags
+        return others.reduce(0) { sum, other in
+            sum + zip(own, members[threads[other][0]].tags).count { $0 == nil || $0 == $1 }
         }
     }
 

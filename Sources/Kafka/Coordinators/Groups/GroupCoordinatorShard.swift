@@ -245,8 +245,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     /// `nil` if no streams group has the id.
     package func describeStreamsGroup(_ id: String) -> StreamsGroupDescribeResponse.DescribedGroup?
     {
-        streamsGroups[id].map(StreamsGroupQueries.init)?
-            .description(layout: streamsGroups.layout(of: id, in: context.image()))
+        streamsGroups.description(of: id)
     }
 
     // MARK: The classic protocol
@@ -331,8 +330,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     ) -> GroupEffects {
         let caller = Caller(token: token, failure: GroupReply.leaveFailure)
         return decide(on: request.groupId, for: caller, now: now) { [unowned self] effects, now in
-            if let adapter = adapter(for: request.groupId, caller) {
-                return adapter.leave(request, version: version, now: now, &effects)
+            if let groups = reconciled.first(where: { $0.group(request.groupId) != nil }) {
+                return groups.leave(request, version: version, for: caller, now: now, &effects)
             }
             let response = LeaveGroupResponse(request, version: version) { member, instance in
                 classic.leave(request.groupId, member, instance, now, &effects)

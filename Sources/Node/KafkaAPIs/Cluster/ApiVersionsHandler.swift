@@ -6,12 +6,14 @@ import NodeCore
 import RecordAPIs
 
 /// ApiVersions: what this broker speaks, which is exactly what works, and the feature level
-/// (KIP-35, KIP-511, KIP-584).
+/// (KIP-35, KIP-511, KIP-584, KIP-1242).
 struct ApiVersionsHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...4
+    static let versions: ClosedRange<Int16> = 0...5
 
     var published = PublishedImage()
     var supportedLevel = FeatureLevel.newest
+    /// Whether a client that expects this cluster id and node id has come to the right place.
+    var isExpected: @Sendable (_ cluster: String, _ node: Int32) -> Bool = { _, _ in true }
 
     func handle(
         _ request: ApiVersionsRequest,
@@ -19,8 +21,14 @@ struct ApiVersionsHandler: RequestHandler {
     ) async -> ApiVersionsResponse? {
         var response = ApiVersionsResponse()
         let software = [request.clientSoftwareName, request.clientSoftwareVersion]
-        guard context.apiVersion < 3 || software.allSatisfy(Self.isSoftwareLabel) else {
+        guard context.apiVersion < 3 || software.allSatisfy(Self.isSoftwareLabel),
+            (request.clusterId == nil) == (request.nodeId == -1)
+        else {
             response.errorCode = ErrorCode.invalidRequest.rawValue
+            return response
+        }
+        if let cluster = request.clusterId, !isExpected(cluster, request.nodeId) {
+            response.errorCode = ErrorCode.rebootstrapRequired.rawValue
             return response
         }
         if context.apiVersion >= 3 {
@@ -49,11 +57,14 @@ struct ApiVersionsHandler: RequestHandler {
         var ranges = [
             (FeatureLevel.featureName, FeatureLevel.initial.rawValue, supportedLevel.rawValue)
         ]
-        // Before version 4, clients fail on a range that begins at 0 (KAFKA-17011).
-        if version >= 4 {
-            ranges += KafkaFeature.allCases.map { ($0.rawValue, 0, $0.version(at: supportedLevel)) }
+        ranges += KafkaFeature.allCases.map {
+            ($0.rawValue, $0.version(at: .initial), $0.version(at: supportedLevel))
         }
-        return ranges.filter { $0.2 > 0 }.map { name, lowest, highest in
+        // Before version 4, clients fail on a range that begins at 0 (KAFKA-17011).
+        return ranges.filter { $0.2 > 0 && ($0.1 > 0 || version >= 4) }.map {
+            name,
+            lowest,
+            highest in
             var feature = ApiVersionsResponse.SupportedFeatureKey()
             (feature.name, feature.minVersion, feature.maxVersion) = (name, lowest, highest)
             return feature

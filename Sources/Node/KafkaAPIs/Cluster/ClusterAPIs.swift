@@ -5,7 +5,14 @@ import RecordAPIs
 extension SupportedAPIs {
     static let clusterAPIs: [API] = [
         API {
-            ApiVersionsHandler(published: $0.cache.published, supportedLevel: $0.levels.supported)
+            // With the produce proxy, all nodes may advertise one address.
+            let (cache, servesAnyNode) = ($0.cache, $0.proxy != nil)
+            return ApiVersionsHandler(
+                published: cache.published,
+                supportedLevel: $0.levels.supported
+            ) { cluster, node in
+                cluster == cache.clusterID && (node == cache.nodeID || servesAnyNode)
+            }
         },
         API {
             DescribeClusterHandler(

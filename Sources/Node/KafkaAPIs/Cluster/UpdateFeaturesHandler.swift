@@ -68,14 +68,15 @@ struct UpdateFeaturesHandler: RequestHandler {
             if update.maxVersionLevel == feature.version(at: image.featureLevel) {
                 return image.featureLevel
             }
-            let version = feature.version(at: feature.requiredLevel)
-            guard update.maxVersionLevel == version else {
+            guard let step = feature.versions.first(where: { $0.version == update.maxVersionLevel })
+            else {
+                let steps = feature.versions.map { "\($0.version) from level \($0.level)" }
                 throw invalid(
-                    "it is \(version) from level \(feature.requiredLevel) of"
-                        + " '\(FeatureLevel.featureName)' on, and 0 before"
+                    "it is \(steps.joined(separator: ", ")) of '\(FeatureLevel.featureName)' on"
                 )
             }
-            asked = feature.requiredLevel
+            // Scripts switch a feature on with a fixed version, which the cluster may have passed.
+            asked = update.upgradeType == upgrade ? max(step.level, image.featureLevel) : step.level
         } else if update.feature != FeatureLevel.featureName {
             let names = [FeatureLevel.featureName] + KafkaFeature.allCases.map(\.rawValue)
             throw invalid("the features are \(names.joined(separator: ", "))")

@@ -10,7 +10,7 @@ import Security
 
 /// StreamsGroupHeartbeat: membership and the assignment of tasks in Kafka Streams (KIP-1071).
 struct StreamsGroupHeartbeatHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...0
+    static let versions: ClosedRange<Int16> = 0...1
     /// Milliseconds after which a member asks again whose internal topics are being created.
     private static let creationPollInterval: Int32 = 500
 
@@ -22,11 +22,18 @@ struct StreamsGroupHeartbeatHandler: RequestHandler {
         _ request: StreamsGroupHeartbeatRequest,
         _ context: RequestContext
     ) async -> StreamsGroupHeartbeatResponse? {
-        // A node of release 0.2.0 would skip the group's records.
-        switch await levels.status(of: .level3) {
+        // A node of release 0.2.0 would skip the group's records, and one of 0.3.0 the instance ids.
+        let level: FeatureLevel = request.instanceId == nil ? .level3 : .level4
+        switch await levels.status(of: level) {
         case .reached: break
         case .unknown:
             return .init(.coordinatorNotAvailable, "the metadata has no leader at the moment")
+        case .notReached where level == .level4:
+            return .init(
+                .invalidRequest,
+                "static members of streams groups need \(FeatureLevel.featureName) 4; "
+                    + "finish the cluster's upgrade, or remove group.instance.id"
+            )
         case .notReached:
             return .init(
                 .unsupportedVersion,
@@ -65,7 +72,10 @@ struct StreamsGroupHeartbeatHandler: RequestHandler {
 
 /// StreamsGroupDescribe: the topology, the members, and their current and target tasks.
 struct StreamsGroupDescribeHandler: RequestHandler {
-    static let versions: ClosedRange<Int16> = 0...0
+    static let versions: ClosedRange<Int16> = 0...1
+    /// As from a Kafka broker without a plugin for topology descriptions (KIP-1331).
+    private static let descriptionNotStored: Int8 = 1
+
     let groups: GroupService
 
     private typealias Described = StreamsGroupDescribeResponse.DescribedGroup
@@ -80,6 +90,9 @@ struct StreamsGroupDescribeHandler: RequestHandler {
             var group = await describe(id)
             if request.includeAuthorizedOperations && group.errorCode == ErrorCode.none.rawValue {
                 group.authorizedOperations = context.access.authorizedOperations(onGroup: id)
+            }
+            if request.includeTopologyDescription && group.errorCode == ErrorCode.none.rawValue {
+                group.topologyDescriptionStatus = Self.descriptionNotStored
             }
             try size.add(group.topics.reduce(0) { $0 + $1.utf8.count })
             for member in group.members { try size.add(Self.leastBytes(of: member)) }
@@ -100,7 +113,9 @@ struct StreamsGroupDescribeHandler: RequestHandler {
         let lists = [member.assignment, member.targetAssignment].flatMap {
             $0.activeTasks + $0.standbyTasks
         }
-        return lists.reduce(member.memberId.wireByteCount + member.clientId.wireByteCount) {
+        let offsetBytes = 12 * (member.taskOffsets.count + member.taskEndOffsets.count)
+        let idBytes = member.memberId.wireByteCount + member.clientId.wireByteCount
+        return lists.reduce(idBytes + offsetBytes) {
             $0 + 4 * $1.partitions.count
         }
     }

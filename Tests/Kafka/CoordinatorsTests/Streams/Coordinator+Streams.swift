@@ -75,6 +75,8 @@ extension StreamsGroupHeartbeatRequest {
         topology?.subtopologies = subtopologies
     }
 
+    func instance(_ id: String?) -> Self { with { $0.instanceId = id } }
+
     func with(_ change: (inout Self) -> Void) -> Self {
         var request = self
         change(&request)
@@ -132,8 +134,8 @@ extension Coordinator {
         return coordinator
     }
 
-    func send(streams request: StreamsRequest) -> ReplyToken {
-        let client = GroupClient(clientID: "c", host: "/host", version: 0)
+    func send(streams request: StreamsRequest, version: Int16 = 1) -> ReplyToken {
+        let client = GroupClient(clientID: "c", host: "/host", version: version)
         return perform { $0.streamsHeartbeat(request, client, token: $1, now: now) }
     }
 

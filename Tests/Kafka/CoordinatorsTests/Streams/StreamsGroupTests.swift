@@ -368,10 +368,12 @@ import Testing
         let long = String(repeating: "x", count: 40_000)
         let defects: [(inout StreamsRequest) -> Void] = [
             { $0.memberId = "" }, { $0.memberId = long }, { $0.groupId = long },
-            { $0.instanceId = "i" }, { $0.rackId = "" }, { $0.processId = long },
+            { $0.instanceId = "" }, { $0.instanceId = long }, { $0.rackId = "" },
+            { $0.processId = long },
             { $0.rebalanceTimeoutMs = -1 }, { $0.topology = nil }, { $0.memberEpoch = 2 },
             { $0.memberEpoch = -2 }, { $0.activeTasks = nil }, { $0.standbyTasks = [.init()] },
-            { $0.warmupTasks = [.init()] }, { $0.taskOffsets = [] }, { $0.memberId = "a" },
+            { $0.warmupTasks = [.init()] }, { $0.memberId = "a" },
+            { $0.taskOffsets = Array(repeating: .init(), count: StreamsLimits.tasks + 1) },
             { $0.clientTags = Array(repeating: .init(), count: 1_000) },
             { $0.topology?.subtopologies[0].sourceTopicRegex = [".*"] },
         ]

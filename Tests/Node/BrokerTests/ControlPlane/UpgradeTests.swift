@@ -174,7 +174,7 @@ import Testing
             #expect(done.errorCode == 0 && done.errorMessage == nil)
             #expect(done.results.map(\.feature) == (version < 2 ? ["chronik.version"] : []))
         }
-        #expect(try shown(by: 1) == [1, 4, 4, 2])
+        #expect(try shown(by: 1) == [1, 4, 4, 3])
     }
 
     @Test func `UpdateFeatures refuses downgrades and what it does not know`() throws {

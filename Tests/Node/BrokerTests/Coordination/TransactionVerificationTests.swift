@@ -247,10 +247,11 @@ import Testing
             let finalized = response.finalizedFeatures.dropFirst().map {
                 "\($0.name) \($0.maxVersionLevel)"
             }
-            #expect(finalized == (isOn ? ["group.version 1", "transaction.version 2"] : []))
+            let all = ["group.version 1", "metadata.version 25", "transaction.version 2"]
+            #expect(finalized == (isOn ? all : ["metadata.version 21"]))
             #expect(
                 response.supportedFeatures.map(\.minVersion)
-                    == (isOn && version == 4 ? [1, 0, 0] : [1])
+                    == (isOn && version == 4 ? [1, 0, 21, 0] : [1, 21])
             )
         }
         for version: Int16 in 0...3 {

@@ -1,15 +1,18 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Platform
 import Testing
 
 @testable import Broker
+@testable import ControlPlane
 @testable import KafkaAPIs
 @testable import KafkaServer
+@testable import NodeCore
 
 @Suite struct ApiVersionsTests {
-    @Test(arguments: [5, 99, -1] as [Int16])
+    @Test(arguments: [6, 99, -1] as [Int16])
     func `an unknown version is answered in version 0, and the client asks again`(
         version: Int16
     ) throws {
@@ -30,12 +33,61 @@ import Testing
                 try await client.receive(), try await client.call(ApiVersionsRequest(), version: 2)
             )
         }
-        // Correlation id, UNSUPPORTED_VERSION, one API: 18, versions 0 to 4.
-        let expected = ByteSlice([0, 0, 0, 7, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4] as [UInt8])
+        // Correlation id, UNSUPPORTED_VERSION, one API: 18, versions 0 to 5.
+        let expected = ByteSlice([0, 0, 0, 7, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 5] as [UInt8])
         #expect(frame == expected)
         #expect(again.errorCode == 0)
         let offered = SupportedAPIs.versionsWithoutTelemetry.map(\.0.rawValue)
         #expect(again.apiKeys.map(\.apiKey) == offered.sorted())
+    }
+
+    @Test(arguments: [false, true])
+    func `a client that expects another cluster or node must bootstrap again`(
+        isProxy: Bool
+    ) throws {
+        let cluster = try NodeCluster(seed: 3) { $0.cluster?.proxiesProduces = isProxy }
+        let own = try cluster.ask(DescribeClusterRequest(), version: 0).clusterId
+        let cases: [(String?, Int32, ErrorCode)] = [
+            (nil, -1, .none), (own, 1, .none), ("other", 1, .rebootstrapRequired),
+            (own, 2, isProxy ? .none : .rebootstrapRequired),
+            (own, -1, .invalidRequest), (nil, 1, .invalidRequest),
+        ]
+        for (clusterID, node, expected) in cases {
+            var request = ApiVersionsRequest()
+            (request.clientSoftwareName, request.clientSoftwareVersion) = ("test", "1")
+            (request.clusterId, request.nodeId) = (clusterID, node)
+            let response = try cluster.ask(request, version: 5, of: cluster.machine(1))
+            #expect(response.errorCode == expected.rawValue, "\(clusterID ?? "none") \(node)")
+            #expect(response.apiKeys.isEmpty == (expected != .none))
+        }
+    }
+
+    @Test(arguments: [FeatureLevel.level3, .level4])
+    func `Kafka's features follow the level, and an upgrade that has happened succeeds`(
+        level: FeatureLevel
+    ) throws {
+        let cluster = try NodeCluster(1, seed: 4) {
+            $0.cluster = nil
+            $0.broker.maxFeatureLevel = level
+        }
+        func updates(_ feature: String, to version: Int16, type: Int8 = 1) throws -> Bool {
+            var update = UpdateFeaturesRequest.FeatureUpdateKey()
+            (update.feature, update.maxVersionLevel, update.upgradeType) = (feature, version, type)
+            var request = UpdateFeaturesRequest()
+            request.featureUpdates = [update]
+            return try cluster.ask(request, version: 1).errorCode == 0
+        }
+        var request = ApiVersionsRequest()
+        (request.clientSoftwareName, request.clientSoftwareVersion) = ("test", "1")
+        let finalized = try cluster.ask(request, version: 4).finalizedFeatures.map {
+            "\($0.name) \($0.maxVersionLevel)"
+        }
+        #expect(finalized.contains("share.version \(level == .level4 ? 2 : 1)"))
+        #expect(finalized.contains("metadata.version 29"))
+        #expect(try updates("share.version", to: 1) && updates("metadata.version", to: 29))
+        #expect(try updates("share.version", to: 2) == (level == .level4))
+        #expect(try updates("share.version", to: 1, type: 2) == (level == .level3))
+        #expect(try !updates("share.version", to: 3) && !updates("metadata.version", to: 30))
     }
 
     @Test func `the name and version of the client's software are checked`() throws {

@@ -40,6 +40,27 @@ import Testing
         #expect(refused.errorMessage?.contains("group.protocol=classic") == true)
     }
 
+    @Test(arguments: [FeatureLevel.level3, .level4], [0, 1] as [Int16])
+    func `a static member joins from feature level 4 on`(level: FeatureLevel, version: Int16) throws
+    {
+        let secured = try start(level: level)
+        var request = StreamsGroupHeartbeatRequest(joining: "g", reading: "t")
+        request.instanceId = "i"
+        let response = try secured.ask(request, version: version)
+        guard level == .level4 else {
+            #expect(response.errors == [.invalidRequest])
+            #expect(response.errorMessage?.contains("chronik.version 4") == true)
+            return
+        }
+        #expect(response.acceptableRecoveryLag == (version == 1 ? 10_000 : -1))
+        var describe = StreamsGroupDescribeRequest()
+        (describe.groupIds, describe.includeTopologyDescription) = (["g"], version == 1)
+        let group = try #require(try secured.ask(describe, version: version).groups.first)
+        #expect(group.members.map(\.instanceId) == ["i"])
+        #expect(group.assignorName == (version == 1 ? "sticky" : nil))
+        #expect(group.topologyDescriptionStatus == (version == 1 ? 1 : 0))
+    }
+
     @Test func `an internal topic is created only for a member that may create it`() throws {
         let secured = try start()
         let (cluster, request) = (secured.cluster, join())

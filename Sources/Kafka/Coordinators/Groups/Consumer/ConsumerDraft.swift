@@ -34,27 +34,10 @@ struct ConsumerDraft: GroupDraft {
         guard isKnown || group.members.count < settings.maxSize else { throw .full(settings) }
     }
 
-    /// The id of the member that a request names, by its instance id if it has one.
-    func identify(_ member: String, instance: String?) throws(GroupRefusal) -> String {
-        if let instance {
-            guard let owner = group.instances[instance] else {
-                throw GroupRefusal(.unknownMemberId, "no member has this instance id; join again")
-            }
-            guard owner == member else {
-                throw GroupRefusal(.fencedInstanceId, "another member has taken this instance id")
-            }
-        }
-        _ = try group.member(member)
-        return member
-    }
-
     /// Gives a static member's subscription and partitions to its successor, in epoch 0.
     mutating func replace(_ old: String, with new: String) throws(GroupRefusal) {
-        guard old == new || group.members[new] == nil else {
-            throw GroupRefusal(.invalidRequest, "another member has this member id; use a new one")
-        }
-        var assignment = group.assignment(of: old)
-        (assignment.epoch, assignment.previousEpoch) = (0, 0)
+        guard old == new || group.members[new] == nil else { throw .memberIDTaken }
+        let assignment = group.assignment(of: old).inherited
         if old != new {
             let (subscription, target) = (group.members[old], group.targets[old])
             erase(old)
@@ -67,12 +50,7 @@ struct ConsumerDraft: GroupDraft {
     /// Keeps the partitions of a static member that leaves, until its session ends.
     mutating func pause(_ member: String) {
         let old = group.assignment(of: member)
-        var assignment = old
-        assignment.epoch = PartitionAssignment.pausedEpoch
-        assignment.revoking = [:]
-        // Its successor begins in epoch 0, and may commit all of them.
-        assignment.assigned = old.assigned.mapValues { _ in 0 }
-        if assignment != old { apply(.assignment(member: member, assignment)) }
+        if old.paused != old { apply(.assignment(member: member, old.paused)) }
     }
 
     mutating func remove(_ members: [String], wallTime: Int64) {

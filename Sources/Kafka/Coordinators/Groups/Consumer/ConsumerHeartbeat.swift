@@ -2,7 +2,6 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import Patterns
-import Platform
 
 /// One ConsumerGroupHeartbeat: a member joins, reports what it owns, or leaves.
 struct ConsumerHeartbeat {
@@ -63,7 +62,7 @@ struct ConsumerHeartbeat {
 
     private func leave(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
         var draft = groups.draft(of: request.groupId)
-        let member = try draft.identify(request.memberId, instance: request.instanceId)
+        let member = try draft.group.identify(request.memberId, instance: request.instanceId)
         if request.memberEpoch == PartitionAssignment.pausedEpoch {
             draft.pause(member)
         } else {
@@ -85,7 +84,7 @@ struct ConsumerHeartbeat {
         if isJoin {
             member = try admit(to: &draft)
         } else {
-            member = try draft.identify(request.memberId, instance: request.instanceId)
+            member = try draft.group.identify(request.memberId, instance: request.instanceId)
             try draft.group.assignment(of: member)
                 .checkEpoch(request.memberEpoch, reported: reported)
         }
@@ -135,21 +134,9 @@ struct ConsumerHeartbeat {
     private func admit(to draft: inout ConsumerDraft) throws(GroupRefusal) -> String {
         let member = request.memberId.isEmpty ? groups.context.memberSuffix() : request.memberId
         try draft.checkSize(admitting: member, instance: request.instanceId)
-        guard let instance = request.instanceId, let old = draft.group.instances[instance] else {
-            return member
+        if let old = try draft.group.predecessor(of: member, instance: request.instanceId) {
+            try draft.replace(old, with: member)
         }
-        let hasLeft = draft.group.assignment(of: old).epoch == PartitionAssignment.pausedEpoch
-        // The member itself joins again after it was fenced, or when a response was lost.
-        if old == member && !hasLeft { return member }
-        // A classic member has no way to say that it pauses.
-        guard hasLeft || draft.group.members[old]?.isClassic == true else {
-            throw GroupRefusal(
-                .unreleasedInstanceId,
-                "another member has this instance id; close it, or wait until its session ends"
-            )
-        }
-        CoverageMark.staticMemberReplaced.hit()
-        try draft.replace(old, with: member)
         return member
     }
 

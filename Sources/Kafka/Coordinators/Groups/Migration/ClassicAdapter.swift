@@ -2,7 +2,7 @@ import Bytes
 import KafkaMessages
 import KafkaProtocol
 
-/// Serves JoinGroup, SyncGroup, Heartbeat and LeaveGroup for the classic members of a consumer group.
+/// Serves JoinGroup, SyncGroup and Heartbeat for the classic members of a consumer group.
 ///
 /// No member waits for another. The generation is the member's own epoch, a join is one step of
 /// reconciliation, a sync fetches its result, and a heartbeat says when the next step is due.
@@ -24,7 +24,7 @@ struct ClassicAdapter {
         try draft.checkSize(admitting: member, instance: request.groupInstanceId)
         if let instance = request.groupInstanceId {
             if !isNew {
-                _ = try draft.identify(member, instance: instance)
+                _ = try draft.group.identify(member, instance: instance)
             } else if let old = draft.group.instances[instance] {
                 try draft.replace(old, with: member)
             }
@@ -83,7 +83,7 @@ struct ClassicAdapter {
         generation: Int32,
         in draft: ConsumerDraft
     ) throws(GroupRefusal) -> MemberSubscription {
-        let id = try draft.identify(member, instance: instance)
+        let id = try draft.group.identify(member, instance: instance)
         guard let subscription = draft.group.members[id], subscription.isClassic else {
             throw GroupRefusal(.unknownMemberId)
         }
@@ -166,33 +166,6 @@ struct ClassicAdapter {
             return !PartitionID.all(in: group.targets[member] ?? [:]).contains {
                 group.isOwned($0, byOthersThan: assignment)
             }
-        }
-    }
-
-    // MARK: LeaveGroup
-
-    /// Removes members of either protocol; administrators use it too.
-    func leave(
-        _ request: LeaveGroupRequest,
-        version: Int16,
-        now: Int64,
-        _ effects: inout GroupEffects
-    ) {
-        var draft = groups.draft(of: request.groupId)
-        var leaving: Set<String> = []
-        let response = LeaveGroupResponse(request, version: version) { member, instance in
-            // An administrator names the instance alone.
-            let named = member.isEmpty ? instance.flatMap { draft.group.instances[$0] } : nil
-            do throws(GroupRefusal) {
-                leaving.insert(try draft.identify(named ?? member, instance: instance))
-                return .none
-            } catch {
-                return error.code
-            }
-        }
-        draft.remove(leaving.sorted(), wallTime: groups.context.wallMilliseconds())
-        groups.commit(draft, for: caller, now: now, &effects) { effects, _ in
-            effects.replies.append((caller.token, .leave(response)))
         }
     }
 }

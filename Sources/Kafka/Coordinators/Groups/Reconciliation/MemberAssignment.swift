@@ -36,6 +36,22 @@ struct MemberAssignment<Resource: Hashable>: Equatable {
 
     var owned: [Resource] { Array(assigned.keys) + revoking.keys }
 
+    /// What a static member keeps when it leaves and is expected back.
+    var paused: MemberAssignment {
+        var paused = self
+        (paused.epoch, paused.revoking) = (Self.pausedEpoch, [:])
+        // Its successor begins in epoch 0, and may commit all of them.
+        paused.assigned = assigned.mapValues { _ in 0 }
+        return paused
+    }
+
+    /// What the successor of a static member begins with.
+    var inherited: MemberAssignment {
+        var inherited = self
+        (inherited.epoch, inherited.previousEpoch) = (0, 0)
+        return inherited
+    }
+
     func isReconciled(to targetEpoch: Int32) -> Bool { state == .stable && epoch == targetEpoch }
 
     /// The epoch in which the member got the resource; `nil` unless it owns it.

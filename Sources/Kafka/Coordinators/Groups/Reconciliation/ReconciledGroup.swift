@@ -1,10 +1,7 @@
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
-
-#if CHRONIK_PLANT
 import Platform
-#endif
 
 /// What a member of a ``ReconciledGroup`` says of itself.
 protocol GroupMember {
@@ -39,6 +36,8 @@ protocol ReconciledGroup {
     var id: String { get }
     /// By member id.
     var members: LayeredMap<String, Member> { get }
+    /// The ids of the static members, by instance id.
+    var instances: LayeredMap<String, String> { get }
     var targets: LayeredMap<String, Target> { get }
     var assignments: LayeredMap<String, MemberAssignment<Resource>> { get }
     /// Raised by every change that needs another target assignment.
@@ -97,6 +96,37 @@ extension ReconciledGroup {
         return member
     }
 
+    /// The id of the member that a request names, by its instance id if it has one.
+    func identify(_ id: String, instance: String?) throws(GroupRefusal) -> String {
+        if let instance {
+            guard let owner = instances[instance] else {
+                throw GroupRefusal(.unknownMemberId, "no member has this instance id; join again")
+            }
+            guard owner == id else {
+                throw GroupRefusal(.fencedInstanceId, "another member has taken this instance id")
+            }
+        }
+        _ = try member(id)
+        return id
+    }
+
+    /// The static member whose place a joining member takes; it may have the same id.
+    func predecessor(of id: String, instance: String?) throws(GroupRefusal) -> String? {
+        guard let instance, let old = instances[instance] else { return nil }
+        let hasLeft = assignment(of: old).epoch == MemberAssignment<Resource>.pausedEpoch
+        // The member itself joins again after it was fenced, or when a response was lost.
+        if old == id && !hasLeft { return nil }
+        // A classic member has no way to say that it pauses.
+        guard hasLeft || members[old]?.isClassic == true else {
+            throw GroupRefusal(
+                .unreleasedInstanceId,
+                "another member has this instance id; close it, or wait until its session ends"
+            )
+        }
+        CoverageMark.staticMemberReplaced.hit()
+        return old
+    }
+
     /// Accepts an older epoch for what the member has owned since then (KIP-1251).
     func checkCommit(of committer: Committer) -> ErrorCode? {
         if (committer.epoch < 0 && members.isEmpty) || committer.isAnonymousProducer { return nil }
@@ -151,6 +181,9 @@ protocol GroupDraft {
 
 /// Why a request to a group is refused.
 struct GroupRefusal: Error {
+    static let memberIDTaken =
+        GroupRefusal(.invalidRequest, "another member has this member id; use a new one")
+
     let code: ErrorCode
     let message: String?
 

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaMessages
 import KafkaProtocol
 import Platform
 
@@ -111,6 +112,32 @@ extension ReconciledGroups {
             }
             completion(&effects, now)
             followUp(id, now: now, &effects)
+        }
+    }
+
+    /// Serves LeaveGroup, which removes members of any protocol; administrators use it too.
+    func leave(
+        _ request: LeaveGroupRequest,
+        version: Int16,
+        for caller: Caller,
+        now: Int64,
+        _ effects: inout GroupEffects
+    ) {
+        var draft = draft(of: request.groupId)
+        var leaving: Set<String> = []
+        let response = LeaveGroupResponse(request, version: version) { member, instance in
+            // An administrator names the instance alone.
+            let named = member.isEmpty ? instance.flatMap { draft.group.instances[$0] } : nil
+            do throws(GroupRefusal) {
+                leaving.insert(try draft.group.identify(named ?? member, instance: instance))
+                return .none
+            } catch {
+                return error.code
+            }
+        }
+        draft.remove(leaving.sorted(), wallTime: context.wallMilliseconds())
+        commit(draft, for: caller, now: now, &effects) { effects, _ in
+            effects.replies.append((caller.token, .leave(response)))
         }
     }
 

@@ -8,6 +8,7 @@ struct StreamsDraft: GroupDraft {
     private(set) var changes: [StreamsChange] = []
     /// Of the group's topology in `image`.
     private(set) var layout: TopologyLayout?
+    private(set) var offsets: TaskOffsets
     let image: MetadataImage
     let configuration: StreamsGroupConfiguration
     /// Whether a change so far needs another target assignment.
@@ -16,11 +17,13 @@ struct StreamsDraft: GroupDraft {
     init(
         _ group: StreamsGroup,
         layout: TopologyLayout?,
+        offsets: TaskOffsets,
         image: MetadataImage,
         configuration: StreamsGroupConfiguration
     ) {
         self.group = group
         self.layout = layout
+        self.offsets = offsets
         self.image = image
         self.configuration = configuration
     }
@@ -61,6 +64,8 @@ struct StreamsDraft: GroupDraft {
                     "a member cannot change its process id; join with a new member id"
                 )
             }
+            let tags = configuration.rackAwareTags
+            if old.values(ofTags: tags) != member.values(ofTags: tags) { invalidatesTarget = true }
         } else {
             guard group.members.count < configuration.maxSize else {
                 throw GroupRefusal(
@@ -73,16 +78,51 @@ struct StreamsDraft: GroupDraft {
         apply(.member(id, member))
     }
 
-    mutating func remove(_ members: [String], wallTime: Int64) {
-        for member in members {
-            apply(.assignment(member: member, nil))
-            apply(.target(member: member, nil))
-            apply(.member(member, nil))
+    /// Gives the place of a static member that has left to its successor, which runs in `process`.
+    ///
+    /// In the same process it keeps the tasks. Another process may have their standbys, so there it
+    /// gets them as any member does.
+    mutating func replace(
+        _ old: String,
+        with new: String,
+        in process: String?
+    ) throws(GroupRefusal) {
+        guard old == new || group.members[new] == nil else { throw .memberIDTaken }
+        var (member, assignment) = (try group.member(old), group.assignment(of: old).inherited)
+        if let process, process != member.processId {
+            (member.processId, assignment.assigned) = (process, [:])
+            invalidatesTarget = true
         }
+        let target = group.targets[old]
+        if old != new { erase(old) }
+        apply(.member(new, member))
+        if let target { apply(.target(member: new, target)) }
+        apply(.assignment(member: new, assignment))
+    }
+
+    /// Keeps the tasks of a static member that leaves, until its session ends.
+    mutating func pause(_ member: String) {
+        let old = group.assignment(of: member)
+        if old.paused != old { apply(.assignment(member: member, old.paused)) }
+    }
+
+    mutating func noteOffsets(in request: StreamsGroupHeartbeatRequest) {
+        if let layout { offsets.update(from: request, in: group, layout) }
+    }
+
+    mutating func remove(_ members: [String], wallTime: Int64) {
+        guard !members.isEmpty else { return }
+        for member in members { erase(member) }
         invalidatesTarget = true
         updateEpoch(checksTopics: true)
         // The empty target's time is when the retention of the group's offsets begins.
         if group.isEmpty { computeTarget(wallTime: wallTime) }
+    }
+
+    private mutating func erase(_ member: String) {
+        apply(.assignment(member: member, nil))
+        apply(.target(member: member, nil))
+        apply(.member(member, nil))
     }
 
     /// The request stands until the group is empty.
@@ -96,14 +136,11 @@ struct StreamsDraft: GroupDraft {
 
     /// Always checks the topics: the layout has their hash.
     mutating func updateEpoch(checksTopics: Bool) {
-        var standbys = StreamsGroupMetadataValue.LastAssignmentConfig()
-        standbys.key = "num.standby.replicas"
-        standbys.value = String(configuration.standbyReplicas)
         var value = StreamsGroupMetadataValue()
         value.epoch = group.epoch
         value.metadataHash = layout?.metadataHash ?? 0
         if let layout, layout.isReady { value.validatedTopologyEpoch = layout.topology.epoch }
-        value.lastAssignmentConfigs = [standbys]
+        value.lastAssignmentConfigs = assignmentConfigs
         if !group.isEmpty, let old = group.epochRecord {
             value.unknownTaggedFields = old.unknownTaggedFields
         }
@@ -113,13 +150,28 @@ struct StreamsDraft: GroupDraft {
         invalidatesTarget = false
     }
 
+    /// The configuration that the target depends on, under Kafka's names.
+    private var assignmentConfigs: [StreamsGroupMetadataValue.LastAssignmentConfig] {
+        let values = [
+            ("num.standby.replicas", String(configuration.standbyReplicas)),
+            ("rack.aware.assignment.tags", configuration.rackAwareTags.joined(separator: ",")),
+        ]
+        return values.filter { !$0.1.isEmpty }.map { key, value in
+            var config = StreamsGroupMetadataValue.LastAssignmentConfig()
+            (config.key, config.value) = (key, value)
+            return config
+        }
+    }
+
     /// Assigns nothing while the topology is not ready.
     mutating func computeTarget(wallTime: Int64) {
         let members = group.members.all.sorted { $0.key < $1.key }.map { id, member in
             TaskAssignor.Member(
                 id: id,
                 process: member.processId,
-                previous: group.targets[id] ?? []
+                previous: group.targets[id] ?? [],
+                stored: offsets[id].positions,
+                tags: member.values(ofTags: configuration.rackAwareTags)
             )
         }
         var subtopologies: [TaskAssignor.Subtopology] = []

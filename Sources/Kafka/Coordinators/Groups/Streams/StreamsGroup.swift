@@ -9,6 +9,12 @@ extension StreamsGroupMemberMetadataValue: GroupMember {
     fileprivate var byteCount: Int {
         let texts = [rackId ?? "", clientId, clientHost, processId, userEndpoint?.host ?? ""]
         return texts.byteCount + clientTags.flatMap { [$0.key, $0.value] }.byteCount
+            + (instanceId?.utf8.count ?? 0)
+    }
+
+    /// The value of each of the client tags; `nil` where the member has none.
+    func values(ofTags keys: [String]) -> [String?] {
+        keys.map { key in clientTags.last { $0.key == key }?.value }
     }
 }
 
@@ -33,6 +39,7 @@ struct StreamsGroup: ReconciledGroup {
     private(set) var targets = LayeredMap<String, Set<StreamsTask>>()
     private(set) var assignments = LayeredMap<String, TaskAssignment>()
 
+    private(set) var instances = LayeredMap<String, String>()
     private(set) var byteCount = 0
     /// The tasks in all targets.
     private(set) var targetCount = 0
@@ -59,6 +66,10 @@ struct StreamsGroup: ReconciledGroup {
             byteCount += growth * Self.bytesPerTarget
             targets[member] = value
         case .member(let member, let value):
+            if let instance = members[member]?.instanceId, instances[instance] == member {
+                instances[instance] = nil
+            }
+            if let instance = value?.instanceId { instances[instance] = member }
             index(member, by: -1)
             members[member] = value
             index(member, by: 1)

@@ -58,7 +58,10 @@ struct StreamsGroupQueries {
 
     // MARK: StreamsGroupDescribe
 
-    func description(layout: TopologyLayout?) -> StreamsGroupDescribeResponse.DescribedGroup {
+    func description(
+        layout: TopologyLayout?,
+        _ offsets: TaskOffsets
+    ) -> StreamsGroupDescribeResponse.DescribedGroup {
         var description = Described.DescribedGroup()
         description.groupId = group.id
         description.groupState = group.state.rawValue
@@ -70,17 +73,24 @@ struct StreamsGroupQueries {
             Self.described($0, layout?.partitionCounts ?? [:])
         }
         description.topology = topology
-        description.members = members.map { described($0.key, $0.value) }
+        description.members = members.map { described($0.key, $0.value, offsets[$0.key]) }
+        description.assignorName = StreamsGroupConfiguration.assignor
         return description
     }
 
-    private func described(_ id: String, _ metadata: StreamsMember) -> Described.Member {
+    private func described(
+        _ id: String,
+        _ metadata: StreamsMember,
+        _ offsets: TaskOffsets.Report
+    ) -> Described.Member {
         let assignment = group.assignment(of: id)
         var member = Described.Member()
         (member.memberId, member.memberEpoch) = (id, assignment.epoch)
         (member.clientId, member.clientHost) = (metadata.clientId, metadata.clientHost)
         (member.rackId, member.processId) = (metadata.rackId, metadata.processId)
-        member.topologyEpoch = metadata.topologyEpoch
+        (member.instanceId, member.topologyEpoch) = (metadata.instanceId, metadata.topologyEpoch)
+        member.taskOffsets = Self.described(offsets.positions)
+        member.taskEndOffsets = Self.described(offsets.ends)
         member.userEndpoint = metadata.userEndpoint.map {
             var endpoint = Described.Endpoint()
             (endpoint.host, endpoint.port) = ($0.host, $0.port)
@@ -91,6 +101,15 @@ struct StreamsGroupQueries {
         member.assignment = Self.described(assignment.owned)
         member.targetAssignment = Self.described(Array(group.targets[id] ?? []))
         return member
+    }
+
+    private static func described(_ offsets: [TaskID: Int64]) -> [Described.TaskOffset] {
+        offsets.sorted { $0.key < $1.key }.map { task, offset in
+            var entry = Described.TaskOffset()
+            (entry.subtopologyId, entry.partition) = (task.subtopology, task.partition)
+            entry.offset = offset
+            return entry
+        }
     }
 
     private static func described(_ tasks: [StreamsTask]) -> Described.Assignment {

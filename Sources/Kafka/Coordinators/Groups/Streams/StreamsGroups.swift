@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaMessages
 
 /// The streams groups of a shard.
 final class StreamsGroups: ReconciledGroups {
@@ -9,6 +10,7 @@ final class StreamsGroups: ReconciledGroups {
         var firstAssignment = Int64.min
         /// The members that have not yet reported all the tasks that they were given.
         var unconfirmed: Set<String> = []
+        var offsets = TaskOffsets()
     }
 
     unowned let context: GroupContext
@@ -26,9 +28,17 @@ final class StreamsGroups: ReconciledGroups {
         return StreamsDraft(
             table[id]?.group ?? StreamsGroup(id: id),
             layout: layout(of: id, in: image),
+            offsets: table[id]?.state.offsets ?? TaskOffsets(),
             image: image,
             configuration: configuration(of: id, in: image)
         )
+    }
+
+    /// `nil` if no streams group has the id.
+    func description(of id: String) -> StreamsGroupDescribeResponse.DescribedGroup? {
+        guard let entry = table[id] else { return nil }
+        return StreamsGroupQueries(group: entry.group)
+            .description(layout: layout(of: id, in: context.image()), entry.state.offsets)
     }
 
     func sessionTimeout(of member: StreamsMember, in id: String) -> Int32 {
@@ -36,9 +46,10 @@ final class StreamsGroups: ReconciledGroups {
     }
 
     func followUp(_ id: String, now: Int64, _ effects: inout GroupEffects) {
+        guard let entry = table[id] else { return }
+        if entry.group.isEmpty { entry.state.offsets = TaskOffsets() }
         // Forgets removed members, and scans only when there must be some.
-        guard let entry = table[id], entry.state.unconfirmed.count > entry.group.members.count
-        else { return }
+        guard entry.state.unconfirmed.count > entry.group.members.count else { return }
         entry.state.unconfirmed = entry.state.unconfirmed.filter { entry.group.members[$0] != nil }
     }
 
@@ -80,7 +91,7 @@ final class StreamsGroups: ReconciledGroups {
         )
     }
 
-    func layout(of id: String, in image: MetadataImage) -> TopologyLayout? {
+    private func layout(of id: String, in image: MetadataImage) -> TopologyLayout? {
         guard let entry = table[id], let topology = entry.group.topology else { return nil }
         let kept = entry.state.layout
         if kept?.topology !== topology || kept?.topics != TopicsVersion(image) {

@@ -75,9 +75,15 @@ struct StreamsHeartbeat {
 
     private func leave(_ effects: inout GroupEffects, now: Int64) throws(GroupRefusal) {
         var draft = groups.draft(of: id)
-        _ = try draft.group.member(member)
+        _ = try draft.group.identify(member, instance: request.instanceId)
         if request.shutdownApplication { draft.requestShutdown(by: member) }
-        draft.remove([member], wallTime: groups.context.wallMilliseconds())
+        // A shutdown stands until the group is empty, and would stop each successor again.
+        let isShuttingDown = draft.group.epochRecord?.shutdownRequester != nil
+        if request.memberEpoch == TaskAssignment.pausedEpoch && !isShuttingDown {
+            draft.pause(member)
+        } else {
+            draft.remove([member], wallTime: groups.context.wallMilliseconds())
+        }
         var response = Response()
         (response.memberId, response.memberEpoch) = (member, request.memberEpoch)
         groups.commit(draft, for: caller, now: now, &effects) { [response] effects, _ in
@@ -93,10 +99,13 @@ struct StreamsHeartbeat {
         var draft = groups.draft(of: id)
         let firstAssignment = groups.firstAssignment(for: draft, now: now)
         let hadTasks = draft.group.targetCount > 0
+        if isJoin, let old = try draft.group.predecessor(of: member, instance: request.instanceId) {
+            try draft.replace(old, with: member, in: request.processId)
+        }
         let before = draft.group.assignment(of: member)
         let reported = request.reportedTasks
         if !isJoin {
-            _ = try draft.group.member(member)
+            _ = try draft.group.identify(member, instance: request.instanceId)
             try before.checkEpoch(request.memberEpoch, reported: reported)
             try check(reported ?? [], of: before, in: draft.layout)
         }
@@ -104,6 +113,7 @@ struct StreamsHeartbeat {
         if let topology { try draft.adopt(topology) }
         try draft.update(member, to: metadata(from: draft.group.members[member]))
         try groups.checkMemory(for: draft)
+        draft.noteOffsets(in: request)
         let delay = groups.updateTarget(&draft, notBefore: firstAssignment, now: now)
         if request.shutdownApplication { draft.requestShutdown(by: member) }
         // Streams reports only when its tasks change. A member that lacks some of its tasks may be
@@ -123,9 +133,10 @@ struct StreamsHeartbeat {
         let isUnchanged = before == after && request.memberEpoch == after.epoch
         let isInformed = isConfirmed && isUnchanged && after.revoking.isEmpty && !reportsMore
         let response = response(from: draft, delay: delay, withTasks: !isInformed)
-        let missingTopics = draft.layout?.missingTopics ?? []
+        let (missingTopics, offsets) = (draft.layout?.missingTopics ?? [], draft.offsets)
         groups.commit(draft, for: caller, now: now, &effects) { effects, now in
             groups.table[id]?.state.firstAssignment = firstAssignment
+            groups.table[id]?.state.offsets = offsets
             groups.noteHeartbeat(of: member, in: id, isConfirmed: isConfirmed, now: now)
             reply(response, missingTopics: missingTopics, &effects)
         }
@@ -147,10 +158,12 @@ struct StreamsHeartbeat {
         }
     }
 
-    /// A null field is unchanged.
+    /// A null field is unchanged, except that a join names the rack and the endpoint anew.
     private func metadata(from old: StreamsMember?) -> StreamsMember {
         var new = old ?? StreamsMember()
-        (new.instanceId, new.rackId) = (nil, request.rackId ?? old?.rackId)
+        if isJoin { (new.rackId, new.userEndpoint) = (nil, nil) }
+        new.instanceId = request.instanceId ?? old?.instanceId
+        if let rack = request.rackId { new.rackId = rack }
         (new.clientId, new.clientHost) = (client.clientID, client.host)
         if request.rebalanceTimeoutMs != -1 { new.rebalanceTimeoutMs = request.rebalanceTimeoutMs }
         if let topology = request.topology { new.topologyEpoch = topology.epoch }
@@ -182,6 +195,8 @@ struct StreamsHeartbeat {
             interval = min(interval, max(delay, Self.leastInterval))
         }
         response.heartbeatIntervalMs = Int32(interval)
+        response.taskOffsetIntervalMs = draft.configuration.taskOffsetIntervalMs
+        response.acceptableRecoveryLag = draft.configuration.acceptableRecoveryLag
         // Never null, which would leave the member with its last statuses (KAFKA-19945).
         response.status = statuses(in: draft, isDelayed: delay != nil).map { status in
             var entry = Response.Status()
@@ -219,6 +234,15 @@ struct StreamsHeartbeat {
             let detail = "member \(requester) has failed, and asks the application to shut down"
             statuses.append(StreamsStatus(.shutdownApplication, detail))
         }
+        let keys = draft.configuration.rackAwareTags
+        let missing = zip(keys, group.members[member]?.values(ofTags: keys) ?? [])
+            .filter { $0.1 == nil }.map { "client.tag.\($0.0)" }
+        // A client of version 0 fails on a status that it does not know (KAFKA-20744).
+        if !missing.isEmpty && client.version >= 1 {
+            let detail =
+                "standbys are placed by client tags; set " + missing.joined(separator: ", ")
+            statuses.append(StreamsStatus(.missingClientTags, detail))
+        }
         return statuses
     }
 }
@@ -233,26 +257,23 @@ extension StreamsGroupHeartbeatRequest {
     /// Why the request is invalid whatever the state of its group.
     fileprivate var defect: String? { unsupportedField ?? missingField ?? oversizedField }
 
-    /// What Kafka 4.3 does not support either.
     private var unsupportedField: String? {
-        if instanceId != nil {
-            return "streams groups have no static members; "
-                + "remove group.instance.id, or use group.protocol=classic"
-        }
-        if taskOffsets != nil || taskEndOffsets != nil { return "task offsets must be null" }
-        return warmupTasks?.isEmpty == false ? "warm-up tasks are never assigned" : nil
+        warmupTasks?.isEmpty == false ? "warm-up tasks are never assigned" : nil
     }
 
     private var missingField: String? {
         if memberId.isEmpty { return "the member id must not be empty" }
         if groupId.isEmpty { return "the group id must not be empty" }
+        if instanceId == "" { return "the instance id must be null or not empty" }
         if rackId == "" { return "the rack id must be null or not empty" }
         let lists = [activeTasks, standbyTasks, warmupTasks]
         switch memberEpoch {
         case 0 where rebalanceTimeoutMs == -1: return "a join needs a rebalance timeout"
         case 0 where lists.contains { $0?.isEmpty != true }: return "a join needs empty task lists"
         case 0: return topology == nil ? "a join needs a topology" : nil
-        case ..<(-1): return "the member epoch must be -1 or more"
+        case TaskAssignment.pausedEpoch where instanceId == nil:
+            return "member epoch -2 needs an instance id; a dynamic member leaves with -1"
+        case ..<TaskAssignment.pausedEpoch: return "the member epoch must be -2 or more"
         case _ where topology != nil: return "only a join may have a topology"
         default:
             let given = lists.count { $0 != nil }
@@ -265,7 +286,7 @@ extension StreamsGroupHeartbeatRequest {
             return "the group id has more than \(GroupRecords.maxNameBytes) bytes"
         }
         let lists = (activeTasks ?? []) + (standbyTasks ?? [])
-        let ids = [memberId, processId ?? "", rackId ?? "", userEndpoint?.host ?? ""]
+        let ids = [memberId, instanceId, processId, rackId, userEndpoint?.host].compactMap { $0 }
         if (ids + lists.map(\.subtopologyId)).contains(where: {
             $0.wireByteCount > StreamsLimits.idBytes
         }) {
@@ -275,7 +296,7 @@ extension StreamsGroupHeartbeatRequest {
             return "the client tags have more than \(StreamsLimits.tagBytes) bytes"
         }
         let count = lists.reduce(0) { $0 + $1.partitions.count }
-        return count > StreamsLimits.tasks
+        return max(count, taskOffsets?.count ?? 0, taskEndOffsets?.count ?? 0) > StreamsLimits.tasks
             ? "a member has \(StreamsLimits.tasks) tasks at most" : nil
     }
 }

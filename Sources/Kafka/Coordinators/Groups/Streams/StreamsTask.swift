@@ -67,8 +67,10 @@ package enum StreamsLimits {
     package static let topologyBytes = 1 << 20
     /// Active tasks of a group; the assignor runs on the event loop.
     package static let tasks = 50_000
-    /// Of a member id, a process id, a subtopology id, a rack or an endpoint's host.
+    /// Of a member id, an instance id, a process id, a subtopology id, a rack or an endpoint's host.
     package static let idBytes = 255
+    /// Reported offsets that a group keeps for each of its tasks.
+    package static let offsetsPerTask = 8
     /// Of all client tags of a member.
     package static let tagBytes = 16 << 10
 }

@@ -5,7 +5,7 @@ import KafkaMessages
 package struct StreamsStatus: Error, Equatable {
     package enum Code: Int8, Sendable {
         case staleTopology, missingSourceTopics, incorrectlyPartitionedTopics
-        case missingInternalTopics, shutdownApplication, assignmentDelayed
+        case missingInternalTopics, shutdownApplication, assignmentDelayed, missingClientTags
     }
 
     let code: Code
