@@ -6,11 +6,13 @@ extension CoverageMark {
     package static let staticMemberReplaced = Self("static-member-replaced")
     package static let groupUpgraded = Self("group-upgraded")
     package static let groupDowngraded = Self("group-downgraded")
+    package static let tasksUnrevoked = Self("tasks-unrevoked")
+    package static let tasksUnreleased = Self("tasks-unreleased")
     package static let commitMarkersHeld = Self("commit-markers-held")
 
     package static let coordinatorsMarks: [Self] = [
         consumerMemberTimedOut, previousMemberEpochAccepted, staticMemberReplaced, groupUpgraded,
-        groupDowngraded, commitMarkersHeld,
+        groupDowngraded, tasksUnrevoked, tasksUnreleased, commitMarkersHeld,
     ]
 }
 
@@ -24,6 +26,8 @@ extension PlantedMistake {
     package static let sessionsNotStarted = Self()
     /// The members of a classic group own nothing once it has become a consumer group.
     package static let upgradeForgetsOwners = Self()
+    /// The record of a stream thread omits the active tasks that it has yet to revoke.
+    package static let revokingTasksForgotten = Self()
     /// A new coordinator completes a prepared transaction without writing its markers.
     package static let markersNotResumed = Self()
     /// A new instance gets its predecessor's epoch unless a transaction is open.

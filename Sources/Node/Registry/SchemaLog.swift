@@ -51,7 +51,12 @@ package final class SchemaLog: NodeCallHandler {
 
     /// With `confirms`, the end is at least that of every append acknowledged before.
     func read(from position: Position, confirms: Bool) async -> Response {
-        await call(.readSchemas, at: position, ByteSlice([confirms ? 1 : 0]))
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .staleSchemasServed, confirms {
+            return Response(status: .done, end: position.offset)
+        }
+        #endif
+        return await call(.readSchemas, at: position, ByteSlice([confirms ? 1 : 0]))
     }
 
     /// Appends only if the log ends at `position`, so that a decision holds for the state it was made on.

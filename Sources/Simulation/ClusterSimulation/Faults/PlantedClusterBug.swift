@@ -111,7 +111,9 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case backoffForgotten = "backoff-forgotten"
     case abortedRecordsDelivered = "aborted-records-delivered"
     case schemaIDRace = "schema-id-race"
+    case staleSchemasServed = "stale-schemas-served"
     case schemasReadUnconfirmed = "schemas-read-unconfirmed"
+    case revokingTasksForgotten = "revoking-tasks-forgotten"
     case abortMarkerNotCopied = "abort-marker-not-copied"
     case logStartNotFollowed = "log-start-not-followed"
     case positionNotClamped = "position-not-clamped"
@@ -235,7 +237,9 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .backoffForgotten: .backoffForgotten
         case .abortedRecordsDelivered: .abortedRecordsDelivered
         case .schemaIDRace: .schemaIDRace
+        case .staleSchemasServed: .staleSchemasServed
         case .schemasReadUnconfirmed: .schemasReadUnconfirmed
+        case .revokingTasksForgotten: .revokingTasksForgotten
         case .abortMarkerNotCopied: .abortMarkerNotCopied
         case .logStartNotFollowed: .logStartNotFollowed
         case .positionNotClamped: .positionNotClamped

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
@@ -39,6 +40,8 @@ final class GroupWorkloadMember: @unchecked Sendable {
     private(set) var usesConsumerProtocol = false
     private(set) var hasEnded = false
     private let isStatic: Bool
+    /// Static members of streams groups need feature level 4.
+    private var mayBeStatic = true
     private var identities = 0
     private var coordinator: Int32?
 
@@ -51,12 +54,11 @@ final class GroupWorkloadMember: @unchecked Sendable {
         self.client = client
         // A static member that restarts between the two rounds of a cooperative rebalance starts no
         // second round, in Kafka too.
-        isStatic =
-            !group.isCooperative && group.protocols != .streams && client.generator.chance(1, in: 3)
+        isStatic = !group.isCooperative && client.generator.chance(1, in: 3)
         subscription = MemberSubscription(all: group.topics)
     }
 
-    var instanceID: String? { isStatic ? "\(name)-i\(identities)" : nil }
+    var instanceID: String? { isStatic && mayBeStatic ? "\(name)-i\(identities)" : nil }
 
     /// Whether the member misbehaves and changes; it stops when the faults do.
     var isChurning: Bool { !world.isMended && !client.isCalm }
@@ -82,6 +84,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
 
     private func startSession(memberID: String) -> any MemberSession {
         guard group.protocols != .streams else {
+            mayBeStatic = world.nodes.contains { $0.image.featureLevel >= .level4 }
             return HeartbeatSession(self, memberID: memberID, StreamsHeartbeats(self))
         }
         resubscribe(allowsPattern: usesConsumerProtocol)

@@ -15,11 +15,13 @@ final class RegistryWorkload: @unchecked Sendable {
     private struct Call {
         let node: SimulatedNode
         let life: Int
+        let began: Int64
     }
 
     private static let sharedSubjects = ["s0", "s1", "s2"]
     /// Below what one response lists.
     private static let maxVersions = 900
+    /// Per node and second, unless it answers: one that stands still must go on getting requests.
     private static let maxCallsPerNode = 4
 
     private let client: KafkaClient
@@ -61,6 +63,12 @@ final class RegistryWorkload: @unchecked Sendable {
 
     private var pendingCalls: [Call] { calls.values.filter { $0.node.incarnation == $0.life } }
 
+    private var now: Int64 { world.simulation.clock.monotonicNanoseconds }
+
+    private func recentCalls(to node: SimulatedNode) -> Int {
+        pendingCalls.count { $0.node === node && now < $0.began + .seconds(1) }
+    }
+
     func run() async {
         if client.generator.chance(1, in: 2) {
             Task(executorPreference: client.loop) { await self.speedUpCleaning() }
@@ -70,7 +78,7 @@ final class RegistryWorkload: @unchecked Sendable {
             let common = client.generator.chance(1, in: 6) ? newSchema() : nil
             for node in world.nodes {
                 for _ in 0...client.generator.below(2)
-                where pendingCalls.count(where: { $0.node === node }) < Self.maxCallsPerNode {
+                where recentCalls(to: node) < Self.maxCallsPerNode {
                     act(on: node, common)
                 }
             }
@@ -111,7 +119,9 @@ final class RegistryWorkload: @unchecked Sendable {
             let (entry, state) = deletable.remove(at: deletable.count - 1 - skipped)
             delete(entry, as: state, on: node)
         case 0..<19 where !registered.isEmpty:
-            let entry = registered[client.generator.below(registered.count)]
+            // A stale copy lacks the newest.
+            let choices = registered.suffix(client.generator.chance(2, in: 3) ? 2 : .max)
+            let entry = choices[choices.startIndex + client.generator.below(choices.count)]
             let byID = client.generator.chance(1, in: 2)
             call(node) {
                 if byID { await $0.lookUpID(of: entry) } else { await $0.lookUp(entry.version) }
@@ -153,7 +163,7 @@ final class RegistryWorkload: @unchecked Sendable {
         }
         calls = calls.filter { $0.value.node.incarnation == $0.value.life }
         lastCall += 1
-        calls[lastCall] = Call(node: node, life: node.incarnation)
+        calls[lastCall] = Call(node: node, life: node.incarnation, began: now)
         let requests = RegistryCalls(node: node.id, service: service, workload: self)
         Task(executorPreference: loops[client.generator.below(loops.count)]) { [self, lastCall] in
             await body(requests)

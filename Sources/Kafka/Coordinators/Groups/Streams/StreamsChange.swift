@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import Platform
 
 /// One record of a streams group.
 enum StreamsChange: GroupChange {
@@ -154,6 +155,13 @@ extension TaskAssignment {
         message.standbyTasks = lists(assigned, .standby)
         message.activeTasksPendingRevocation = lists(revoking, .active)
         message.standbyTasksPendingRevocation = lists(revoking, .standby)
+        if state == .unrevoked { CoverageMark.tasksUnrevoked.hit() }
+        if state == .unreleased { CoverageMark.tasksUnreleased.hit() }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .revokingTasksForgotten {
+            message.activeTasksPendingRevocation = []
+        }
+        #endif
         return message
     }
 }
