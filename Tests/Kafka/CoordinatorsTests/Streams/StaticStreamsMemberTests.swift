@@ -33,7 +33,8 @@ import Testing
         #expect(try coordinator.streams(pause).epoch == -2)
         if failsOver { coordinator.failOver() }
         #expect(try coordinator.thread("a").memberEpoch == -2)
-        #expect(try coordinator.report("b").tasks == nil)
+        let kept = try coordinator.report("b", NamedTasks(active: ["0_1"]))
+        #expect(kept.code == success && kept.tasks == nil)
         let joined = try coordinator.streams(successor)
         #expect(joined.tasks == first && joined.epoch == epoch)
         try coordinator.report("a2", first)

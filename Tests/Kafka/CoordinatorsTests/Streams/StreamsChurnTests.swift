@@ -10,6 +10,7 @@ import Testing
 private final class ModelThread {
     let id: String
     let process: String
+    let instance: String?
     private(set) var owned = NamedTasks()
     private var epoch: Int32 = 0
     private var target = NamedTasks()
@@ -18,7 +19,9 @@ private final class ModelThread {
     private var inFlight: ReplyToken?
     private var nextHeartbeat: Int64 = 0
 
-    init(id: String, process: String) { (self.id, self.process) = (id, process) }
+    init(id: String, process: String, instance: String?) {
+        (self.id, self.process, self.instance) = (id, process, instance)
+    }
 
     func step(_ coordinator: Coordinator, _ random: inout SeededGenerator, hasFaults: Bool) throws {
         let now = coordinator.now
@@ -43,7 +46,7 @@ private final class ModelThread {
             request = StreamsRequest(id, epoch: epoch, owning: owned == lastReported ? nil : owned)
             lastReported = owned
         }
-        inFlight = coordinator.send(streams: request)
+        inFlight = coordinator.send(streams: request.instance(instance))
     }
 
     private func receive(_ result: StreamsResult, _ now: Int64) {
@@ -53,7 +56,10 @@ private final class ModelThread {
             nextHeartbeat = now + Int64(result.response.heartbeatIntervalMs)
         case .fencedMemberEpoch?:
             (epoch, owned, target, taking, lastReported) = (0, .init(), .init(), nil, nil)
-        case .notCoordinator?, .coordinatorNotAvailable?: lastReported = nil
+        case .notCoordinator?, .coordinatorNotAvailable?, .coordinatorLoadInProgress?:
+            lastReported = nil
+        // Its predecessor's leave was lost.
+        case .unreleasedInstanceId? where instance != nil: nextHeartbeat = now + 1_000
         default: Issue.record("\(id) got \(result.response)")
         }
     }
@@ -89,12 +95,24 @@ private final class ModelThread {
         }
         coordinator.commitsAtOnce = false
         for step in 0..<40 {
-            switch threads.count < 2 ? 0 : random.below(8) {
-            case 0...2: threads.append(ModelThread(id: "m\(step)", process: "p\(random.below(3))"))
+            switch threads.count < 2 ? 0 : random.below(10) {
+            case 0...2:
+                let (process, isStatic) = ("p\(random.below(3))", random.below(2) == 0)
+                let instance = isStatic ? "i\(step)" : nil
+                threads.append(ModelThread(id: "m\(step)", process: process, instance: instance))
             case 3: threads.remove(at: random.below(threads.count))
             case 4, 5:
                 let closed = threads.remove(at: random.below(threads.count))
                 _ = coordinator.send(streams: .init(closed.id, epoch: -1))
+            case 8, 9:
+                guard let place = threads.firstIndex(where: { $0.instance != nil }) else { break }
+                let old = threads.remove(at: place)
+                let leave = StreamsRequest(old.id, epoch: -2).instance(old.instance)
+                _ = coordinator.send(streams: leave)
+                let process = random.below(2) == 0 ? old.process : "p\(random.below(3))"
+                threads.append(
+                    ModelThread(id: "m\(step)", process: process, instance: old.instance)
+                )
             case 6:
                 let count = Int32(coordinator.image.topic("t")?.partitions.count ?? 0) + 1
                 for topic in ["t", "words", "counts"] { coordinator.grow(topic, to: count) }

@@ -50,6 +50,17 @@ import Testing
         #expect(try coordinator.report("a", both).tasks == first)
     }
 
+    @Test func `a new coordinator revokes nothing until the member has reported its tasks`() throws
+    {
+        let coordinator = Coordinator.forStreams()
+        try coordinator.streams(.init(joining: "a"))
+        try coordinator.streams(.init(joining: "b"))
+        coordinator.failOver()
+        #expect(try coordinator.report("a").code == .coordinatorLoadInProgress)
+        #expect(try coordinator.report("a", NamedTasks()).tasks == both)
+        #expect(try coordinator.report("a", both).tasks == first)
+    }
+
     @Test(arguments: [true, false])
     func `a member that holds up a rebalance is removed after its rebalance timeout`(
         hasConfirmed: Bool
@@ -214,7 +225,11 @@ import Testing
         let known = try ask(knowing: -1)
         #expect(known.hosts == ["a t[0, 2] u[0]", "b t[1]"])
         coordinator.failOver()
-        #expect(try ask(knowing: known.epoch).hosts == nil)
+        for member in try coordinator.streamsGroup().members {
+            try coordinator.report(member.memberId, member.assignment.named)
+        }
+        let unchanged = try ask(knowing: known.epoch)
+        #expect(unchanged.hosts == nil && unchanged.epoch == known.epoch)
         try coordinator.streams(.init("b", epoch: -1))
         try coordinator.settleStreams()
         #expect(try ask(knowing: known.epoch).hosts == ["a t[0, 1, 2] u[0]"])

@@ -8,8 +8,8 @@ final class StreamsGroups: ReconciledGroups {
         var layout: TopologyLayout?
         /// When the initial delay ends; milliseconds of the monotonic clock.
         var firstAssignment = Int64.min
-        /// The members that have not yet reported all the tasks that they were given.
-        var unconfirmed: Set<String> = []
+        /// Whether each member has reported all the tasks that it was given.
+        var confirmations: [String: Bool] = [:]
         var offsets = TaskOffsets()
     }
 
@@ -49,8 +49,10 @@ final class StreamsGroups: ReconciledGroups {
         guard let entry = table[id] else { return }
         if entry.group.isEmpty { entry.state.offsets = TaskOffsets() }
         // Forgets removed members, and scans only when there must be some.
-        guard entry.state.unconfirmed.count > entry.group.members.count else { return }
-        entry.state.unconfirmed = entry.state.unconfirmed.filter { entry.group.members[$0] != nil }
+        guard entry.state.confirmations.count > entry.group.members.count else { return }
+        entry.state.confirmations = entry.state.confirmations.filter {
+            entry.group.members[$0.key] != nil
+        }
     }
 
     /// When the group may be assigned, if the draft is about to take a heartbeat.
@@ -59,20 +61,16 @@ final class StreamsGroups: ReconciledGroups {
         return table[draft.group.id]?.state.firstAssignment ?? .min
     }
 
-    /// A new coordinator knows of no unconfirmed member, but each reports after the failover.
-    func isConfirmed(_ member: String, in id: String) -> Bool {
-        table[id]?.state.unconfirmed.contains(member) != true
+    /// `nil` until the member has reported its tasks to this coordinator.
+    func isConfirmed(_ member: String, in id: String) -> Bool? {
+        table[id]?.state.confirmations[member]
     }
 
     /// Sets the member's timers; `isConfirmed` if it has reported every task that it now has.
     func noteHeartbeat(of member: String, in id: String, isConfirmed: Bool, now: Int64) {
         guard let entry = table[id] else { return }
         renewSession(of: member, in: id, now: now)
-        if isConfirmed {
-            entry.state.unconfirmed.remove(member)
-        } else {
-            entry.state.unconfirmed.insert(member)
-        }
+        entry.state.confirmations[member] = isConfirmed
         if !isConfirmed && entry.group.assignment(of: member).epoch != entry.group.targetEpoch {
             startRebalanceTimer(of: member, in: id, restarts: false, now: now)
         } else {

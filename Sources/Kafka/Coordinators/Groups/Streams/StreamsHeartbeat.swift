@@ -110,6 +110,13 @@ struct StreamsHeartbeat {
             try check(reported ?? [], of: before, in: draft.layout)
         }
         groups.renewSession(of: member, in: id, now: now)
+        // A member misses a failover that ends on the same node. Any error makes it report again.
+        if reported == nil, groups.isConfirmed(member, in: id) == nil {
+            throw GroupRefusal(
+                .coordinatorLoadInProgress,
+                "the coordinator has changed; send the heartbeat again with the member's tasks"
+            )
+        }
         if let topology { try draft.adopt(topology) }
         try draft.update(member, to: metadata(from: draft.group.members[member]))
         try groups.checkMemory(for: draft)
@@ -121,7 +128,7 @@ struct StreamsHeartbeat {
         // first takes what it was given.
         let hasAssigned =
             reported.map { Set($0).isSuperset(of: before.assigned.keys) }
-            ?? groups.isConfirmed(member, in: id)
+            ?? (groups.isConfirmed(member, in: id) == true)
         if hasAssigned || isJoin { draft.reconcile(member, reported: reported) }
         // Only a group's first tasks need room: one that runs must be able to rebalance.
         if !hadTasks { try groups.checkMemory(for: draft) }
