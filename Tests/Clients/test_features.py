@@ -21,7 +21,11 @@ def test_a_new_node_is_at_the_newest_level(broker):
         assert admin.describe_features() == {
             FEATURE: {"supported": (1, 4), "finalized": (4, 4), "finalized_epoch": 3},
             "group.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 3},
-            "metadata.version": {"supported": (21, 29), "finalized": (29, 29), "finalized_epoch": 3},
+            "metadata.version": {
+                "supported": (21, 29),
+                "finalized": (29, 29),
+                "finalized_epoch": 3,
+            },
             "share.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 3},
             "streams.version": {"supported": (0, 1), "finalized": (1, 1), "finalized_epoch": 3},
             "transaction.version": {"supported": (0, 2), "finalized": (2, 2), "finalized_epoch": 3},

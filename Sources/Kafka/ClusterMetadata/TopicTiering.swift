@@ -10,7 +10,7 @@ package struct TopicTiering: Sendable, Equatable {
         case deletingRemote
     }
 
-    /// How long uploads wait (KIP-1241): until either limit is reached. -1: no limit.
+    /// How long uploads wait (KIP-1241): until either limit is reached, where -1 is no limit.
     package struct CopyLag: Sendable, Equatable {
         package let bytes: Int64
         package let milliseconds: Int64
