@@ -166,10 +166,8 @@ import Testing
         #expect(rig.fetch(records: 3).recordCount == 3)
     }
 
-    @Test(arguments: [Acknowledgement.Kind.gap, .accept, .release, .reject, nil])
-    func `aborted records are never acquired, and markers once`(kind: Acknowledgement.Kind?) throws
-    {
-        var rig = QueueRig { ($0.readsCommitted, $0.ordersByKey) = (true, true) }
+    @Test func `markers and aborted records are settled without a delivery`() throws {
+        var rig = QueueRig { $0.readsCommitted = true }
         for (producer, outcome) in [(7, TransactionMarker.Outcome.abort), (7, .commit)] {
             rig.append(keys: [nil, nil], producer: Int64(producer))
             let identity = ProducerIdentity(id: Int64(producer), epoch: 0)
@@ -182,14 +180,9 @@ import Testing
         rig.aborted = [
             AbortedTransaction(producerID: 7, firstOffset: .zero, markerOffset: Offset(2))
         ]
-        #expect(rig.fetch().offsets == [2, 3, 4, 5])
+        #expect(rig.fetch().offsets == [3, 4])
         try rig.acknowledge(3..<5, .accept)
-        if let kind {
-            for marker: Int64 in [2, 5] { try rig.acknowledge(marker..<marker + 1, kind) }
-        } else {
-            rig.advance(rig.queue.configuration.lockDurationMs + 1)
-        }
-        #expect(rig.progress.start == 6 && rig.progress.totals == ShareProgress.Totals())
+        #expect(rig.progress.start == 6)
     }
 
     @Test func `the back-off doubles up to its limit, also across a failover`() throws {

@@ -116,8 +116,7 @@ final class LedPartition: @unchecked Sendable {
             committed: false,
             awaitsDownload: false
         )
-        let batch = excerpt?.batches.first { !$0.batch.isControl }?.batch
-        guard let batch, batch.maxTimestamp >= 0 else { return nil }
+        guard let batch = excerpt?.batches.first?.batch, batch.maxTimestamp >= 0 else { return nil }
         timestamps[offset] = batch.maxTimestamp
         return batch.maxTimestamp
     }

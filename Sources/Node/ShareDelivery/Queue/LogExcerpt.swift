@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import LogStorage
 
-/// A batch with records for a share group, or with a marker.
+/// A batch with records for a share group.
 struct DataBatch: Sendable {
     let batch: RecordBatch
     let offsets: Range<Int64>
@@ -34,7 +34,7 @@ struct LogExcerpt: Sendable {
     private(set) var offsets: Range<Int64>
     private(set) var batches: [DataBatch] = []
 
-    /// `bytes` are the checked batches of a read; gaps and `aborted` batches are left out.
+    /// `bytes` are the checked batches of a read; markers, gaps and `aborted` batches are left out.
     init(_ bytes: ByteSlice, offsets: Range<Int64>, aborted: [AbortedTransaction]) {
         self.offsets = offsets
         let byProducer = Dictionary(grouping: aborted, by: \.producerID)
@@ -42,11 +42,13 @@ struct LogExcerpt: Sendable {
         while let batch = try? RecordBatch.framed(rest) {
             rest = rest.dropFirst(batch.bytes.count)
             let isAborted =
-                batch.isTransactional && !batch.isControl
+                batch.isTransactional
                 && byProducer[batch.producerID]?.contains {
                     $0.firstOffset <= batch.baseOffset && batch.baseOffset < $0.markerOffset
                 } == true
-            if !batch.isGap, !isAborted { batches.append(DataBatch(batch)) }
+            // Kafka lets members acquire markers. librdkafka may never acknowledge one, and their
+            // locks would keep records from being delivered.
+            if !batch.isControl, !batch.isGap, !isAborted { batches.append(DataBatch(batch)) }
         }
     }
 

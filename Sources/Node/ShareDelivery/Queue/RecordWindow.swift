@@ -30,8 +30,6 @@ struct RecordWindow {
         /// How many records its last delivery had; 0 if that was another leader's.
         fileprivate(set) var lastDeliverySize: Int16 = 0
         fileprivate let key: UInt32?
-        /// A transaction's marker, which members acquire and acknowledge as a gap.
-        let isMarker: Bool
         /// The offsets of its neighbours in its key's chain, or `noOffset`.
         fileprivate var previous = noOffset
         fileprivate var next = noOffset
@@ -82,22 +80,10 @@ struct RecordWindow {
     }
 
     /// Adds a record after all others; `key` is a hash, or `nil` for a record that needs no order.
-    mutating func append(
-        offset: Int64,
-        key: UInt32?,
-        deliveries: Int16,
-        isMarker: Bool = false,
-        _ phase: Phase
-    ) {
+    mutating func append(offset: Int64, key: UInt32?, deliveries: Int16, _ phase: Phase) {
         let before = records.last?.offset ?? .min
         precondition(offset > before, "offset \(offset) is appended after \(before)")
-        var record = Record(
-            offset: offset,
-            phase: phase,
-            deliveries: deliveries,
-            key: key,
-            isMarker: isMarker
-        )
+        var record = Record(offset: offset, phase: phase, deliveries: deliveries, key: key)
         if let key, let last = lastOfKey.updateValue(offset, forKey: key) {
             record.previous = last
             relink(next: offset, insteadOf: Self.noOffset, after: last)

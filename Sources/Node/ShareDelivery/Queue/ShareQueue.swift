@@ -102,7 +102,7 @@ struct ShareQueue {
         now: Int64
     ) -> Bool {
         cursor = range.offsets.lowerBound
-        func add(_ offset: Int64, key: UInt32?, due: Int64, isMarker: Bool) -> Bool {
+        func add(_ offset: Int64, key: UInt32?, due: Int64) -> Bool {
             // The window ascends, whatever the batches claim.
             guard offset >= cursor else { return true }
             guard window.count < windowLimit else { return false }
@@ -110,10 +110,6 @@ struct ShareQueue {
             cursor = offset + 1
             guard case .released(let deliveries, let retry) = range.outcome else {
                 window.append(offset: offset, key: key, deliveries: 0, .archiving)
-                return true
-            }
-            guard !isMarker else {
-                window.append(offset: offset, key: nil, deliveries: 0, isMarker: true, .available)
                 return true
             }
             #if CHRONIK_PLANT
@@ -134,13 +130,12 @@ struct ShareQueue {
         for data in excerpt.batches(in: range.offsets) {
             let delay = configuration.deliveryDelayMs
             let due = delay > 0 ? min(data.batch.maxTimestamp, .max - delay) + delay : 0
-            let isMarker = data.batch.isControl
             let isComplete =
                 data.index?.entries(in: range.offsets).allSatisfy {
-                    add($0.offset, key: $0.key, due: max(due, $0.due), isMarker: isMarker)
+                    add($0.offset, key: $0.key, due: max(due, $0.due))
                 }
                 ?? data.offsets.clamped(to: range.offsets).allSatisfy {
-                    add($0, key: nil, due: due, isMarker: isMarker)
+                    add($0, key: nil, due: due)
                 }
             guard isComplete else { return false }
         }
@@ -361,11 +356,9 @@ struct ShareQueue {
         cache.removeSettled(in: first.offsets.lowerBound..<last.offsets.upperBound, of: window)
     }
 
-    /// A marker is acquired at most once: however its lock ends, it is settled.
     private mutating func propose(_ outcome: ShareUpdate.Outcome, for place: Int) {
-        let record = window[place]
         window.set(place, to: .committing)
-        note(ShareUpdate(record.offset..<record.offset + 1, record.isMarker ? .skipped : outcome))
+        note(ShareUpdate(window[place].offset..<window[place].offset + 1, outcome))
     }
 
     private mutating func note(_ update: ShareUpdate) {
