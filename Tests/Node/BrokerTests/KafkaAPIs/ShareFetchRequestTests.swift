@@ -158,7 +158,7 @@ extension ShareAcknowledgeRequest {
         try #require(cluster.ask(request, version: 1).errors == [])
     }
 
-    @Test func `a session has its epochs, and belongs to its connection`() throws {
+    @Test func `a session has its epochs, and ends with the connection that opened it`() throws {
         let cluster = try start()
         let (member, other) = (
             try Member(cluster, on: cluster.machine(1)), try Member(cluster, on: cluster.machine(1))
@@ -176,11 +176,6 @@ extension ShareAcknowledgeRequest {
             try member.ask(ShareAcknowledgeRequest(member.request, epoch: 7, 0...0, [1])).errors
                 == [.invalidShareSessionEpoch]
         )
-        #expect(
-            try other.ask(ShareAcknowledgeRequest(member.request, epoch: 1, 0...0, [1])).errors == [
-                .shareSessionNotFound
-            ]
-        )
         // The member's next session keeps its locks, also when the old connection ends.
         #expect(try other.acquire() == [])
         try member.disconnect()
@@ -189,6 +184,84 @@ extension ShareAcknowledgeRequest {
         let next = try Member(cluster, on: cluster.machine(1), "next")
         next.request.maxWaitMs = 1_000
         #expect(try next.acquire() == [1, 2])
+    }
+
+    @Test func `a member uses and closes its session on any connection`() throws {
+        let cluster = try start()
+        let member = try Member(cluster, on: cluster.machine(1))
+        #expect(try member.acquire() == [0, 1, 2])
+        // Connections take turns among the loops.
+        for epoch: Int32 in 1...2 {
+            let (other, offset) = (try Member(cluster, on: cluster.machine(1)), Int64(epoch - 1))
+            other.request.shareSessionEpoch = epoch
+            #expect(try other.acknowledge(offset...offset, 1) == [])
+            try other.disconnect()
+        }
+        let closer = try Member(cluster, on: cluster.machine(1))
+        closer.request.shareSessionEpoch = -1
+        #expect(try closer.fetch().errors == [])
+        member.request.shareSessionEpoch = 3
+        #expect(try member.fetch().errors == [.shareSessionNotFound])
+        let next = try Member(cluster, on: cluster.machine(1), "next")
+        next.request.maxWaitMs = 1_000
+        #expect(try next.acquire() == [2])
+    }
+
+    @Test(arguments: [Int32(2), -1])
+    func `a waiting fetch ends with its member's next fetch or its session`(epoch: Int32) throws {
+        let cluster = try start()
+        let (member, other) = (
+            try Member(cluster, on: cluster.machine(1)), try Member(cluster, on: cluster.machine(1))
+        )
+        #expect(try member.acquire() == [0, 1, 2])
+        member.request.maxWaitMs = 30_000
+        other.request.shareSessionEpoch = epoch
+        let (waiting, next) = (member.request, other.request)
+        let time = try cluster.perform { [first = member.client, second = other.client] loop in
+            let began = loop.clock.monotonicNanoseconds
+            let fetch = Task(executorPreference: loop) { try await first.call(waiting, version: 2) }
+            await loop.sleep(nanoseconds: .milliseconds(100))
+            let responses = [try await second.call(next, version: 2), try await fetch.value]
+            #expect(responses.map(\.errorCode) == [0, 0])
+            return loop.clock.monotonicNanoseconds - began
+        }
+        #expect(time < .milliseconds(500))
+    }
+
+    @Test func `another principal can neither use nor replace a session`() throws {
+        let cluster = try SaslCluster()
+        try cluster.nodes.eventually("level 3") {
+            cluster.nodes.up.allSatisfy { $0.image.featureLevel >= .level3 }
+        }
+        let (address, now) = (cluster.nodes.machine(1).address, cluster.nodes.clients.clock)
+        let expiry = now.wallMilliseconds + 3_600_000
+        let errors = try cluster.nodes.perform { loop in
+            var errors: [Set<ErrorCode>] = []
+            var clients: [TestClient] = []
+            let steps: [(String, Int32)] = [("ann", 0), ("bob", 1), ("bob", -1), ("bob", 0)]
+            for (user, epoch) in steps + [("bob", -1), ("ann", 1)] {
+                let client = try await TestClient.open(address, on: loop)
+                clients.append(client)
+                _ = try await client.logIn(.oauthBearer, user, "\(user).\(expiry)")
+                var request = ShareFetchRequest(opening: "g", topics: [])
+                request.shareSessionEpoch = epoch
+                errors.append(try await client.call(request, version: 2).errors)
+            }
+            for client in clients { client.socket.close() }
+            return errors
+        }
+        #expect(errors == [[], [.shareSessionNotFound], [.shareSessionNotFound], [], [], []])
+    }
+
+    @Test(arguments: [false, true])
+    func `a fetch for no bytes or no records acquires nothing`(limitsBytes: Bool) throws {
+        let cluster = try start()
+        let member = try Member(cluster, on: cluster.machine(1))
+        let limits = (member.request.maxBytes, member.request.maxRecords)
+        if limitsBytes { member.request.maxBytes = 0 } else { member.request.maxRecords = 0 }
+        #expect(try member.acquire() == [])
+        (member.request.maxBytes, member.request.maxRecords) = limits
+        #expect(try member.acquire() == [0, 1, 2])
     }
 
     @Test func `bad acknowledgements get Kafka's errors and change nothing`() throws {
@@ -258,7 +331,8 @@ extension ShareAcknowledgeRequest {
         let member = try Member(cluster, on: machine)
         _ = try member.acquire()
         #expect(try member.acknowledge(0...1, 2, 1) == [])
-        if flushes { _ = try machine.stop() } else { machine.kill() }
+        if flushes { try cluster.flush(machine) }
+        machine.kill()
         machine.start()
         try machine.waitReady()
         let next = try Member(cluster, on: try leader(of: "jobs", in: cluster))
