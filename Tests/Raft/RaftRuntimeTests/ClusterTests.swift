@@ -38,14 +38,17 @@ import Testing
         #expect(leader.replica()?.isReadyLeader == true)
     }
 
-    @Test(arguments: [0, 2])
+    /// The delay must outlast a commit, which takes longer where tasks interleave.
+    @Test(arguments: [
+        (0, Scheduling.continuing), (0, .interleaving), (2, .continuing), (10, .interleaving),
+    ])
     func `a commit is told at once, or with the next entries and soon when none follow`(
-        delay: Int
+        delay: Int,
+        scheduling: Scheduling
     ) throws {
         var config = RaftConfig()
         config.commitDelayMilliseconds = delay
-        // The count depends on how long a commit takes, which interleaving prolongs.
-        let cluster = try Cluster(scheduling: .continuing, config: config)
+        let cluster = try Cluster(scheduling: scheduling, config: config)
         try cluster.createGroup()
         let leader = try cluster.leader()
         cluster.run(100)

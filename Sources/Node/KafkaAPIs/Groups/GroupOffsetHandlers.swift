@@ -13,8 +13,10 @@ struct OffsetCommitHandler: RequestHandler {
     let cache: MetadataCache
     let groups: GroupService
 
-    /// Does not suspend before the coordinator has the request: commits of one connection are begun
-    /// side by side, and must keep their order.
+    /// Commits of one connection are begun side by side, and must keep their order.
+    ///
+    /// They do because a loop runs jobs in order and each commit passes the same awaits on its way
+    /// to the coordinator: add no conditional `await` before that.
     func handle(
         _ request: OffsetCommitRequest,
         _ context: RequestContext

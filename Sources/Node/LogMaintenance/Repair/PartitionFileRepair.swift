@@ -10,9 +10,12 @@ struct PartitionFileRepair: Sendable {
 
     func verify(_ partition: Partition, on shard: isolated PartitionShard) async {
         guard !partition.isRemoved, let check = PartitionFileCheck(partition.log) else { return }
-        // Queued in this turn, and so ahead of whatever removes the directory.
-        let result = await shard.environment.segmentWriter.run { Result { try check.perform() } }
+        // After the directory's removal, the check would create it again.
+        let result = await shard.environment.segmentWriter.run(if: !partition.isRemoved) {
+            Result { try check.perform() }
+        }
         switch result {
+        case nil: break
         case .success(let findings):
             if findings.damagedCheckpoint != nil {
                 partition.log.requireCheckpoint()

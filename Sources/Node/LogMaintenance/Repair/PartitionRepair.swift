@@ -230,8 +230,11 @@ actor PartitionRepair: LoopActor {
             try await shard.step(.repair) { ((), try rebuild.step()) }
             guard log.current(segment) != nil else { return false }
         }
-        // Queued in the turn of the check above, and so ahead of whatever removes the segment.
-        let written = await shard.environment.segmentWriter.run { Result { try rebuild.write() } }
+        // After the segment's removal, this would leave indexes without their log.
+        let written = await shard.environment.segmentWriter.run(if: log.current(segment) != nil) {
+            Result { try rebuild.write() }
+        }
+        guard let written else { return false }
         log.replaceIndexes(of: try written.get())
         segment.files.isIndexDamaged = false
         await shard.requestFlush(partition)

@@ -105,7 +105,8 @@ package actor ProduceProxy: LoopActor {
     /// Sends what waits, as far as there is room for it.
     private func send(in lane: Lane, to node: Int32) {
         while let entry = lane.takeNext(within: limits) {
-            // Runs up to the call before the next is taken.
+            // Calls keep their order because a loop runs jobs in order, and each passes the same
+            // awaits until it is sent: add no conditional `await` before that.
             Task.immediate(executorPreference: loop) {
                 let outcome = await self.ask(node, entry)
                 lane.give(back: entry)
