@@ -48,6 +48,14 @@ package struct MirrorCheckpoint: Sendable, Equatable {
         }
     }
 
+    /// Where the promotion may have cut an epoch of the source short; `nil` if it has not.
+    ///
+    /// Epoch 0 is also what kafka-go and sarama commit with any later offset, so it counts only if
+    /// the mirror has seen no later epoch.
+    func end(ofSourceEpoch epoch: Int32) -> Int64? {
+        epoch == 0 && sourceEpoch > 0 ? nil : promotion?.offset
+    }
+
     func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 64)
         writer.write(UInt8(isPromoted ? 2 : promotion == nil ? 0 : 1))

@@ -57,7 +57,8 @@ extension PartitionShard {
         if partition.mirror != nil || epoch == 0, found.epoch.rawValue == epoch, epoch >= 0,
             LeaderEpoch(epoch) < partition.log.epochs.entries.first?.epoch ?? .none
         {
-            let end = partition.mirror?.promotion?.offset ?? partition.log.logEndOffset.rawValue
+            let end =
+                partition.mirror?.end(ofSourceEpoch: epoch) ?? partition.log.logEndOffset.rawValue
             return (.none, epoch, max(end, found.end.rawValue))
         }
         return (.none, found.epoch.rawValue, found.end.rawValue)

@@ -25,6 +25,17 @@ import Testing
         #expect(end.error == .none && end.epoch == 0 && end.endOffset == 3)
     }
 
+    @Test func `a promotion ends leader epoch 0 only if the source may still have been in it`() {
+        var mirror = MirrorCheckpoint(linkID: .zero, origin: 0, completeAt: 0)
+        mirror.stage = .promoted(MirrorPromotion(offset: 7, highestProducerID: -1, aborted: []))
+        let ends = [Int32(-1), 0, 1].map { last in
+            mirror.sourceEpoch = last
+            return mirror.end(ofSourceEpoch: 0)
+        }
+        #expect(ends == [7, 7, nil])
+        #expect(mirror.end(ofSourceEpoch: 1) == 7)
+    }
+
     @Test func `a listed broker is the controller while the metadata elects its leader`() throws {
         let cluster = try NodeCluster(seed: 1)
         let old = try cluster.told(of: [], by: cluster.machine(1)).controllerId
