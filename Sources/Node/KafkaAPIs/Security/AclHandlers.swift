@@ -117,6 +117,14 @@ struct CreateAclsHandler: RequestHandler {
                 operation: creation.operation,
                 permission: creation.permissionType
             )
+            // Kafka 4.4 can match ranges of addresses (KIP-1276). Here such a denial would not hold.
+            guard binding.permission == .allow || !binding.host.contains("/") else {
+                throw MetadataProblem(
+                    .invalidRequest,
+                    "a range of addresses matches no client; deny each address, or allow only"
+                        + " the others"
+                )
+            }
             return [.acl(binding)]
         }
     }

@@ -98,6 +98,16 @@ import Testing
         #expect(Set(cluster.machine(1).image.acls.all) == [Self.acl("b"), deny])
     }
 
+    @Test func `a denial for a range of addresses is refused, because it would not hold`() throws {
+        var request = CreateAclsRequest(of: [Self.acl("u"), Self.acl("u")])
+        for (index, host) in ["192.0.2.0/24", "192.0.2.7"].enumerated() {
+            request.creations[index].host = host
+            request.creations[index].permissionType = AclBinding.Permission.deny.rawValue
+        }
+        let results = try cluster(1).ask(request, version: 3).results
+        #expect(results.map(\.errorCode) == [ErrorCode.invalidRequest.rawValue, 0])
+    }
+
     @Test func `an invalid ACL fails alone, and too many items fail together`() throws {
         let cluster = try cluster(1)
         var request = CreateAclsRequest(of: (0..<5).map { Self.acl("u", "t\($0)") })
