@@ -79,14 +79,15 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
             }
         }
         let summaries = await shareState.describe(group: id, partitions, on: context.client.loop)
+        // Kafka has no start offset in a partition that never had a record. Our own clients of
+        // every release get the 0: a standby without it would skip the first jobs after a failover.
+        let hidesEmptyStart = !context.clientID.hasPrefix("chronik")
         for (place, summary) in zip(places, summaries) {
             var partition = group.topics[place.topic].partitions[place.partition]
             partition.errorCode = summary.error.rawValue
             if summary.error == .none {
-                // Kafka has no start offset in a partition that never had a record. Our own
-                // clients know by the lag that the group has started there.
                 let isEmpty = summary.startOffset == 0 && summary.lag == 0
-                partition.startOffset = isEmpty ? -1 : summary.startOffset
+                partition.startOffset = isEmpty && hidesEmptyStart ? -1 : summary.startOffset
                 partition.lag = summary.lag
                 partition.leaderEpoch = summary.leaderEpoch
             }

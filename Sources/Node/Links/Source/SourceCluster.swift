@@ -237,10 +237,11 @@ struct SourceCluster: Sendable {
         else { return [] }
         try ClientError.check(found.errorCode, "the start offsets of group \(group.quotedInput)")
         return found.topics.flatMap { topic in
-            topic.partitions.compactMap { entry -> GroupPosition? in
-                guard entry.errorCode == 0, let start = entry.start else { return nil }
-                let id = TopicPartition(topic: topic.topicName, partition: entry.partitionIndex)
-                return GroupPosition(partition: id, offset: start)
+            topic.partitions.filter { $0.errorCode == 0 && $0.startOffset >= 0 }.map {
+                GroupPosition(
+                    partition: TopicPartition(topic: topic.topicName, partition: $0.partitionIndex),
+                    offset: $0.startOffset
+                )
             }
         }
     }

@@ -51,7 +51,7 @@ struct ShareGroupQueries {
                         }
                         partitions[id] = ShareFigures(
                             hasFailed: !isValid,
-                            start: isValid ? entry.start : nil,
+                            start: isValid && entry.startOffset >= 0 ? entry.startOffset : nil,
                             backlog: isValid && entry.lag >= 0 ? entry.lag : nil
                         )
                     }

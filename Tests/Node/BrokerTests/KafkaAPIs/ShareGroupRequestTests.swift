@@ -146,9 +146,6 @@ extension NodeCluster {
         (request.groups[0].groupId, request.groups[0].topics) = ("g", nil)
         let response = try askCoordinator(request, version: 1)
         try #require(response.errors == [])
-        for partition in response.groups[0].topics.flatMap(\.partitions) {
-            #expect(partition.start == max(0, partition.startOffset), "what a link copies")
-        }
         return response.groups[0].topics.flatMap { topic in
             topic.partitions.map {
                 "\(topic.topicName)-\($0.partitionIndex) at \($0.startOffset), lag \($0.lag)"
