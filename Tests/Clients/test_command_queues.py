@@ -59,7 +59,8 @@ def test_a_share_consumer_accepts_exactly_what_it_prints(chronik):
 def test_our_own_clients_get_the_start_in_a_partition_that_never_had_a_record(chronik):
     """Kafka's clients get none. A link that got none would let its standby skip the first jobs."""
     fill_queue(chronik, "empty", 0)
-    assert [entry["start"] for entry in chronik.json("group", "describe", "empty")["offsets"]] == [0]
+    offsets = chronik.json("group", "describe", "empty")["offsets"]
+    assert [entry["start"] for entry in offsets] == [0]
 
 
 def test_an_interrupted_share_consumer_has_accepted_its_output_and_left(chronik):
