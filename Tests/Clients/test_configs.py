@@ -62,7 +62,7 @@ def test_no_key_of_a_topic_is_read_only(admin, broker, topic):
     make_topic(broker, topic, config={"cleanup.policy": "delete", "compression.type": "producer"})
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
     described = admin.describe_configs([resource])[resource].result(30)
-    assert len(described) == 33
+    assert len(described) == 35
     assert [key for key, entry in described.items() if entry.is_read_only] == []
 
 

@@ -290,13 +290,13 @@ extension MatrixRow {
             ConsumerGroupDescribeRequest()
         ) { request, scene, _ in request.groupIds = [scene.group] },
         MatrixRow(
-            0...0,
+            0...1,
             needs: [.group(.read), .topic(.describe)],
             effect: .write,
             StreamsGroupHeartbeatRequest()
         ) { request, scene, _ in request = .init(joining: scene.group, reading: scene.topic) },
         MatrixRow(
-            0...0,
+            0...1,
             needs: [.group(.describe), .topic(.describe)],
             prepare: { scene in
                 let join = StreamsGroupHeartbeatRequest(joining: scene.group, reading: scene.topic)
@@ -496,7 +496,7 @@ extension MatrixRow {
     }
 
     private static let cluster: [MatrixRow] = [
-        MatrixRow(0...4, needs: [], ApiVersionsRequest()) { request, _, _ in
+        MatrixRow(0...5, needs: [], ApiVersionsRequest()) { request, _, _ in
             (request.clientSoftwareName, request.clientSoftwareVersion) = ("test", "1")
         },
         MatrixRow(0...2, needs: [], DescribeClusterRequest()),

@@ -92,7 +92,7 @@ import Testing
         let cluster = try NodeCluster(1, seed: 310)
         let made = try Self.create(["a", "b", "a"].map { Self.topic($0) }, in: cluster)
         #expect(made.map(\.name) == ["a", "b"] && made.map(\.errorCode) == [Self.refused, 0])
-        #expect(made[1].errorMessage == nil && made[1].configs?.count == 33)
+        #expect(made[1].errorMessage == nil && made[1].configs?.count == 35)
         #expect(cluster.machine(1).image.sortedTopics.map(\.name) == ["b"])
 
         let twice = try Self.grow([("b", 2), ("b", 3)], in: cluster)
