@@ -96,8 +96,10 @@ import Testing
     }
 
     @Test func `a cluster on storages that sync nothing does not pass`() {
+        let trial = Self.trial(on: JournalStorage.fixture(.syncsNothing))
+        // Not every seed cuts the power; the first that does must fail.
         let violation = #expect(throws: TrialViolation.self) {
-            try Self.trial(on: JournalStorage.fixture(.syncsNothing)).run(seed: 1)
+            for seed: UInt64 in 1...8 where try trial.run(seed: seed).powerCuts > 0 { break }
         }
         #expect(violation?.description.contains("its storage is empty") == true)
     }
