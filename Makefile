@@ -4,7 +4,7 @@ DEBUG_INFO ?= none
 # The optimizer spends a tenth of its time in glibc's allocator.
 SWIFT_BUILD := LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always swift build -debug-info-format $(DEBUG_INFO)
 OPTIMIZED_FLAGS := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization
-# Run-time checks of exclusive access cost a small produce 3 %. The quick and planted builds keep them.
+# Run-time checks of exclusive access cost a small produce 3 %. The planted build keeps them.
 RELEASE_FLAGS := $(OPTIMIZED_FLAGS) -Xswiftc -enforce-exclusivity=unchecked
 PLANTED_FLAGS := $(OPTIMIZED_FLAGS) --scratch-path .build/planted -Xswiftc -DCHRONIK_PLANT
 BUILD_RELEASE := CHRONIK_BUILD=release $(SWIFT_BUILD) $(RELEASE_FLAGS)

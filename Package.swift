@@ -358,7 +358,11 @@ case "quick":
     let optimized = dataPath.union(["Simulator"])
     let linksStatically = Context.environment["CHRONIK_STATIC"] != nil
     for target in package.targets {
-        let flags = optimized.contains(target.name) ? ["-cross-module-optimization"] : ["-Onone"]
+        var flags = optimized.contains(target.name) ? ["-cross-module-optimization"] : ["-Onone"]
+        // In these three, run-time checks of exclusive access cost a small produce 6 %.
+        if ["KafkaServer", "RecordAPIs", "Partitions"].contains(target.name) {
+            flags.append("-enforce-exclusivity=unchecked")
+        }
         target.swiftSettings?.append(.unsafeFlags(flags))
         if ["CTOML", "CProtobuf"].contains(target.name) {
             target.cxxSettings = [.unsafeFlags(["-O0"])]
