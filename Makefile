@@ -13,6 +13,9 @@ BUILD_RELEASE := CHRONIK_BUILD=release $(SWIFT_BUILD) $(RELEASE_FLAGS)
 BUILD_QUICK := CHRONIK_BUILD=quick CHRONIK_FUZZ=1 $(SWIFT_BUILD) --scratch-path .build/quick \
 	-c release -Xswiftc -enable-testing -Xswiftc -use-ld=lld \
 	-Xswiftc -no-emit-module-separately-wmo
+# Building the tests links some programs again, dynamically, so .build/bin keeps the static ones.
+keep-programs = @mkdir -p .build/bin && \
+	find .build/quick/release/ -maxdepth 1 -type f -executable $(1) -exec ln -f -t .build/bin {} +
 SOURCES := Package.swift Sources Tests Examples
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
@@ -67,11 +70,9 @@ setup:
 setup-tests:
 	@flock Tests/Clients/requirements.txt scripts/setup --tests
 
-.build/bin:
-	@mkdir -p .build && ln -sfn quick/release $@
-
-run: setup .build/bin ## build the server quickly, and start it on 127.0.0.1:9092 with its data in ./data
+run: setup ## build the server quickly, and start it on 127.0.0.1:9092 with its data in ./data
 	CHRONIK_STATIC=1 $(BUILD_QUICK) --product chronik-server
+	$(call keep-programs,-name chronik-server)
 	@echo "The broker starts on 127.0.0.1:9092. From another terminal, send it the first message:"
 	@echo "    echo hello | kcat -b 127.0.0.1:9092 -t greetings -P"
 	@echo "    kcat -b 127.0.0.1:9092 -t greetings -C -e"
@@ -80,8 +81,9 @@ run: setup .build/bin ## build the server quickly, and start it on 127.0.0.1:909
 	@echo "This build optimizes only produce and fetch. For production, use 'make package' or 'make install'."
 	.build/bin/chronik-server standalone
 
-programs: setup .build/bin ## all programs of the quick build, under .build/bin
+programs: setup ## all programs of the quick build, under .build/bin
 	CHRONIK_STATIC=1 $(BUILD_QUICK)
+	$(call keep-programs,! -name '*.xctest')
 
 build: setup ## the fully optimized programs, under .build/release
 	$(BUILD_RELEASE)
@@ -101,7 +103,7 @@ install: build ## the programs, their manual pages and the systemd unit, below P
 build-sim: setup ## only the fully optimized chronik-sim
 	$(BUILD_RELEASE) --product chronik-sim
 
-build-tests: setup .build/bin ## the Swift tests of the quick build
+build-tests: setup ## the Swift tests of the quick build
 	$(BUILD_QUICK) --product chronikPackageTests
 
 # The three gates

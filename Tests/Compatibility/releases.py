@@ -7,8 +7,9 @@ from broker import ROOT
 
 FOLDER = pathlib.Path(__file__).resolve().parent / "releases"
 RELEASES = sorted(path for path in FOLDER.glob("*") if path.is_dir())
-# The Swift modules, and the programs other than the server.
+# The programs other than the server, and the Swift modules.
 QUICK_BUILD = pathlib.Path(os.environ.get("CHRONIK_QUICK_BUILD", ROOT / ".build/bin"))
+SWIFT_BUILD = pathlib.Path(os.environ.get("CHRONIK_QUICK_BUILD", ROOT / ".build/quick/release"))
 
 
 def recorded(release, name):

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 
 from broker import ROOT
-from releases import QUICK_BUILD
+from releases import SWIFT_BUILD
 
 # Those of the library products, and those under them whose types their declarations name.
 MODULES = ["Bytes", "Platform", "Raft", "RaftRuntime", "RaftTransport", "RaftTesting", "TLS"]
@@ -61,13 +61,13 @@ def where(constraints):
 def observe():
     module_maps = [
         *ROOT.glob("Sources/C/*/module.modulemap"),
-        *QUICK_BUILD.glob("C[A-Z]*.build/module.modulemap"),
+        *SWIFT_BUILD.glob("C[A-Z]*.build/module.modulemap"),
     ]
     return {
         line
         for module in MODULES
         for line in declarations(
-            module, symbol_graphs(module, QUICK_BUILD / "Modules", module_maps)
+            module, symbol_graphs(module, SWIFT_BUILD / "Modules", module_maps)
         )
     }
 
