@@ -13,6 +13,7 @@ package enum Defaults {
     package static let logBackgroundBytesPerSecond = 64 << 20
     package static let connectionsMaxIdleMs = 600_000
     package static let logRetentionCheckMs = 300_000
+    package static let undoRetentionMs = 86_400_000
     package static let logScrubIntervalMs = 604_800_000
     package static let producerIDExpirationMs = 86_400_000
     package static let producerIDEvictionIdleMs = 900_000

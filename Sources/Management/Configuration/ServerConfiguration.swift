@@ -55,6 +55,7 @@ package struct ServerConfiguration: Sendable {
     package var retentionHoursInMilliseconds = Defaults.retentionMs
     package var logRetentionBytes = -1
     package var logRetentionCheckMilliseconds = Defaults.logRetentionCheckMs
+    package var undoRetentionMilliseconds = Defaults.undoRetentionMs
     package var logBackgroundBytesPerSecond = Defaults.logBackgroundBytesPerSecond
     package var logScrubIntervalMilliseconds = Defaults.logScrubIntervalMs
     package var logSegmentBytes = Defaults.logSegmentBytes

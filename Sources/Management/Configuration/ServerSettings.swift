@@ -302,6 +302,12 @@ package enum ServerSettings {
                 "Time between two retention checks."
             ),
             Setting(
+                "undo.retention.ms",
+                \.undoRetentionMilliseconds,
+                .duration(.milliseconds, 0...3_650 * 86_400_000),
+                "How long deletions of topics, records and offsets can be undone; 0 makes them final at once. The cluster takes the value of a majority of its nodes."
+            ),
+            Setting(
                 "log.background.bytes.per.second",
                 \.logBackgroundBytesPerSecond,
                 .bytes((64 << 10)...(1 << 40)),

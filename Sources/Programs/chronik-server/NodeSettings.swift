@@ -193,9 +193,9 @@ enum NodeSettings {
         if configuration.given["authorization.enable"] == "false" { settings.waived.insert(.acls) }
     }
 
-    /// The defaults of topics, and the defaults and bounds of groups, that were set, by the names Kafka gives them.
+    /// The settings of topics, groups and undo that were given, by the names that brokers report.
     private static func givenDefaults(_ configuration: ServerConfiguration) -> [String: String] {
-        let keys = Set(TopicConfigurationKey.all.compactMap(\.brokerKey))
+        let keys = Set(TopicConfigurationKey.all.compactMap(\.brokerKey) + ["undo.retention.ms"])
         let prefixes = BoundedGroupSetting.Family.allCases.map { "group.\($0)." }
         return configuration.given.filter { key, _ in
             keys.contains(key) || prefixes.contains { key.hasPrefix($0) }
