@@ -350,6 +350,29 @@ package final class GroupCommitWAL: Sendable {
     /// Size of the files in use.
     package var liveBytes: Int { inventory.liveBytes }
 
+    // MARK: Erasing
+
+    /// Begins to remove every byte that was written so far from the log's files.
+    ///
+    /// The log goes on in a file of zeros, asks its owner for the earlier ones as under pressure, and
+    /// overwrites them. Records that the owner still needs are written again, so drop first what is
+    /// to go. A restart forgets the erasure.
+    ///
+    /// - Returns: The sequence for ``continueErasure(below:)``.
+    package func beginErasure() async throws(WALError) -> UInt64 {
+        let result: Result<UInt64, WALError> = await withUnsafeContinuation { continuation in
+            inventory.beginErasure { continuation.resume(returning: $0) }
+        }
+        return try result.get()
+    }
+
+    /// Advances an erasure without blocking; call it until it is done.
+    package func continueErasure(below file: UInt64) -> WALErasure {
+        let progress = inventory.continueErasure(below: file)
+        if progress == .releasing { worker.execute { [self] in askForSpace() } }
+        return progress
+    }
+
     // MARK: Closing
 
     /// Writes what was submitted, and then where the log ends; calls `completion` once, on a worker,

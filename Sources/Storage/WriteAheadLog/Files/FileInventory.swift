@@ -6,6 +6,9 @@ import Synchronization
 /// The next file is made on the preparer, ahead of need, so that the writer only picks it up. A
 /// file given back is renamed there too, lowest first and each durably, so that a crash never
 /// leaves a hole in the sequence.
+///
+/// An erasure overwrites files instead of deleting them: on a disk that is nearly full, the log
+/// could not make them again.
 final class FileInventory: Sendable {
     private struct State {
         /// By rising sequence; the last is being written.
@@ -17,6 +20,11 @@ final class FileInventory: Sendable {
         /// Bytes of the first of them that are not to be filled ahead any more.
         var filled = 0
         var releasing: [WALFile] = []
+        /// Given back, and to be zeroed before they are `free`.
+        var dirty: [String] = []
+        var isZeroing = false
+        /// The `next` files are being zeroed, so the writer must not take one.
+        var isNextWithheld = false
         /// The bounds on disk permit releasing the files below this one.
         var recordedOldest: UInt64 = 0
         var nextSequence: UInt64
@@ -29,6 +37,11 @@ final class FileInventory: Sendable {
 
         func mayPrepare(at now: Int64) -> Bool {
             next.isEmpty && !isPreparing && !isClosed && now >= retryAt
+        }
+
+        /// Whether the writer is in file `sequence` or a later one, or gets there with its next batch.
+        func canReach(_ sequence: UInt64) -> Bool {
+            live.contains { $0.sequence >= sequence } || (!next.isEmpty && !isNextWithheld)
         }
 
         /// Without any, whoever releases the next begins anew.
@@ -52,6 +65,7 @@ final class FileInventory: Sendable {
     /// written, which cannot be given back.
     private let excess = Atomic<Int>(0)
     private let cannotMake = Atomic(false)
+    private let firstClean = Atomic<UInt64>(0)
     /// Called on the preparer when a file has become available.
     private let onAvailable = Mutex(LockedHandler<@Sendable () -> Void>())
 
@@ -120,7 +134,7 @@ final class FileInventory: Sendable {
     /// The file to go on in, if it is ready; it is in use from now on.
     func takeNext() -> WALFile? {
         state.withLock { state in
-            guard !state.next.isEmpty else { return nil }
+            guard !state.next.isEmpty, !state.isNextWithheld else { return nil }
             let file = state.next.removeFirst()
             state.live.append(file)
             countLive(&state)
@@ -259,20 +273,29 @@ final class FileInventory: Sendable {
                 state.withLock { $0.isReleasing = false }
                 break
             }
-            let keep = state.withLock { state in
+            let isDirty = file.sequence < erasedBelow
+            state.withLock { state in
                 state.releasing.removeFirst()
-                let others = state.next.count + state.free.count
-                guard liveBytes + (others + 1) * limit <= configuration.totalBytes
-                else { return false }
-                state.free.append(name)
-                return true
+                if isDirty { state.dirty.append(name) }
             }
-            if !keep { try? maker.files.remove(maker.path(name)) }
+            if isDirty { wantZeroing() } else { recycle(name) }
             hasFreed = true
         }
         guard hasFreed else { return }
         state.withLock { $0.retryAt = .min }
         tellAvailable()
+    }
+
+    /// Keeps a free file if the limit allows it, and else removes it.
+    private func recycle(_ name: String) {
+        let keep = state.withLock { state in
+            let others = state.next.count + state.free.count
+            guard liveBytes + (others + 1) * configuration.fileBytes <= configuration.totalBytes
+            else { return false }
+            state.free.append(name)
+            return true
+        }
+        if !keep { try? maker.files.remove(maker.path(name)) }
     }
 
     /// Updates the bounds first, once for all the files of a release.
@@ -285,6 +308,102 @@ final class FileInventory: Sendable {
         return try maker.setFree(file, atMost: limit)
     }
 
+    // MARK: Erasing
+
+    /// The writer leaves the files below this one, and they are zeroed once they are given back.
+    var erasedBelow: UInt64 { firstClean.load(ordering: .relaxed) }
+
+    /// Raises ``erasedBelow`` above every file that has held a record; `then` runs on the preparer.
+    func beginErasure(then: @escaping @Sendable (Result<UInt64, WALError>) -> Void) {
+        guard state.withLock({ !$0.isClosed }) else { return then(.failure(.closed)) }
+        preparer.execute { [self] in
+            guard state.withLock({ !$0.isClosed }) else { return then(.failure(.closed)) }
+            do throws(FileError) {
+                // Until the writer has left its file, the erasure under way covers everything.
+                if state.withLock({ $0.live.contains { $0.sequence >= erasedBelow } }) {
+                    try setFreeFilesAside()
+                    firstClean.store(try zeroNextFiles(), ordering: .relaxed)
+                }
+                then(.success(erasedBelow))
+            } catch {
+                then(.failure(.file(error)))
+            }
+            wantZeroing()
+            tellAvailable()
+        }
+    }
+
+    /// Goes by the directory, which also has the files whose removal has failed.
+    private func setFreeFilesAside() throws(FileError) {
+        let names = try maker.files.list(maker.directory).filter(FileName.isFree)
+        state.withLock { state in
+            let releasing = state.releasing.map { FileName.free($0.sequence) }
+            state.dirty = names.filter { !releasing.contains($0) }
+            state.free.removeAll(where: FileName.isFree)
+            state.filled = 0
+        }
+    }
+
+    /// Returns the sequence of the file that the writer takes next.
+    private func zeroNextFiles() throws(FileError) -> UInt64 {
+        let (files, sequence) = state.withLock { state in
+            state.isNextWithheld = true
+            return (state.next, state.next.first?.sequence ?? state.nextSequence)
+        }
+        defer { state.withLock { $0.isNextWithheld = false } }
+        do throws(FileError) {
+            for file in files { try maker.zero(file.file, from: WALBlock.size) }
+        } catch {
+            // A sync may have failed. The sequences are used again, so that none is skipped.
+            state.withLock { ($0.next, $0.nextSequence) = ([], sequence) }
+            for file in files.reversed() {
+                try? maker.files.remove(maker.path(FileName.log(file.sequence)))
+            }
+            throw error
+        }
+        return sequence
+    }
+
+    private func wantZeroing() {
+        let shallZero = state.withLock { state in
+            guard !state.dirty.isEmpty, !state.isZeroing, !state.isClosed else { return false }
+            state.isZeroing = true
+            return true
+        }
+        if shallZero { preparer.execute { [self] in zeroDirtyFile() } }
+    }
+
+    /// One file per job, so that the next file is made in between.
+    private func zeroDirtyFile() {
+        defer { tellAvailable() }
+        guard let name = state.withLock({ $0.dirty.first }) else {
+            return state.withLock { $0.isZeroing = false }
+        }
+        let isZeroed = (try? maker.zero(name)) != nil
+        // A sync may have failed, and a later one would not report it.
+        let isGone = !isZeroed && (try? maker.discard(name)) != nil
+        if isZeroed { recycle(name) }
+        state.withLock { state in
+            if isZeroed || isGone { state.dirty.removeFirst() }
+            (state.isZeroing, state.retryAt) = (false, .min)
+        }
+        if isZeroed || isGone { wantZeroing() }
+    }
+
+    /// How far the erasure of the files below `sequence` is; repeats the steps that have failed.
+    func continueErasure(below sequence: UInt64) -> WALErasure {
+        let progress: WALErasure = state.withLock { state in
+            guard state.canReach(sequence) else { return .preparing }
+            guard state.live[0].sequence >= sequence else { return .releasing }
+            let isClean = state.dirty.isEmpty && state.releasing.first?.sequence ?? .max >= sequence
+            return isClean ? .done : .zeroing
+        }
+        wantZeroing()
+        if progress == .preparing { wantNext() }
+        if progress == .zeroing { _ = release(before: 0) }
+        return progress
+    }
+
     // MARK: Space
 
     /// Bytes in use above the limit, less one file that is kept ready; 0 below it.
@@ -292,9 +411,12 @@ final class FileInventory: Sendable {
 
     /// The sequence below which files are wanted back; `nil` while there is space.
     func pressure(onFullDisk isDiskFull: Bool) -> UInt64? {
-        guard isDiskFull || liveBytes > configuration.pressureBytes else { return nil }
+        let isShort = isDiskFull || liveBytes > configuration.pressureBytes
         return state.withLock { state in
-            state.live.count < 2 ? nil : state.live[max(1, state.live.count / 2)].sequence
+            // Not before the writer can leave: what is written again must go into a later file.
+            let erased = state.canReach(erasedBelow) ? erasedBelow : 0
+            let wanted = max(erased, isShort ? state.live[state.live.count / 2].sequence : 0)
+            return wanted > state.live[0].sequence ? wanted : nil
         }
     }
 

@@ -56,6 +56,23 @@ struct FileMaker: Sendable {
         return max(existing, size)
     }
 
+    /// Overwrites a file from `start` on with zeros, durably.
+    func zero(_ file: File, from start: Int) throws(FileError) {
+        let end = WALBlock.roundedUp(try file.size())
+        try ZeroFill.run(file, from: start, to: end, isPaced: isPaced)
+        try file.sync()
+    }
+
+    func zero(_ name: String) throws(FileError) {
+        try zero(try files.open(path(name), .readWrite, direct: true), from: 0)
+    }
+
+    /// Removes a file if it exists, durably.
+    func discard(_ name: String) throws(FileError) {
+        if files.exists(path(name)) { try files.remove(path(name)) }
+        try files.syncDirectory(directory)
+    }
+
     private func begin(
         _ file: File,
         sequence: UInt64,

@@ -165,7 +165,7 @@ final class GroupWriter: @unchecked Sendable {
     /// An empty file is never left behind, so that one without a batch before one with batches is
     /// always damage.
     private func makeRoom(for bytes: Int) throws(FileError) {
-        guard end + bytes > file.capacity else { return }
+        guard end + bytes > file.capacity || file.sequence < inventory.erasedBelow else { return }
         if end > WALBlock.size {
             if let next = inventory.takeNext() {
                 file = next

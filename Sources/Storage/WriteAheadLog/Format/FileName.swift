@@ -15,6 +15,8 @@ enum FileName {
     static func free(_ sequence: UInt64) -> String { hexadecimal(sequence) + ".free" }
     static func new(_ number: UInt64) -> String { hexadecimal(number) + ".new" }
 
+    static func isFree(_ name: String) -> Bool { name.hasSuffix(".free") }
+
     /// Whether the file was being prepared.
     static func isUnfinished(_ name: String) -> Bool { name.hasSuffix(".new") && name != bounds }
 

@@ -161,7 +161,7 @@ package struct WALRecovery: ~Copyable {
         found.files = RecoveredFiles(
             live: places[..<live].map(\.file),
             next: places[live...].map(\.file),
-            free: names.filter { $0.hasSuffix(".free") },
+            free: names.filter(FileName.isFree),
             nextSequence: max(places.last?.file.sequence ?? 0, newestInUse ?? 0) + 1
         )
         found.end = last.map { (places[$0].offset, places[$0].lastBatch) }
