@@ -24,7 +24,7 @@ package enum BrokerConfigurationKeys {
         DynamicSetting.allCases.map(\.key) + KafkaBrokerKeys.all + DeadLetterKeys.all
 
     /// The keys that are no topic's default; only their dynamic values are known here.
-    package static let ofNode = rates + sinceLevel3
+    package static let ofNode = rates + sinceLevel3 + [UndoState.retentionKey]
 
     package static let topicDefaults = TopicConfigurationKey.all.filter { $0.brokerKey != nil }
 

@@ -38,7 +38,7 @@ extension MetadataController {
         guard decided.restore?.stage == .metadata else { return nil }
         switch request {
         case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
-            .alterBrokerConfigs, .alterEntityConfigs, .reassign, .security, .link:
+            .alterBrokerConfigs, .alterEntityConfigs, .reassign, .security, .link, .undo:
             return .init(.requestTimedOut, "the cluster's topics are being restored; try again")
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker, .allocateProducerIDs,
             .reportLeaderships, .reportMembers, .survivors, .registerListeners, .bucket,

@@ -7,11 +7,26 @@ extension MetadataController {
     ///
     /// Each topic or partition named succeeds or fails by itself, as in Kafka's own requests; all
     /// that succeed are one batch of records, so they take effect together.
-    package mutating func handle(_ command: MetadataCommand) -> Decision<MetadataAnswer> {
+    ///
+    /// `time` is the cluster's, in milliseconds since 1970.
+    package mutating func handle(
+        _ command: MetadataCommand,
+        at time: Int64 = 0
+    ) -> Decision<MetadataAnswer> {
         if let refusal = refusalDuringRestore(of: command.request) {
             return Decision(records: [], answer: .refused(refusal.outcome))
         }
-        return switch command.request {
+        origin = Origin(principal: command.principal, time: time)
+        let before = decided
+        var decision = carryOut(command)
+        // A restore brings back the configurations that the data was kept by.
+        if case .bucket = command.request { return decision }
+        decision.records += acts(for: decision.records, since: before) + yieldToActLimit()
+        return decision
+    }
+
+    private mutating func carryOut(_ command: MetadataCommand) -> Decision<MetadataAnswer> {
+        switch command.request {
         case .createTopics(let topics, let validateOnly):
             create(topics, validateOnly: validateOnly)
         case .deleteTopics(let ids):
@@ -74,6 +89,7 @@ extension MetadataController {
                 try controller.setStatus(of: id, to: status)
             }
         case .link(let change): handle(change)
+        case .undo(let change): handle(change, isRetry: command.isRetry)
         case .security(let change): handle(change, isRetry: command.isRetry)
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships:
@@ -167,7 +183,7 @@ extension MetadataController {
         isRetry: Bool
     ) throws(MetadataProblem) -> Decision<Void> {
         if let topic = decided.topic(id) { return try deleteTopic(topic) }
-        if isRetry && decided.removedTopics.contains(id) {
+        if isRetry, decided.removedTopics.contains(id) || decided.storedTopic(id) != nil {
             return Decision(records: [], answer: ())
         }
         throw .init(.unknownTopicId, "there is no topic with the id \(id)")
@@ -197,7 +213,7 @@ extension MetadataController {
 
     // MARK: Answers
 
-    private mutating func answer(
+    mutating func answer(
         _ decide: (inout Self) throws(MetadataProblem) -> Decision<MetadataAnswer>
     ) -> Decision<MetadataAnswer> {
         do {

@@ -103,7 +103,8 @@ extension MetadataController {
         }
         var configs = decided.configs(of: .broker(id))
         let changed = try apply(changes, to: &configs, badValue: .invalidRequest, Self.brokerKey)
-        if let key = DeadLetterKeys.all.first(where: { configs[$0.name] != nil }) {
+        let clusterWide = DeadLetterKeys.all + [UndoState.retentionKey]
+        if let key = clusterWide.first(where: { configs[$0.name] != nil }) {
             throw .init(
                 .invalidRequest,
                 "\(key.name) holds for the whole cluster; set it with --entity-default"
@@ -190,6 +191,9 @@ extension MetadataController {
                 BrokerConfigurationKeys.sinceLevel3.contains(where: { $0.name == name })
             {
                 throw .init(.invalidRequest, name, needs: .level3, at: level)
+            }
+            if level < .level4, name == UndoState.retentionKey.name {
+                throw .init(.invalidRequest, name, needs: .level4, at: level)
             }
             if let key = GroupConfigurationKey.all.first(where: { $0.definition.brokerKey == name })
             {

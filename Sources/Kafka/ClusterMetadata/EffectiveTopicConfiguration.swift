@@ -44,6 +44,8 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var holdsSchemas = false
     /// `nil` unless the topic is, or was, a link's; no key sets it.
     package var mirror: MirrorConfiguration?
+    /// No key sets it.
+    package var undo = UndoConfiguration()
 
     package init(_ lookup: (TopicConfigurationKey) -> String) {
         func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }

@@ -33,7 +33,7 @@ package struct LeaderBalance {
         let usable = Set(image.brokers.filter { $0.isUsable && !$0.isDraining }.map(\.id))
             .subtracting(full)
         var partitions: [Led] = []
-        for topic in image.sortedTopics {
+        for topic in image.storedTopics {
             for partition in topic.partitions {
                 let leader = partition.leadership.leader
                 if leader >= 0 && !Self.isSettled(partition, leader) { isSettled = false }

@@ -58,7 +58,7 @@ extension MetadataImage {
 
     private mutating func recordRecovery() {
         replay(.recovery(.heldPoints(recovery.heldPoints, awaitsAnother: bucketClaim != nil)))
-        for topic in sortedTopics {
+        for topic in storedTopics {
             let factor = UInt16(
                 clamping: topic.partitions.map(\.assignment.target.count).max() ?? 1
             )

@@ -11,6 +11,7 @@ extension MetadataAnswer {
         case brokerEpoch = 3
         case producerIDs = 4
         case refused = 5
+        case act = 6
     }
 
     package func encoded() -> ByteSlice {
@@ -31,6 +32,9 @@ extension MetadataAnswer {
         case .brokerEpoch(let epoch):
             writer.write(Kind.brokerEpoch.rawValue)
             writer.write(epoch)
+        case .act(let id):
+            writer.write(Kind.act.rawValue)
+            writer.write(id)
         case .producerIDs(let first, let count):
             writer.write(Kind.producerIDs.rawValue)
             writer.write(first)
@@ -66,6 +70,7 @@ extension MetadataAnswer {
                 }
             )
         case .brokerEpoch: self = .brokerEpoch(try reader.read())
+        case .act: self = .act(try reader.read())
         case .producerIDs:
             let first: Int64 = try reader.read()
             let count: Int64 = try reader.read()

@@ -37,11 +37,15 @@ package struct MetadataCommand: Sendable, Equatable {
         case security(SecurityCommand)
         /// Needs ``FeatureLevel/level3``.
         case link(LinkCommand)
+        /// Needs ``FeatureLevel/level4``.
+        case undo(UndoCommand)
     }
 
     package var request: Request
     /// Whether it was sent before and its outcome is not known.
     package var isRetry: Bool
+    /// Who asked, for an ``UndoAct``; needs ``FeatureLevel/level4``.
+    package var principal: String?
 
     package init(_ request: Request, isRetry: Bool = false) {
         self.request = request
@@ -126,6 +130,8 @@ package enum MetadataAnswer: Sendable, Equatable {
     case outcomes([Outcome])
     case topics([TopicOutcome])
     case brokerEpoch(Int64)
+    /// The id of an ``UndoAct``; 0 for none.
+    case act(Int64)
     case producerIDs(first: Int64, count: Int64)
     /// Nothing was done of any of it.
     case refused(Outcome)

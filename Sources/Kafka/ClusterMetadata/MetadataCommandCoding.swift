@@ -7,10 +7,9 @@ import KafkaWire
 /// Layout, in the fields of `MetadataFields.swift`:
 ///
 ///     command: version u8 (0) | is retry u8 | kind u8 | fields in the order of the case's labels
+///              version 1 has the principal text after the retry flag
 ///     answer:  version u8 (0) | kind u8 | fields in the order of the case's labels
 extension MetadataCommand {
-    private static let version: UInt8 = 0
-
     private enum Kind: UInt8 {
         case createTopics = 1
         case deleteTopics = 2
@@ -31,6 +30,7 @@ extension MetadataCommand {
         case registerListeners = 16
         case security = 17
         case link = 125
+        case undo = 130
         case setBrokerStatus = 18
     }
 
@@ -55,14 +55,16 @@ extension MetadataCommand {
         case .registerListeners: .registerListeners
         case .security: .security
         case .link: .link
+        case .undo: .undo
         case .setBrokerStatus: .setBrokerStatus
         }
     }
 
     package func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 256)
-        writer.write(Self.version)
+        writer.write(UInt8(principal == nil ? 0 : 1))
         writer.write(flag: isRetry)
+        if let principal { writer.write(text: principal) }
         writer.write(kind.rawValue)
         write(to: &writer)
         return writer.finishContiguous()
@@ -111,6 +113,7 @@ extension MetadataCommand {
         case .bucket(let command): command.write(to: &writer)
         case .registerListeners(let listeners): listeners.write(to: &writer)
         case .link(let command): command.write(to: &writer)
+        case .undo(let command): command.write(to: &writer)
         case .security(let command): command.write(to: &writer)
         }
     }
@@ -118,8 +121,9 @@ extension MetadataCommand {
     package init(decoding slice: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(slice)
         let version: UInt8 = try reader.read()
-        guard version == Self.version else { throw .unsupportedVersion(Int16(version)) }
+        guard version <= 1 else { throw .unsupportedVersion(Int16(version)) }
         isRetry = try reader.readFlag()
+        principal = version == 1 ? try reader.readText() : nil
         let raw: UInt8 = try reader.read()
         guard let kind = Kind(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
         switch kind {
@@ -136,6 +140,7 @@ extension MetadataCommand {
         case .setBrokerStatus:
             request = .setBrokerStatus(id: try reader.read(), try BrokerStatus(from: &reader))
         case .link: request = .link(try LinkCommand(from: &reader))
+        case .undo: request = .undo(try UndoCommand(from: &reader))
         case .security: request = .security(try SecurityCommand(from: &reader))
         }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }

@@ -54,6 +54,14 @@ package struct MetadataController: Sendable {
         }
     }
 
+    /// Who asks for the next decision, and when; an ``UndoAct`` records both.
+    struct Origin: Sendable {
+        var principal: String?
+        /// Milliseconds since 1970.
+        var time: Int64 = 0
+    }
+
+    var origin = Origin()
     package let settings: Settings
     package private(set) var decided: MetadataImage
 

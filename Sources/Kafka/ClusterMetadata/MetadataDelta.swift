@@ -16,8 +16,15 @@ package struct MetadataDelta: Sendable {
         package let new: MetadataImage.Partition?
     }
 
+    /// As clients see it, like ``deletedTopics``: also those that an undo has brought back.
     package private(set) var createdTopics: [MetadataImage.Topic] = []
     package private(set) var deletedTopics: [MetadataImage.Topic] = []
+    /// Gone for good, whether they were kept before or not.
+    package private(set) var removedTopics: [MetadataImage.Topic] = []
+    /// Deleted and kept, or brought back; their replicas stay.
+    package private(set) var renamedTopics: [(old: MetadataImage.Topic, new: MetadataImage.Topic)] =
+        []
+    package private(set) var actsChanged = false
     /// Topics whose configuration differs; of new ones, those that have any.
     package private(set) var reconfiguredTopics: [MetadataImage.Topic] = []
     package private(set) var partitions: [PartitionChange] = []
@@ -29,14 +36,14 @@ package struct MetadataDelta: Sendable {
     /// A link, or the state of a topic of one.
     package private(set) var linksChanged = false
 
-    /// Those of the deleted topics of which no deletion is recorded: a snapshot lacks them, or a link
+    /// Those of the removed topics of which no deletion is recorded: a snapshot lacks them, or a link
     /// has moved them aside.
     package private(set) var vanishedTopics: Set<KafkaUUID> = []
 
     /// For a `new` that was not replayed from `old`.
     package init(from old: MetadataImage, toSnapshot new: MetadataImage) {
         self.init(from: old, to: new)
-        vanishedTopics = Set(deletedTopics.map(\.id)).subtracting(new.removedTopics)
+        vanishedTopics = Set(removedTopics.map(\.id)).subtracting(new.removedTopics)
     }
 
     package init(from old: MetadataImage, to new: MetadataImage) {
@@ -50,12 +57,13 @@ package struct MetadataDelta: Sendable {
         new.topics.forEachDifference(from: old.topics) { topics.append(($1, $2, $0)) }
         topics.sort { $0.name < $1.name }
         for (before, after, _) in topics {
-            if let before, let after, before.id == after.id {
-                compare(before, after)
+            // What goes comes before what is made under the same name.
+            if let before, new.storedNames[before.id] == nil { remove(before) }
+            guard let after else { continue }
+            if let earlier = old.storedTopic(after.id) {
+                compare(earlier, after)
             } else {
-                // What goes comes before what is made under the same name.
-                if let before { remove(before) }
-                if let after { add(after) }
+                add(after)
             }
         }
         compareBrokers(old.brokers, new.brokers)
@@ -63,9 +71,11 @@ package struct MetadataDelta: Sendable {
             old.brokerConfigs != new.brokerConfigs
             || old.entityConfigs.brokers != new.entityConfigs.brokers
             || old.retentionDefaults != new.retentionDefaults
+            || old.clusterValues != new.clusterValues
         compareLinks(old, new)
+        compareActs(old, new)
         // By the new topic, as one delta may span the rejoin too.
-        for gone in deletedTopics {
+        for gone in removedTopics {
             let successor = new.topic(gone.name).flatMap { new.links.mirror(of: $0.id) }
             guard successor?.wasPrimary == true, !new.removedTopics.contains(gone.id) else {
                 continue
@@ -77,7 +87,8 @@ package struct MetadataDelta: Sendable {
     }
 
     private mutating func compare(_ old: MetadataImage.Topic, _ new: MetadataImage.Topic) {
-        if old.configs != new.configs { reconfiguredTopics.append(new) }
+        if old.name != new.name { renamedTopics.append((old, new)) }
+        if old.configs != new.configs || old.name != new.name { reconfiguredTopics.append(new) }
         new.partitions.forEachDifference(from: old.partitions) { before, after in
             guard let index = (after ?? before)?.index else { return }
             append(new, index, old: before, new: after)
@@ -98,6 +109,18 @@ package struct MetadataDelta: Sendable {
         reconfiguredTopics.sort { $0.name < $1.name }
     }
 
+    private mutating func compareActs(_ old: MetadataImage, _ new: MetadataImage) {
+        var ids: Set<KafkaUUID> = []
+        new.undo.byTopic.forEachDifference(from: old.undo.byTopic) { id, before, after in
+            if before != after { ids.insert(id) }
+        }
+        guard !ids.isEmpty else { return }
+        actsChanged = true
+        reconfiguredTopics += ids.subtracting(reconfiguredTopics.map(\.id))
+            .compactMap { new.storedTopic($0) }
+        reconfiguredTopics.sort { $0.name < $1.name }
+    }
+
     private mutating func add(_ topic: MetadataImage.Topic) {
         if !topic.configs.isEmpty { reconfiguredTopics.append(topic) }
         for partition in topic.partitions {
@@ -106,6 +129,7 @@ package struct MetadataDelta: Sendable {
     }
 
     private mutating func remove(_ topic: MetadataImage.Topic) {
+        removedTopics.append(topic)
         for partition in topic.partitions {
             append(topic, partition.index, old: partition, new: nil)
         }
@@ -139,7 +163,7 @@ package struct MetadataDelta: Sendable {
     package var isEmpty: Bool {
         createdTopics.isEmpty && deletedTopics.isEmpty && reconfiguredTopics.isEmpty
             && partitions.isEmpty && brokers.isEmpty && removedBrokers.isEmpty
-            && !brokerConfigsChanged && !linksChanged
+            && !brokerConfigsChanged && !linksChanged && !actsChanged
     }
 
     // MARK: To one broker

@@ -8,19 +8,31 @@ import KafkaWire
 package struct MetadataImage: Sendable {
     package struct Topic: Sendable {
         package let id: KafkaUUID
-        package let name: String
+        package fileprivate(set) var name: String
+        /// Its partitions' directories begin with this; it never changes, unlike the name.
+        package let directoryName: String
         /// In the order of their index, without gaps.
         package internal(set) var partitions = PartitionList()
         package internal(set) var configs: [String: String] = [:]
         package let isInternal: Bool
         /// Producers below this id may have written to an earlier topic of this name.
-        package let firstNewProducerID: Int64
+        package fileprivate(set) var firstNewProducerID: Int64
         /// Earlier topics of this name had no higher leader epoch.
         package fileprivate(set) var epochFloor: Int32
         /// A mirror of a link that is not promoted yet: clients cannot write to it.
         package fileprivate(set) var isReadOnly = false
 
-        init(id: KafkaUUID, name: String, firstNewProducerID: Int64 = 0, epochFloor: Int32 = 0) {
+        /// It exists only for an ``UndoAct``, under a name that no client can use.
+        package var isKept: Bool { MetadataImage.isKept(name) }
+
+        init(
+            id: KafkaUUID,
+            name: String,
+            directoryName: String? = nil,
+            firstNewProducerID: Int64 = 0,
+            epochFloor: Int32 = 0
+        ) {
+            self.directoryName = directoryName ?? name
             self.epochFloor = epochFloor
             self.firstNewProducerID = firstNewProducerID
             self.id = id
@@ -38,8 +50,17 @@ package struct MetadataImage: Sendable {
         package let isReadOnly: Bool
     }
 
+    /// With the kept topics, like ``storedNames`` and ``groups``.
     private(set) var topics = PersistentMap<String, Topic>()
+    private(set) var storedNames = PersistentMap<KafkaUUID, String>()
+    /// Those that clients see.
     package private(set) var topicNames = PersistentMap<KafkaUUID, String>()
+    private var directories = PersistentMap<String, KafkaUUID>()
+    /// The deleted topics that are kept, by their last name.
+    private(set) var keptByName = PersistentMap<String, [KafkaUUID]>()
+    /// By the id of a compaction's copy, the topic that it follows.
+    private(set) var copySources = PersistentMap<KafkaUUID, KafkaUUID>()
+    package private(set) var undo = UndoState()
     package private(set) var groups = PersistentMap<UInt64, PartitionPlace>()
     /// Names with a dot or an underscore, by what Kafka's metrics make of them.
     private var foldedNames = PersistentMap<String, String>()
@@ -59,6 +80,7 @@ package struct MetadataImage: Sendable {
     package private(set) var nextGroupID: UInt64 = 1
     /// Also rises with each removed node, so it orders the cluster's member lists.
     package internal(set) var nextBrokerEpoch: Int64 = 1
+    /// With those of kept topics.
     package private(set) var partitionCount = 0
     /// Ids of the topics removed last, so that a request that comes late does not bring one back,
     /// and a node that was down knows which directories it may delete.
@@ -81,14 +103,31 @@ package struct MetadataImage: Sendable {
 
     // MARK: Reading
 
-    package func topic(_ name: String) -> Topic? { topics[name] }
+    package func topic(_ name: String) -> Topic? { Self.isKept(name) ? nil : topics[name] }
 
     package func topic(_ id: KafkaUUID) -> Topic? { topicNames[id].flatMap { topics[$0] } }
+
+    /// Also finds kept topics: for what keeps data safe, never for a client.
+    package func storedTopic(_ name: String) -> Topic? { topics[name] }
+
+    package func storedTopic(_ id: KafkaUUID) -> Topic? { storedNames[id].flatMap { topics[$0] } }
+
+    package func storedTopic(inDirectory name: String) -> Topic? {
+        directories[name].flatMap { storedTopic($0) }
+    }
+
+    /// Sorted by name, with the kept ones.
+    package var storedTopics: [Topic] { topics.values.sorted { $0.name < $1.name } }
+
+    /// The name of a topic while it is kept.
+    package static func keptName(of id: KafkaUUID) -> String { "~\(id)" }
+
+    package static func isKept(_ name: String) -> Bool { name.utf8.first == UInt8(ascii: "~") }
 
     /// The group of a partition, and whether its topic is the broker's own: what is asked for every
     /// batch, and so without a copy of the partition.
     package func group(of topic: String, _ index: Int32) -> PartitionGroup? {
-        guard let topic = topics[topic], topic.partitions.indices.contains(Int(index)) else {
+        guard let topic = self.topic(topic), topic.partitions.indices.contains(Int(index)) else {
             return nil
         }
         return PartitionGroup(
@@ -100,16 +139,16 @@ package struct MetadataImage: Sendable {
         )
     }
 
-    package var topicCount: Int { topics.count }
+    package var topicCount: Int { topicNames.count }
 
     /// In no particular order.
-    package var allTopics: [Topic] { Array(topics.values) }
+    package var allTopics: [Topic] { topics.values.filter { !$0.isKept } }
 
     /// Sorted by name.
-    package var sortedTopics: [Topic] { topics.values.sorted { $0.name < $1.name } }
+    package var sortedTopics: [Topic] { allTopics.sorted { $0.name < $1.name } }
 
     /// Those of all partitions, by topic.
-    package var allGroups: [UInt64] { sortedTopics.flatMap { $0.partitions.map(\.groupID) } }
+    package var allGroups: [UInt64] { storedTopics.flatMap { $0.partitions.map(\.groupID) } }
 
     package func partition(_ place: PartitionPlace) -> Partition? {
         guard let topic = topics[place.topic], topic.id == place.topicID,
@@ -155,7 +194,7 @@ package struct MetadataImage: Sendable {
             )
         case .partitionState(let topicID, let partition): addPartition(partition, to: topicID)
         case .topicConfig(let topicID, let key, let value):
-            guard let name = topicNames[topicID] else { return }
+            guard let name = storedNames[topicID] else { return }
             topics.modify(name) { $0.configs[key] = value }
         case .brokerConfig(let key, let value):
             entityConfigs.setDefault(key, to: value, at: featureLevel)
@@ -190,8 +229,76 @@ package struct MetadataImage: Sendable {
             links.copiedRules.setOwner(of: record, to: nil)
         case .policy(let record): policies.replay(record)
         case .link(let record): replayLink(record)
+        case .undo(let record): replayUndo(record)
         case .snapshot: return
         }
+    }
+
+    private mutating func replayUndo(_ record: UndoRecord) {
+        switch record {
+        case .act(let act):
+            if let old = undo[act.id] { index(old, isPresent: false) }
+            undo.put(act)
+            index(act, isPresent: !act.isPurging)
+        case .end(let id, let ending):
+            if let old = undo[id] { index(old, isPresent: false) }
+            undo.end(id, ending)
+        case .nextID(let id): undo.raiseNextID(to: id)
+        case .topic(let id, let name, let directory): addTopic(id, name, directory: directory)
+        case .rename(let id, let name): rename(id, to: name)
+        }
+    }
+
+    private mutating func index(_ act: UndoAct, isPresent: Bool) {
+        switch act.kind {
+        case .topicDeletion:
+            let ids =
+                (keptByName[act.topic] ?? []).filter { $0 != act.topicID }
+                + (isPresent ? [act.topicID] : [])
+            keptByName[act.topic] = ids.isEmpty ? nil : ids
+        case .compaction(_, let copy): copySources[copy] = isPresent ? act.topicID : nil
+        case .recordDeletion, .mirrorStart, .retention: return
+        }
+    }
+
+    private mutating func rename(_ id: KafkaUUID, to name: String) {
+        guard topics[name] == nil, let old = storedNames[id], var topic = topics.remove(old) else {
+            return
+        }
+        releaseName(of: topic)
+        topic.name = name
+        topic.isReadOnly = false
+        if !topic.isKept {
+            topic.epochFloor = max(topic.epochFloor, epochFloors[name])
+            topic.firstNewProducerID = removedNames.firstNewProducerID(for: name)
+        }
+        put(topic)
+        for partition in topic.partitions {
+            groups[partition.groupID] = PartitionPlace(
+                topicID: id,
+                topic: name,
+                index: partition.index
+            )
+        }
+    }
+
+    private mutating func put(_ topic: Topic) {
+        topics[topic.name] = topic
+        storedNames[topic.id] = topic.name
+        directories[topic.directoryName] = topic.id
+        guard !topic.isKept else { return }
+        topicNames[topic.id] = topic.name
+        if let folded = Self.folded(topic.name) { foldedNames[folded] = topic.name }
+    }
+
+    /// Clients cease to see the topic.
+    private mutating func releaseName(of topic: Topic) {
+        guard topicNames.remove(topic.id) != nil else { return }
+        if let folded = Self.folded(topic.name), foldedNames[folded] == topic.name {
+            foldedNames.remove(folded)
+        }
+        links.remove(topic)
+        removedNames.add(topic.name, nextProducerID: nextProducerID)
     }
 
     private mutating func replayLink(_ record: LinkRecord) {
@@ -205,36 +312,33 @@ package struct MetadataImage: Sendable {
         }
     }
 
-    private mutating func addTopic(_ id: KafkaUUID, _ name: String) {
+    private mutating func addTopic(_ id: KafkaUUID, _ name: String, directory: String? = nil) {
         // Earlier versions let clients make one, which took the directory of the metadata's own log.
         guard name != InternalTopic.clusterMetadata.rawValue else { return }
         // Neither the name nor the id of another topic: no decision makes such a record.
         if let old = topics[name] { removeTopic(old.id) }
-        if topicNames[id] != nil { removeTopic(id) }
-        topics[name] = Topic(
+        if storedNames[id] != nil { removeTopic(id) }
+        var topic = Topic(
             id: id,
             name: name,
+            directoryName: directory,
             firstNewProducerID: removedNames.firstNewProducerID(for: name),
             epochFloor: epochFloors[name]
         )
-        if links.mirror(of: id)?.isReadOnly == true { topics.modify(name) { $0.isReadOnly = true } }
-        topicNames[id] = name
-        if let folded = Self.folded(name) { foldedNames[folded] = name }
+        topic.isReadOnly = links.mirror(of: id)?.isReadOnly == true
+        put(topic)
     }
 
     private mutating func removeTopic(_ id: KafkaUUID, isDeleted: Bool = true) {
-        guard let name = topicNames.remove(id), let topic = topics.remove(name) else { return }
-        if let folded = Self.folded(name), foldedNames[folded] == name {
-            foldedNames.remove(folded)
-        }
+        guard let name = storedNames.remove(id), let topic = topics.remove(name) else { return }
+        releaseName(of: topic)
+        directories.remove(topic.directoryName)
         for partition in topic.partitions {
             groups.remove(partition.groupID)
             count(partition, by: -1)
         }
         partitionCount -= topic.partitions.count
         if isDeleted { remember(removed: id) }
-        links.remove(topic)
-        removedNames.add(name, nextProducerID: nextProducerID)
     }
 
     private mutating func remember(removed id: KafkaUUID) {
@@ -245,7 +349,7 @@ package struct MetadataImage: Sendable {
     private mutating func addPartition(_ partition: Partition, to topicID: KafkaUUID) {
         // Even of a topic that is gone: its group id is never used again.
         nextGroupID = max(nextGroupID, partition.groupID + 1)
-        guard let name = topicNames[topicID], groups[partition.groupID] == nil,
+        guard let name = storedNames[topicID], groups[partition.groupID] == nil,
             topics[name]?.partitions.count == Int(partition.index)
         else { return }
         topics.modify(name) { $0.partitions.append(partition) }

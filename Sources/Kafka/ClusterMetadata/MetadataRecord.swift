@@ -59,6 +59,8 @@ package enum MetadataRecord: Equatable, Sendable {
     case policy(PolicyRecord)
     /// Needs ``FeatureLevel/level3``.
     case link(LinkRecord)
+    /// Needs ``FeatureLevel/level4``.
+    case undo(UndoRecord)
 
     // Of snapshots alone.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)

@@ -36,6 +36,7 @@ extension MetadataRecord {
         case security = 24
         case policy = 42
         case link = 125
+        case undo = 130
         case brokerStatus = 25
         case removedNode = 26
     }
@@ -73,6 +74,7 @@ extension MetadataRecord {
         case .security: .security
         case .policy: .policy
         case .link: .link
+        case .undo: .undo
         case .brokerStatus: .brokerStatus
         case .removedNode: .removedNode
         }
@@ -136,6 +138,7 @@ extension MetadataRecord {
         case .security(let record): record.write(to: &writer)
         case .policy(let record): record.write(to: &writer)
         case .link(let record): record.write(to: &writer)
+        case .undo(let record): record.write(to: &writer)
         case .brokerStatus(let id, let status):
             writer.write(id)
             writer.write(status.rawValue)
@@ -209,6 +212,7 @@ extension MetadataRecord {
         case .brokerListeners: self = .brokerListeners(try BrokerListeners(from: &reader))
         case .security: self = .security(try SecurityRecord(from: &reader))
         case .link: self = .link(try LinkRecord(from: &reader))
+        case .undo: self = .undo(try UndoRecord(from: &reader))
         case .policy: self = .policy(try PolicyRecord(from: &reader))
         case .brokerStatus:
             self = .brokerStatus(id: try reader.read(), try BrokerStatus(from: &reader))

@@ -95,13 +95,18 @@ package struct MetadataSnapshotWriter: Sendable {
                 pending = clusterRecords().reversed()
                 stage = names.isEmpty ? .done : .topic(0)
             case .topic(let place):
-                guard let topic = image.topic(names[place]) else {
+                guard let topic = image.storedTopic(names[place]) else {
                     preconditionFailure(
                         "no topic '\(names[place])' in an image that does not change"
                     )
                 }
                 if partition == 0 {
-                    pending = [.topic(id: topic.id, name: topic.name)]
+                    let directory = topic.directoryName
+                    pending = [
+                        directory == topic.name
+                            ? .topic(id: topic.id, name: topic.name)
+                            : .undo(.topic(id: topic.id, name: topic.name, directory: directory))
+                    ]
                     if topic.epochFloor != image.epochFloors[topic.name] {
                         pending.append(.epochFloor(topic: topic.name, topic.epochFloor))
                     }
@@ -161,6 +166,7 @@ package struct MetadataSnapshotWriter: Sendable {
         records += image.securityRecords.map { .security($0) }
         records += image.policies.records.map { .policy($0) }
         records += image.links.records.map { .link($0) }
+        records += image.undo.records.map { .undo($0) }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .snapshotOmitsDenies {
             records.removeAll {

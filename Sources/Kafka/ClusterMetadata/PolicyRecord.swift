@@ -60,6 +60,13 @@ extension ClusterPolicy {
 }
 
 extension NodePolicy {
+    /// Without the values that the nodes of a lower feature level could not read.
+    package func limited(to level: FeatureLevel) -> NodePolicy {
+        var policy = self
+        policy.wanted.retention = wanted.retention.filter { $0.key.level <= level }
+        return policy
+    }
+
     func write(to writer: inout ByteWriter) {
         wanted.write(to: &writer)
         writer.write(protections: waived)

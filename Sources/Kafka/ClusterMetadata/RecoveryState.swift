@@ -90,7 +90,7 @@ extension MetadataController {
             // A second voter alone would only add a node whose failure stops the partition.
             guard goal >= min(Int(factor), 3) else { continue }
             var isDone = true
-            for partition in decided.topic(topicID)?.partitions ?? PartitionList() {
+            for partition in decided.storedTopic(topicID)?.partitions ?? PartitionList() {
                 let old = partition.assignment
                 let isLost = old.renewing.count == old.replicas.count
                 guard !isLost, old.isMoving || old.replicas.count < factor else { continue }

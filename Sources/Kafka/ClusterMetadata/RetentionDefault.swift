@@ -1,4 +1,4 @@
-/// A default of all topics that decides which records are deleted; the numbers are stored.
+/// A setting that decides what is deleted; the numbers are stored.
 ///
 /// The cluster keeps the value of a majority of its nodes, so that one node whose settings lack it
 /// deletes nothing earlier than the others.
@@ -8,6 +8,8 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
     case cleanupPolicy = 3
     case deleteRetention = 4
     case minCompactionLag = 5
+    case undo = 6
+    case offsets = 7
 
     init?(brokerKey: String) {
         guard let key = Self.allCases.first(where: { $0.brokerKey == brokerKey }) else {
@@ -24,6 +26,24 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
         case .cleanupPolicy: "log.cleanup.policy"
         case .deleteRetention: "log.cleaner.delete.retention.ms"
         case .minCompactionLag: "log.cleaner.min.compaction.lag.ms"
+        case .undo: "undo.retention.ms"
+        case .offsets: "offsets.retention.minutes"
+        }
+    }
+
+    /// The feature level from which the cluster keeps a value.
+    package var level: FeatureLevel { self == .undo || self == .offsets ? .level4 : .level3 }
+
+    /// The value of a node that does not set it.
+    package var builtIn: String {
+        switch self {
+        case .milliseconds: TopicConfigurationKey.known("retention.ms").defaultValue
+        case .bytes: TopicConfigurationKey.known("retention.bytes").defaultValue
+        case .cleanupPolicy: TopicConfigurationKey.known("cleanup.policy").defaultValue
+        case .deleteRetention: TopicConfigurationKey.known("delete.retention.ms").defaultValue
+        case .minCompactionLag: TopicConfigurationKey.known("min.compaction.lag.ms").defaultValue
+        case .undo: "86400000"
+        case .offsets: "10080"
         }
     }
 

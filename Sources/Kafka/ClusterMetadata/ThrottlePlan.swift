@@ -34,7 +34,7 @@ package struct ThrottlePlan: Sendable, Equatable {
         var lists: [String: (leaders: ReplicaList, followers: ReplicaList)] = [:]
         var senders: [Int32: Set<Int32>] = [:]
         for group in groups {
-            guard let place = image.groups[group], let topic = image.topic(place.topic),
+            guard let place = image.groups[group], let topic = image.storedTopic(place.topic),
                 let partition = image.partition(place)
             else { continue }
             let listed =

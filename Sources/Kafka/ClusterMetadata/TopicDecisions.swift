@@ -42,28 +42,29 @@ extension MetadataController {
             if existing.id == id && !validateOnly { return Decision(records: [], answer: existing) }
             throw .init(.topicAlreadyExists, "topic '\(topic.name)' already exists")
         }
-        guard decided.topicNames[id] == nil, !decided.removedTopics.contains(id) else {
+        try decided.checkNotReserved(topic.name)
+        guard decided.storedNames[id] == nil, !decided.removedTopics.contains(id) else {
             throw .init(.unknownTopicId, "the id \(id) belongs to a topic that has been deleted")
         }
         let configs = try overrides(of: topic.name, from: topic.configs)
         let placement = try placement(of: topic, seed: id.low)
-        try checkRoom(for: placement.count)
-        var records: [MetadataRecord] = [.topic(id: id, name: topic.name)]
+        var preview = self
+        let yielded = try preview.yield(toPartitions: placement.count)
+        var records = [preview.topicRecord(id: id, name: topic.name, directoryFor: topic.name)]
         records += partitionRecords(placement, of: id, from: 0)
         for key in configs.keys.sorted() {
             records.append(.topicConfig(topicID: id, key: key, value: configs[key]))
         }
-        var preview = self
         let decision = preview.decide(records, ())
         guard let made = preview.decided.topic(topic.name) else {
             preconditionFailure("the records of '\(topic.name)' do not make it")
         }
         if validateOnly { return Decision(records: [], answer: made) }
         self = preview
-        return Decision(records: decision.records, answer: made)
+        return Decision(records: yielded + decision.records, answer: made)
     }
 
-    private func partitionRecords(
+    func partitionRecords(
         _ placement: [[Int32]],
         of topicID: KafkaUUID,
         from first: Int
@@ -78,15 +79,6 @@ extension MetadataController {
         }
     }
 
-    private func checkRoom(for more: Int) throws(MetadataProblem) {
-        guard decided.partitionCount + more <= settings.maxPartitions else {
-            throw .init(
-                .invalidPartitions,
-                "\(more) more partitions would exceed the limit of \(settings.maxPartitions)"
-            )
-        }
-    }
-
     package mutating func deleteTopic(
         _ topic: MetadataImage.Topic
     ) throws(MetadataProblem) -> Decision<Void> {
@@ -94,11 +86,12 @@ extension MetadataController {
         guard let topic = decided.topic(topic.id) else {
             throw .init(.unknownTopicOrPartition, "topic '\(topic.name)' does not exist")
         }
-        var records: [MetadataRecord] = [.removeTopic(id: topic.id)]
+        var records = remove(topic)
         if decided.featureLevel >= .level3 {
-            records.append(.epochFloor(topic: topic.name, EpochFloors.floor(after: topic)))
+            let floor = EpochFloors.floor(after: topic)
+            records += decide([.epochFloor(topic: topic.name, floor)], ()).records
         }
-        return decide(records, ())
+        return Decision(records: records, answer: ())
     }
 
     package mutating func addPartitions(
@@ -121,7 +114,8 @@ extension MetadataController {
                 "topic '\(name)' has \(old) partitions; the new count must be higher, not \(count)"
             )
         }
-        try checkRoom(for: Int(count - old))
+        var preview = self
+        let yielded = try preview.yield(toPartitions: Int(count - old))
         let replicationFactor = topic.partitions.first?.assignment.target.count ?? 1
         let placement: [[Int32]]
         if let assignments {
@@ -144,7 +138,9 @@ extension MetadataController {
             placement = (old..<count).map { chosen.next(index: $0) }
         }
         let records = partitionRecords(placement, of: topic.id, from: Int(old))
-        return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
+        if validateOnly { return Decision(records: [], answer: ()) }
+        self = preview
+        return Decision(records: yielded + decide(records, ()).records, answer: ())
     }
 
     /// Whether a topic may have the name, whatever others there are.

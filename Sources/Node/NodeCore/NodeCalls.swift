@@ -75,6 +75,14 @@ package enum NodeOperation: UInt8, Sendable {
     case readSchemas = 160
     /// Append to `_schemas` if it ends at an offset: see ``SchemaLog``. Since feature level 3.
     case appendSchemas = 161
+    /// Describe or reveal kept records: see ``KeptRecords``. Since feature level 4.
+    case keptRecords = 170
+    /// The positions that coordinators have saved: see ``SavedPositions``. Since feature level 4.
+    case savedPositions = 175
+    /// Describe or complete a copy: see ``CompactionCopies``. Since feature level 4.
+    case compactionCopies = 180
+    /// Erase what a purge has deleted: see ``Eraser``. Since feature level 4.
+    case erase = 185
 }
 
 /// Asks other nodes of the cluster.

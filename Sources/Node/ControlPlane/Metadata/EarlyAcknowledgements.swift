@@ -78,7 +78,7 @@ extension MetadataCommand {
             true
         case .deleteTopics, .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships, .reportMembers, .survivors, .reassign,
-            .bucket, .security, .link,
+            .bucket, .security, .link, .undo,
             .registerListeners, .setBrokerStatus:
             false
         }

@@ -339,8 +339,9 @@ package actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
         _ command: MetadataCommand,
         for client: ClientIdentity?
     ) async throws(MetadataProblem) -> MetadataAnswer {
-        let client = client.flatMap { published.forwarded($0, by: nodeID) }
         var command = command
+        if image.featureLevel >= .level4 { command.principal = client?.principal.description }
+        let client = client.flatMap { published.forwarded($0, by: nodeID) }
         let deadline = clock.monotonicNanoseconds + Self.patience
         while true {
             let attempt = await attempt(command, deadline, for: client)
@@ -418,10 +419,10 @@ package actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
             return .refused(.init(.kafkaStorageError, "the disk is full"))
         }
         let isEarly = acknowledgement == .leader && command.mayBeAcknowledgedEarly
-        let running = runningNodes
+        let (running, now) = (runningNodes, clock.wallMilliseconds)
         return await decide(until: isEarly ? .written : .committed) { controller in
             guard case .registerBroker(let broker, _) = command.request else {
-                return controller.handle(command)
+                return controller.handle(command, at: now)
             }
             return controller.handleRegistration(command, of: broker, running: running)
         }

@@ -40,6 +40,8 @@ extension MetadataCommand {
         case .createTopics(let topics, _): (.create, topics.map { .topic($0.name) })
         case .deleteTopics(let ids):
             (.delete, ids.compactMap { image.topicNames[$0] }.map(AclResource.topic))
+        case .undo(.deleteRecords(let id, _, _)):
+            (.delete, [image.topicNames[id]].compactMap { $0.map(AclResource.topic) })
         case .createPartitions(let growths, _): (.alter, growths.map { .topic($0.topic) })
         case .alterTopicConfigs(let topic, _, _): (.alterConfigs, [.topic(topic)])
         case .alterEntityConfigs(.group(let id), _, _): (.alterConfigs, [.group(id)])

@@ -61,13 +61,14 @@ package actor PolicyFollower: LoopActor, MetadataObserver {
             !known.isStopping
         else { return nil }
         let members = network?.nodeIDs.count ?? 1
+        let own = report.own.limited(to: image.featureLevel)
         guard
-            image.policies[node: known.id] != report.own
+            image.policies[node: known.id] != own
                 || image.duePolicy(members: members) != image.policies.cluster
         else { return nil }
         return MetadataCommand(
             .security(
-                .declare(report.own, node: known.id, epoch: known.epoch, members: Int32(members))
+                .declare(own, node: known.id, epoch: known.epoch, members: Int32(members))
             )
         )
     }

@@ -1,0 +1,56 @@
+/// A topic's configuration, on one node or by the cluster's settings alone.
+extension MetadataImage {
+    /// What a node's replicas of the topic go by.
+    package func configuration(
+        of topic: Topic,
+        on node: Int32,
+        staticBroker: [String: String]
+    ) -> EffectiveTopicConfiguration {
+        var configuration = ConfigurationLookup(
+            topic: topic.configs,
+            on: node,
+            in: self,
+            staticBroker: staticBroker
+        ).effective
+        configuration.mirror = links.configuration(of: topic.id)
+        configuration.undo = undoConfiguration(of: topic)
+        return configuration
+    }
+
+    /// The configuration without any one node's ``RetentionDefault``s and dynamic values.
+    ///
+    /// `staticBroker` supplies the other keys, and all of them below feature level 3.
+    package func clusterConfiguration(
+        of topic: Topic,
+        staticBroker: [String: String] = [:]
+    ) -> EffectiveTopicConfiguration {
+        clusterLookup(topic.configs, staticBroker: staticBroker).effective
+    }
+
+    /// The value that a majority of the nodes goes by; `nil` below the key's feature level.
+    package func clusterValue(of key: RetentionDefault) -> String? {
+        guard featureLevel >= key.level else { return nil }
+        let agreed = policies.cluster.retention[key] ?? key.builtIn
+        let whenOmitted = key.keepsAll(with: key.builtIn, as: agreed) ? key.builtIn : agreed
+        let values = brokers.map { policies[node: $0.id].wanted.retention[key] ?? whenOmitted }
+        return key.agreed(among: values, nodeCount: values.count) ?? agreed
+    }
+
+    /// The values of ``clusterValue(of:)``, by the names of the nodes' settings.
+    var clusterValues: [String: String] {
+        var values: [String: String] = [:]
+        for key in RetentionDefault.allCases { values[key.brokerKey] = clusterValue(of: key) }
+        return values
+    }
+
+    func clusterLookup(
+        _ configs: [String: String],
+        staticBroker: [String: String] = [:]
+    ) -> ConfigurationLookup {
+        ConfigurationLookup(
+            topic: configs,
+            dynamicBroker: brokerConfigs,
+            staticBroker: staticBroker.merging(clusterValues) { _, cluster in cluster }
+        )
+    }
+}

@@ -1,0 +1,112 @@
+import KafkaWire
+
+/// A deletion that can be undone until it is final.
+package struct UndoAct: Sendable, Equatable {
+    package enum Kind: Sendable, Equatable {
+        case topicDeletion
+        /// A client's request is split among the partitions' leaders: `nodes` have had their part.
+        case recordDeletion(nodes: [Int32])
+        /// A mirror has followed a jump of its source's log start.
+        case mirrorStart
+        case retention(previous: [PreviousValue])
+        /// `copy` is a kept topic that takes the records before they are compacted. If the limit of
+        /// partitions did not allow it, it does not exist, and compaction waits until the act is final.
+        case compaction(previous: [PreviousValue], copy: KafkaUUID)
+    }
+
+    package enum State: Sendable, Equatable {
+        case kept
+        /// `name` is reserved for the topic that returns, if one does.
+        case undoing(name: String?)
+        /// Final, and its bytes are being erased.
+        case purging(since: Int64)
+    }
+
+    /// What a topic's key was before the act.
+    package struct PreviousValue: Sendable, Equatable {
+        package let key: String
+        package let value: String
+        /// False if the value was a default.
+        package let wasSet: Bool
+    }
+
+    /// Rises from 1, and is never used again.
+    package let id: Int64
+    package var kind: Kind
+    package let topicID: KafkaUUID
+    /// The topic's name at the time.
+    package let topic: String
+    /// `nil` if no client asked for it: a link did, or the nodes' settings.
+    package let principal: String?
+    /// Milliseconds since 1970.
+    package let time: Int64
+    /// That of the last request that was merged into it; the time to undo counts from here.
+    package var lastTime: Int64
+    package var state = State.kept
+
+    /// Whether it has moved the log start of a topic that clients still see.
+    package var movesStart: Bool {
+        switch kind {
+        case .recordDeletion, .mirrorStart, .retention: true
+        case .topicDeletion, .compaction: false
+        }
+    }
+
+    /// The topic that exists only for this act.
+    package var keptTopicID: KafkaUUID? {
+        switch kind {
+        case .topicDeletion: topicID
+        case .compaction(_, let copy): copy
+        case .recordDeletion, .mirrorStart, .retention: nil
+        }
+    }
+
+    package var previousValues: [PreviousValue] {
+        switch kind {
+        case .retention(let previous), .compaction(let previous, _): previous
+        case .topicDeletion, .recordDeletion, .mirrorStart: []
+        }
+    }
+
+    package var isPurging: Bool { if case .purging = state { true } else { false } }
+}
+
+/// Why an act has left the metadata; the numbers are stored.
+package enum UndoEnding: UInt8, Sendable {
+    case undone = 1
+    case purged = 2
+    case expired = 3
+    case freeSpace = 4
+    case partitionLimit = 5
+    case actLimit = 6
+
+    /// Whether it became final before its time, although nobody asked for that.
+    package var isYield: Bool { [.freeSpace, .partitionLimit, .actLimit].contains(self) }
+}
+
+/// One change of the ``UndoState`` or of a kept topic; it needs ``FeatureLevel/level4``.
+package enum UndoRecord: Sendable, Equatable {
+    case act(UndoAct)
+    case end(act: Int64, UndoEnding)
+    /// Like ``MetadataRecord/topic(id:name:)``, for a topic whose directories have another name.
+    case topic(id: KafkaUUID, name: String, directory: String)
+    case rename(topicID: KafkaUUID, to: String)
+    /// Of snapshots alone.
+    case nextID(Int64)
+}
+
+/// It needs ``FeatureLevel/level4``.
+package enum UndoCommand: Sendable, Equatable {
+    /// Makes the act under which a node hides records, or finds one to join; the response is
+    /// ``MetadataAnswer/act(_:)``.
+    case deleteRecords(topicID: KafkaUUID, node: Int32, isMirror: Bool)
+    /// Begins an undo. A deleted topic needs a `name`; a compaction's copy without one is dropped.
+    case begin(act: Int64, name: String?)
+    case purge(act: Int64)
+    /// The rest of the cluster has done its part of an undo or a purge.
+    case finish(act: Int64)
+    /// Makes the acts final whose time is over.
+    case expire
+    /// Makes an act final because a disk is low on free space.
+    case yield(act: Int64)
+}

@@ -1,0 +1,171 @@
+import KafkaWire
+
+/// The acts that are not final yet, or are being purged.
+package struct UndoState: Sendable {
+    /// Beyond it, the oldest acts become final.
+    package static let maxActs = 10_000
+    package static let retentionKey = ConfigurationKey(
+        RetentionDefault.undo.brokerKey,
+        .long(0...Int64.max / 4),
+        RetentionDefault.undo.builtIn,
+        broker: RetentionDefault.undo.brokerKey,
+        support: .since(.level4),
+        "How long a deletion can be undone; 0 makes every deletion final at once."
+    )
+    private static let rememberedEndings = 256
+
+    /// Oldest first; no list is empty.
+    private(set) var byTopic = PersistentMap<KafkaUUID, [UndoAct]>()
+    private var topics = PersistentMap<Int64, KafkaUUID>()
+    private var reservedNames: [String: Int64] = [:]
+    package private(set) var nextID: Int64 = 1
+    /// The last acts that ended, oldest first, for the log; a snapshot has none.
+    package private(set) var recentlyEnded: [(act: UndoAct, ending: UndoEnding)] = []
+
+    package subscript(id: Int64) -> UndoAct? {
+        topics[id].flatMap { acts(of: $0).first { $0.id == id } }
+    }
+
+    package var count: Int { topics.count }
+
+    /// Oldest first.
+    package var all: [UndoAct] { byTopic.values.joined().sorted { $0.id < $1.id } }
+
+    /// Oldest first.
+    package func acts(of topicID: KafkaUUID) -> [UndoAct] { byTopic[topicID] ?? [] }
+
+    /// Whether nothing of the act has to be kept. An outdated image errs only towards keeping.
+    package func isFinal(_ id: Int64) -> Bool { id < nextID && self[id]?.isPurging ?? true }
+
+    /// The act whose undo is about to give a topic this name.
+    package func reservation(of name: String) -> Int64? { reservedNames[name] }
+
+    /// The acts that are undone with this one, itself first: a log start cannot move back past a
+    /// later deletion.
+    package func undone(with act: UndoAct) -> [UndoAct] {
+        guard act.movesStart else { return [act] }
+        return acts(of: act.topicID).filter { $0.movesStart && $0.id >= act.id && !$0.isPurging }
+    }
+
+    /// The acts that become final with this one, oldest first.
+    package func finalized(with act: UndoAct) -> [UndoAct] {
+        acts(of: act.topicID).filter { other in
+            switch act.kind {
+            case _ where other.id == act.id: true
+            case _ where other.isPurging: false
+            case .topicDeletion: true
+            case .compaction: false
+            case .recordDeletion, .mirrorStart, .retention:
+                other.movesStart && other.id < act.id && other.state == .kept
+            }
+        }
+    }
+
+    /// What a snapshot holds.
+    var records: [UndoRecord] { nextID > 1 ? [.nextID(nextID)] + all.map { .act($0) } : [] }
+
+    mutating func put(_ act: UndoAct) {
+        _ = remove(act.id)
+        byTopic[act.topicID] = (acts(of: act.topicID) + [act]).sorted { $0.id < $1.id }
+        topics[act.id] = act.topicID
+        if case .undoing(let name?) = act.state { reservedNames[name] = act.id }
+        raiseNextID(to: min(act.id, .max - 1) + 1)
+    }
+
+    mutating func raiseNextID(to id: Int64) { nextID = max(nextID, id) }
+
+    mutating func end(_ id: Int64, _ ending: UndoEnding) {
+        guard let act = remove(id) else { return }
+        if recentlyEnded.count == Self.rememberedEndings { recentlyEnded.removeFirst() }
+        recentlyEnded.append((act, ending))
+    }
+
+    private mutating func remove(_ id: Int64) -> UndoAct? {
+        guard let act = self[id] else { return nil }
+        let rest = acts(of: act.topicID).filter { $0.id != id }
+        byTopic[act.topicID] = rest.isEmpty ? nil : rest
+        topics.remove(id)
+        if case .undoing(let name?) = act.state { reservedNames[name] = nil }
+        return act
+    }
+}
+
+/// What the replicas of a topic need to know of its acts.
+package struct UndoConfiguration: Sendable, Equatable {
+    /// The limits by which segments are dropped while the topic's own only hide records.
+    package struct Retention: Sendable, Equatable {
+        /// The latest act that shortened the retention.
+        package let act: Int64
+        /// The most lenient now or before any of the acts; -1: no limit.
+        package let milliseconds: Int64
+        package let bytes: Int64
+
+        package init(act: Int64, milliseconds: Int64, bytes: Int64) {
+            (self.act, self.milliseconds, self.bytes) = (act, milliseconds, bytes)
+        }
+    }
+
+    /// Clients do not see the topic: it is deleted, or a copy.
+    package var isKept = false
+    package var retention: Retention?
+    /// The topics that must have a record before it is compacted away here.
+    package var copies: [KafkaUUID] = []
+    /// The topic that this one follows.
+    package var copyOf: KafkaUUID?
+    /// The acts on the topic that are not final, so that each change of them reconfigures it.
+    package var acts: [Int64] = []
+
+    package init() {}
+}
+
+extension MetadataImage {
+    /// Milliseconds for which an act can be undone; 0 if none is kept.
+    package var undoRetention: Int64 {
+        guard featureLevel >= .level4 else { return 0 }
+        let text = brokerConfigs[RetentionDefault.undo.brokerKey] ?? clusterValue(of: .undo)
+        return min(max(0, text.flatMap { Int64($0) } ?? 0), .max / 4)
+    }
+
+    /// When the act becomes final, in milliseconds since 1970.
+    package func expiry(of act: UndoAct) -> Int64 { min(act.lastTime, .max / 2) + undoRetention }
+
+    /// The deleted topics that had this name, oldest first.
+    package func keptTopics(formerlyNamed name: String) -> [Topic] {
+        (keptByName[name] ?? []).compactMap { storedTopic($0) }
+    }
+
+    func undoConfiguration(of topic: Topic) -> UndoConfiguration {
+        var configuration = UndoConfiguration()
+        configuration.isKept = topic.isKept
+        configuration.copyOf = copySources[topic.id]
+        let acts = undo.acts(of: topic.id).filter { !$0.isPurging }
+        configuration.acts = acts.map(\.id)
+        var configs = topic.configs
+        for act in acts.reversed() {
+            if case .compaction(_, let copy) = act.kind { configuration.copies.append(copy) }
+            // An undo has restored its values already.
+            guard act.state == .kept else { continue }
+            for previous in act.previousValues { configs[previous.key] = previous.value }
+            guard case .retention = act.kind else { continue }
+            let earlier = clusterLookup(configs).effective
+            let current = clusterConfiguration(of: topic)
+            let later =
+                configuration.retention
+                ?? .init(
+                    act: act.id,
+                    milliseconds: current.retentionMilliseconds,
+                    bytes: current.retentionBytes
+                )
+            configuration.retention = .init(
+                act: later.act,
+                milliseconds: Self.lenient(earlier.retentionMilliseconds, later.milliseconds),
+                bytes: Self.lenient(earlier.retentionBytes, later.bytes)
+            )
+        }
+        return configuration
+    }
+
+    private static func lenient(_ limit: Int64, _ other: Int64) -> Int64 {
+        min(limit, other) < 0 ? -1 : max(limit, other)
+    }
+}
