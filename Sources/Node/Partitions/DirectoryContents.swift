@@ -12,6 +12,7 @@ extension DirectoryLayout {
     package static func change(madeBy payload: ByteSlice) -> LogChange? {
         switch PartitionCommand(decoding: payload) {
         case .deleteRecords(let before): .deleteRecords(before: Offset(before))
+        case .hiding(let command): .hiding(command)
         case .uploaded(let command): .uploaded(command)
         case .endTiering(let logStart): .endTiering(logStart: Offset(logStart))
         case .restore(let manifest): .restore(manifest)

@@ -249,7 +249,7 @@ package final class Partition: @unchecked Sendable {
         AppendResult(
             baseOffset: baseOffset,
             logAppendTime: logAppendTime,
-            logStartOffset: log.logStartOffset.rawValue
+            logStartOffset: log.visibleStartOffset.rawValue
         )
     }
 

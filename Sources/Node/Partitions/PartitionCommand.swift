@@ -5,9 +5,12 @@ import LogStorage
 ///
 /// Layout: tag u8, then for 1 (delete records) an offset i64, for 2 a ``CompactionCommand``, for
 /// 3 an ``UploadCommand``, for 4 (end tiering) an offset i64, for 20 (restored) an epoch i32,
-/// for 21 a ``PartitionManifest``, for 54 a ``ProducerEviction``, for 100 a ``ShareCommand``.
+/// for 21 a ``PartitionManifest``, for 54 a ``ProducerEviction``, for 100 a ``ShareCommand``,
+/// for 130 a ``HidingCommand``.
 package enum PartitionCommand: Equatable {
     case deleteRecords(before: Int64)
+    /// From feature level 4 on.
+    case hiding(HidingCommand)
     /// From feature level 2 on.
     case compact(CompactionCommand)
     /// From feature level 3 on.
@@ -31,6 +34,9 @@ package enum PartitionCommand: Equatable {
         case .deleteRecords(let before):
             writer.write(UInt8(1))
             writer.write(before)
+        case .hiding(let command):
+            writer.write(UInt8(130))
+            command.write(to: &writer)
         case .evictProducers(let eviction):
             writer.write(UInt8(54))
             eviction.write(to: &writer)
@@ -92,6 +98,9 @@ package enum PartitionCommand: Equatable {
         case 100:
             guard let command = try? ShareCommand(from: &reader) else { return nil }
             self = .share(command)
+        case 130:
+            guard let command = try? HidingCommand(from: &reader) else { return nil }
+            self = .hiding(command)
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }

@@ -46,13 +46,13 @@ extension PartitionReading {
         leader =
             partition.hasFailed ? nil : info.leader.map { Int32(truncatingIfNeeded: $0.rawValue) }
         epoch = partition.hasFailed ? -1 : Int32(truncatingIfNeeded: info.term.rawValue)
-        logStartOffset = partition.log.logStartOffset.rawValue
+        logStartOffset = partition.log.visibleStartOffset.rawValue
         highWatermark = partition.log.logEndOffset.rawValue
         tiering =
             partition.log.remote.isTiered || partition.isUploading
             ? PartitionStatus.Tiering(
-                localStartOffset: partition.log.localStartOffset.rawValue,
-                remoteEndOffset: partition.log.uploadedEndOffset.rawValue
+                localStartOffset: max(partition.log.localStartOffset.rawValue, logStartOffset),
+                remoteEndOffset: max(partition.log.uploadedEndOffset.rawValue, logStartOffset)
             ) : nil
         let transactions = partition.log.producers.transactions
         oldestTransaction = transactions.open.first?.since

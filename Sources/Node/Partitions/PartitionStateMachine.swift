@@ -79,6 +79,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         }
         switch PartitionCommand(decoding: payload) {
         case .deleteRecords(let before): log.deleteRecords(before: Offset(before), raftIndex: index)
+        case .hiding(let command): log.apply(command, raftIndex: index)
         case .evictProducers(let eviction): log.producers.apply(eviction)
         case .mirror(let checkpoint):
             (mirror, log.sections[.mirror]) = (checkpoint, checkpoint.encoded())

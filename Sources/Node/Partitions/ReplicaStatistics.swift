@@ -7,9 +7,9 @@ package struct ReplicaStatistics: Sendable, Equatable {
     package var leaderEpoch: Int32?
     package var startOffset: Int64
     package var endOffset: Int64
-    /// Batches on the node's disk, in segments or still in the WAL.
+    /// Batches on the node's disk, in segments or still in the WAL, but for hidden segments.
     package var localBytes: Int64
-    /// Batches in the object store.
+    /// Batches in the object store, but for hidden extents.
     package var remoteBytes: Int64
     /// An estimate of the batches that wait for their upload.
     package var pendingBytes: Int64 = 0
@@ -39,10 +39,10 @@ extension ReplicaStatistics {
     /// On the partition's loop.
     package init(_ partition: Partition) {
         leaderEpoch = partition.hasFailed ? nil : partition.leaderEpoch
-        startOffset = partition.log.logStartOffset.rawValue
+        startOffset = partition.log.visibleStartOffset.rawValue
         endOffset = partition.log.logEndOffset.rawValue
-        localBytes = Int64(partition.log.byteCount)
-        remoteBytes = Int64(partition.log.remote.byteCount)
+        localBytes = Int64(partition.log.visibleByteCount)
+        remoteBytes = Int64(partition.log.visibleRemoteByteCount)
         if partition.isUploading {
             pendingBytes = Int64(
                 partition.log.estimatedBytes(from: partition.log.uploadedEndOffset)

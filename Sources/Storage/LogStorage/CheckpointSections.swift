@@ -23,13 +23,17 @@ package struct CheckpointSections: Sendable, Equatable {
         case shares = 100
         /// What a partition remembers of its link. From feature level 3 on.
         case mirror = 120
+        /// ``HiddenRecords``. From feature level 4 on.
+        case hidden = 130
     }
 
     private var contents: [UInt16: ByteSlice] = [:]
+    /// The one section that is kept decoded.
+    package internal(set) var hidden = HiddenRecords()
 
     package init() {}
 
-    var isEmpty: Bool { contents.isEmpty }
+    var isEmpty: Bool { contents.isEmpty && hidden == HiddenRecords() }
 
     package subscript(tag: Tag) -> ByteSlice? {
         get { contents[tag.rawValue] }
@@ -37,6 +41,8 @@ package struct CheckpointSections: Sendable, Equatable {
     }
 
     func encode(to out: inout ByteWriter) {
+        var contents = contents
+        contents[Tag.hidden.rawValue] = hidden.encoded()
         out.write(UInt16(contents.count))
         for (tag, bytes) in contents.sorted(by: { $0.key < $1.key }) {
             out.write(tag)
@@ -52,6 +58,9 @@ package struct CheckpointSections: Sendable, Equatable {
         for _ in 0..<count {
             let tag = try reader.readUInt16()
             contents[tag] = try reader.readSlice(Int(try reader.readUInt32())).copied()
+        }
+        if let section = contents.removeValue(forKey: Tag.hidden.rawValue) {
+            hidden = try HiddenRecords(decoding: section)
         }
     }
 }

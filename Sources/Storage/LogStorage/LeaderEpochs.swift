@@ -74,7 +74,7 @@ extension PartitionLog {
         epoch: LeaderEpoch,
         current: LeaderEpoch
     ) -> (epoch: LeaderEpoch, endOffset: Offset)? {
-        let known = epochs.endOffset(of: epoch, current: current, logEnd: logEndOffset)
+        let known = visibleEpochs.endOffset(of: epoch, current: current, logEnd: logEndOffset)
         guard known.epoch != .none else { return nil }
         if known.epoch < epoch || known.end < offset { return (known.epoch, known.end) }
         return nil

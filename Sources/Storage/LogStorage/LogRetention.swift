@@ -19,6 +19,8 @@ struct LogRetention {
         var logStart: Offset
         /// Whether the batches in memory should become a segment.
         var flushes: Bool
+        /// Whether the newest segment has only hidden records, which new ones must not hold back.
+        var sealsNewest = false
     }
 
     /// A check that is due once the newest segment is not held: one that had to spare that
@@ -34,30 +36,47 @@ struct LogRetention {
         let isTiered = log.remote.isTiered
         let limits = isTiered ? Self.localLimits(of: log) : Self.limits(of: log, check)
         if log.unflushedBytes > 0, unflushedSince == nil { unflushedSince = now }
-        var drop = segmentsToDrop(of: log, limits, now: now)
+        var drop = segmentsToDrop(of: log, before: Self.neededFrom(in: log), limits, now: now)
         if isTiered { drop = min(drop, Self.segmentsNotNeeded(of: log)) }
         let isDeferred = log.isNewestHeld && drop == log.segments.count
         if isDeferred { drop = max(0, drop - 1) }
         deferred = isDeferred ? check : nil
         logGrowth.observe(log.logEndOffset, at: now)
         let isOld = abs(now - (unflushedSince ?? now)) > limits.segmentMilliseconds
+        let seals =
+            drop < log.segments.count && log.segments.last?.size != 0
+            && log.visibleStartOffset >= log.flushedOffset && !log.sections.hidden.entries.isEmpty
         guard isTiered else {
-            let start = start(of: log, without: drop, limits, now: now)
-            return Decision(drop: drop, logStart: start, flushes: isOld)
+            let start = start(of: log, from: log.logStartOffset, without: drop, limits, now: now)
+            return Decision(drop: drop, logStart: start, flushes: isOld, sealsNewest: seals)
         }
         let isOverLimit = limits.retentionBytes >= 0 && log.byteCount > limits.retentionBytes
         let isFull = isOverLimit && log.unflushedBytes >= limits.segmentBytes
-        return Decision(drop: drop, logStart: log.logStartOffset, flushes: isOld || isFull)
+        return Decision(
+            drop: drop,
+            logStart: log.logStartOffset,
+            flushes: isOld || isFull,
+            sealsNewest: seals
+        )
     }
 
     /// Where `retention.*` puts the start of a tiered log.
+    mutating func tieredStart(of log: PartitionLog, now: Int64, _ check: Check) -> Offset {
+        start(of: log, from: log.logStartOffset, Self.limits(of: log, check), now: now)
+    }
+
+    /// Where the limits put the start of a log whose records below `first` are deleted.
     ///
     /// Records that are both local and remote count once, as their segments.
-    mutating func tieredStart(of log: PartitionLog, now: Int64, _ check: Check) -> Offset {
-        let limits = Self.limits(of: log, check)
+    mutating func start(
+        of log: PartitionLog,
+        from first: Offset,
+        _ limits: LogConfiguration,
+        now: Int64
+    ) -> Offset {
         let localStart = log.localStartOffset
-        let remoteOnly = log.remote.extents(from: log.logStartOffset)
-            .prefix { $0.offsets.lowerBound < localStart && log.logStartOffset < localStart }
+        let remoteOnly = log.remote.extents(from: first)
+            .prefix { $0.offsets.lowerBound < localStart && first < localStart }
         // An extent that is partly local counts for nothing: too much must never be deleted.
         func size(_ extent: RemoteExtent) -> Int {
             extent.offsets.upperBound <= localStart ? extent.byteCount : 0
@@ -76,10 +95,21 @@ struct LogRetention {
                         limits,
                         now: now
                     )
-            else { return max(log.logStartOffset, extent.offsets.lowerBound) }
+            else { return max(first, extent.offsets.lowerBound) }
         }
-        let drop = segmentsToDrop(of: log, limits, now: now)
-        return max(log.logStartOffset, start(of: log, without: drop, limits, now: now))
+        let drop = segmentsToDrop(of: log, before: first, limits, now: now)
+        return max(first, start(of: log, from: first, without: drop, limits, now: now))
+    }
+
+    /// Hidden records need no local copy where local retention may leave them to the bucket.
+    private static func neededFrom(in log: PartitionLog) -> Offset {
+        log.remote.isTiered && localRetention(of: log) != nil
+            ? log.visibleStartOffset : log.logStartOffset
+    }
+
+    private static func localRetention(of log: PartitionLog) -> LogConfiguration.LocalRetention? {
+        log.staysWhole || log.remoteStore?.isConfirmed == false
+            ? nil : log.configuration.localRetention
     }
 
     private static func limits(of log: PartitionLog, _ check: Check) -> LogConfiguration {
@@ -91,8 +121,7 @@ struct LogRetention {
     /// A wrong clock cannot make these lose a record, so they always expire.
     private static func localLimits(of log: PartitionLog) -> LogConfiguration {
         var limits = log.configuration
-        let local =
-            log.staysWhole || log.remoteStore?.isConfirmed == false ? nil : limits.localRetention
+        let local = localRetention(of: log)
         limits.retentionBytes = local?.bytes ?? -1
         limits.retentionMilliseconds = local?.milliseconds ?? -1
         return limits
@@ -115,12 +144,13 @@ struct LogRetention {
 
     private mutating func segmentsToDrop(
         of log: PartitionLog,
+        before first: Offset,
         _ limits: LogConfiguration,
         now: Int64
     ) -> Int {
         Retention.segmentsToDrop(
             log.segments,
-            logStart: log.logStartOffset,
+            logStart: first,
             total: log.byteCount,
             limits,
             lastWritten: log.isFlushing ? now : segmentGrowth.observe(log.flushedOffset, at: now),
@@ -131,12 +161,13 @@ struct LogRetention {
     /// The first offset that is left without the oldest segments and, after them, an old tail.
     private mutating func start(
         of log: PartitionLog,
+        from first: Offset,
         without dropped: Int,
         _ limits: LogConfiguration,
         now: Int64
     ) -> Offset {
         if dropped < log.segments.count { return log.segments[dropped].baseOffset }
-        let newest = log.tail.batchOfMaxTimestamp(from: max(log.flushedOffset, log.logStartOffset))
+        let newest = log.tail.batchOfMaxTimestamp(from: max(log.flushedOffset, first))
         let written = logGrowth.observe(log.logEndOffset, at: now)
         guard let newest,
             Retention.isTooOld(newest.maxTimestamp, lastWritten: written, limits, now: now)

@@ -69,6 +69,6 @@ extension PartitionLog {
     package var maxTimestamp: TimeLookup.Found? { timestamps.largestStated }
 
     private var timestamps: LogTimestamps {
-        LogTimestamps(segments: segments, tail: tail, epochs: epochs, logStart: logStartOffset)
+        LogTimestamps(segments: segments, tail: tail, epochs: epochs, logStart: visibleStartOffset)
     }
 }

@@ -102,7 +102,7 @@ extension RecordBatch {
 
 extension PartitionLog {
     package func lookUpNextRecord(from offset: Offset) -> NextRecordLookup {
-        let start = max(offset, logStartOffset)
+        let start = max(offset, visibleStartOffset)
         var lookup = NextRecordLookup(
             start: start,
             epochs: epochs,

@@ -11,6 +11,7 @@ package final class PartitionLog: @unchecked Sendable {
     // Unchecked: confined to the loop of its partition once it is opened.
     package var configuration: LogConfiguration
     package var remoteStore: (any RemoteStoreStatus)?
+    /// The first offset that is stored; clients see ``visibleStartOffset``.
     package private(set) var logStartOffset: Offset
     /// The offset after the last committed record: the high watermark.
     package private(set) var logEndOffset: Offset
@@ -54,7 +55,7 @@ package final class PartitionLog: @unchecked Sendable {
     private(set) var writtenAhead = WrittenAhead()
     private var rewrite: SegmentRewrite?
     private var lastGeneration: UInt32
-    private var retention = LogRetention()
+    var retention = LogRetention()
     private var needsCheckpoint = false
     /// As found when the log was opened; to be cleared before anything is written.
     package private(set) var leftovers: Leftovers
@@ -565,6 +566,7 @@ package final class PartitionLog: @unchecked Sendable {
         if expires { producers.expire(before: now - configuration.producerMilliseconds) }
         // Direct writes could otherwise hold the segment that has to go until it is full.
         if retention.deferred != nil, isWritingDirectly || hasWrittenAhead { manifest.sealNewest() }
+        if decision.sealsNewest { manifest.sealNewest() }
         manifest.apply(.dropPrefix(count: decision.drop))
         let hasDropped = decision.drop > 0 || decision.logStart > logStartOffset
         deleteRecords(before: decision.logStart)

@@ -113,6 +113,15 @@ package final class PartitionRebuild {
         case .deleteRecords(let offset):
             checkpoint.remote.deleteRecords(before: min(offset, logEnd), raftIndex: raftIndex)
             moveStart(to: offset)
+        case .hiding(var command):
+            if case .hide(let act, let offsets) = command {
+                command = .hide(act: act, offsets: offsets.clamped(to: .zero..<logEnd))
+            }
+            checkpoint.sections.hidden.apply(command, raftIndex: raftIndex, logEnd: logEnd)
+            guard case let end = checkpoint.sections.hidden.deletedBefore, end > .zero else {
+                return
+            }
+            apply(.deleteRecords(before: end), raftIndex: raftIndex, term: term, logEnd: logEnd)
         case .uploaded(let upload):
             checkpoint.remote.apply(upload, raftIndex: raftIndex, term: term, logEnd: logEnd)
             moveStart(to: checkpoint.remote.start ?? .zero)
@@ -177,6 +186,7 @@ package final class PartitionRebuild {
         )
         (checkpoint.raftIndex, checkpoint.raftTerm) = (raftIndex, raftTerm)
         checkpoint.remote.rewind(to: raftIndex)
+        checkpoint.sections.hidden.rewind(to: raftIndex, logEnd: checkpoint.logEndOffset)
         try checkpoint.write(to: staged, format: .initial)
         if try survey.directory.storedTopicID() != topicID {
             try ClaimedDirectory(staged, topicID: topicID).make()

@@ -87,7 +87,7 @@ struct OffsetSearch {
             offset >= .zero && offset < end() ? result(offset) : OffsetLookup(error: .none)
         }
         while true {
-            let (start, localStart) = (log.logStartOffset, log.localStartOffset)
+            let (start, localStart) = (log.visibleStartOffset, log.localStartOffset)
             let remote = log.remote
             do {
                 let found: TimeLookup.Found?
@@ -97,20 +97,21 @@ struct OffsetSearch {
                     latest.leaderEpoch = partition.leaderEpoch ?? -1
                     return latest
                 case .earliest: return result(start)
-                case .earliestLocal: return result(remote.isTiered ? localStart : start)
-                case .latestTiered: return ifReadable(remote.end - 1)
+                case .earliestLocal: return result(remote.isTiered ? max(localStart, start) : start)
+                case .latestTiered:
+                    return ifReadable((remote.isTiered ? max(remote.end, start) : .zero) - 1)
                 case .earliestPendingUpload:
                     guard remote.isTiered || partition.isUploading else {
                         return OffsetLookup(error: .none)
                     }
-                    return ifReadable(log.uploadedEndOffset)
+                    return ifReadable(max(log.uploadedEndOffset, start))
                 case .largestTimestamp: found = try await findNewest()
                 case .time(let timestamp):
                     found = try await find(timestamp, from: start)
                 }
                 for segment in log.segments { partition.checkIndexes(of: segment) }
                 guard let found, found.offset < end() else { return OffsetLookup(error: .none) }
-                if found.offset >= log.logStartOffset {
+                if found.offset >= log.visibleStartOffset {
                     return result(found.offset, timestamp: found.timestamp)
                 }
             } catch let error as ObjectStoreError {
@@ -122,7 +123,7 @@ struct OffsetSearch {
                 else { return OffsetLookup(error: reader.remote.cannotRead(partition, error)) }
             } catch {
                 guard
-                    log.logStartOffset > start || log.isOfReplacedSegment(error)
+                    log.visibleStartOffset > start || log.isOfReplacedSegment(error)
                         || log.remote.isTiered && log.localStartOffset > localStart
                 else {
                     return OffsetLookup(error: reader.cannotRead(partition, from: start, error))
@@ -134,7 +135,7 @@ struct OffsetSearch {
 
     private func find(_ timestamp: Int64, from offset: Offset) async throws -> TimeLookup.Found? {
         var next: Offset? = offset
-        while let start = next.map({ max($0, log.logStartOffset) }) {
+        while let start = next.map({ max($0, log.visibleStartOffset) }) {
             // In each round, because local retention goes on during the search.
             if log.isOnlyRemote(start) {
                 let remote = try reader.remote.lookup(in: log, from: start, until: deadline)
@@ -155,15 +156,19 @@ struct OffsetSearch {
     private func findNewest() async throws -> TimeLookup.Found? {
         let local = try await findNewestLocal()
         // Afterwards, so that it includes the segments that were dropped meanwhile.
-        guard log.isOnlyRemote(log.logStartOffset) else { return local }
-        return try await reader.remote.lookup(in: log, from: log.logStartOffset, until: deadline)
-            .lookup
-            .newest(or: local)
+        guard log.isOnlyRemote(log.visibleStartOffset) else { return local }
+        return try await reader.remote.lookup(
+            in: log,
+            from: log.visibleStartOffset,
+            until: deadline
+        )
+        .lookup
+        .newest(or: local)
     }
 
     private func findNewestLocal() async throws -> TimeLookup.Found? {
         func first(_ timestamp: Int64) async throws -> TimeLookup.Found? {
-            let start = log.remote.isTiered ? log.localStartOffset : log.logStartOffset
+            let start = log.remote.isTiered ? log.localStartOffset : log.visibleStartOffset
             return try await find(timestamp, from: start)
         }
         guard let stated = log.maxTimestamp?.timestamp else { return nil }

@@ -46,7 +46,8 @@ extension PartitionShard {
         if let error = partition.checkLeadership(clientEpoch: clientEpoch) {
             return (error, -1, -1)
         }
-        let found = partition.log.epochs.endOffset(
+        let epochs = partition.log.visibleEpochs
+        let found = epochs.endOffset(
             of: LeaderEpoch(epoch),
             current: LeaderEpoch(partition.leaderEpoch ?? -1),
             logEnd: partition.log.logEndOffset
@@ -55,7 +56,7 @@ extension PartitionShard {
         // Epoch 0 is no Raft term, but kafka-go and sarama commit offsets with it. Had it ended at
         // the log's start, the next consumer would see a truncation and read everything again.
         if partition.mirror != nil || epoch == 0, found.epoch.rawValue == epoch, epoch >= 0,
-            LeaderEpoch(epoch) < partition.log.epochs.entries.first?.epoch ?? .none
+            LeaderEpoch(epoch) < epochs.entries.first?.epoch ?? .none
         {
             let end =
                 partition.mirror?.end(ofSourceEpoch: epoch) ?? partition.log.logEndOffset.rawValue

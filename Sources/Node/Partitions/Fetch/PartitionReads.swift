@@ -108,7 +108,7 @@ package struct ReadOutcome: Sendable {
     fileprivate mutating func setOffsets(of log: PartitionLog) {
         highWatermark = log.logEndOffset.rawValue
         lastStableOffset = log.lastStableOffset.rawValue
-        logStartOffset = log.logStartOffset.rawValue
+        logStartOffset = log.visibleStartOffset.rawValue
     }
 
     /// Whether there is something in it beside records.

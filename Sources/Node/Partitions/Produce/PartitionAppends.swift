@@ -115,7 +115,7 @@ extension PartitionShard {
             return refuseForNow(Self.registryUnavailable)
         case .failure(.invalid(let invalid)), .failure(.unknownSchema(let invalid)):
             var result = AppendResult(invalid)
-            result.logStartOffset = partition.log.logStartOffset.rawValue
+            result.logStartOffset = partition.log.visibleStartOffset.rawValue
             return entry.wait.settle(entry.slot, result)
         }
         if partition.configuration.holdsSchemas, !entry.item.isFromRegistry, !batch.isControl {

@@ -131,7 +131,7 @@ struct ShareStateServer: NodeCallHandler {
         _ context: ShareContext
     ) async throws(ShareError) -> Int64 {
         let (first, end) = (
-            partition.log.logStartOffset.rawValue, partition.log.logEndOffset.rawValue
+            partition.log.visibleStartOffset.rawValue, partition.log.logEndOffset.rawValue
         )
         switch start {
         case .latest: return end

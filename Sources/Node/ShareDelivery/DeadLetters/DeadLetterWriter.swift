@@ -137,7 +137,7 @@ final class DeadLetterWriter: @unchecked Sendable {
         _ format: DeadLetterBatch.Format
     ) async throws(ShareError) -> (batch: RecordBatch, settled: [ShareUpdate]) {
         let first = ranges[0].offsets.lowerBound
-        var (end, batches) = (owner.partition.log.logStartOffset.rawValue, [DataBatch]())
+        var (end, batches) = (owner.partition.log.visibleStartOffset.rawValue, [DataBatch]())
         if first >= end {
             let excerpt = try await context.read(
                 owner.partition,

@@ -74,7 +74,7 @@ final class LedPartition: @unchecked Sendable {
     }
 
     private func start(of progress: ShareProgress) -> Int64 {
-        progress.firstUnsettled(from: partition.log.logStartOffset.rawValue)
+        progress.firstUnsettled(from: partition.log.visibleStartOffset.rawValue)
     }
 
     /// The start offset is -1 for a group that has not started here.
@@ -83,7 +83,7 @@ final class LedPartition: @unchecked Sendable {
         summary.leaderEpoch = leaderEpoch
         let log = partition.log
         guard let progress = log.shares.groups[group] else { return summary }
-        let (logStart, start) = (log.logStartOffset.rawValue, start(of: progress))
+        let (logStart, start) = (log.visibleStartOffset.rawValue, start(of: progress))
         let isCommitted = context.configurations[group].readsCommitted
         let end = max(start, (isCommitted ? log.lastStableOffset : log.logEndOffset).rawValue)
         func count(_ ranges: [ShareUpdate]) -> Int64 { ranges.reduce(0) { $0 + $1.offsets.length } }
@@ -97,6 +97,7 @@ final class LedPartition: @unchecked Sendable {
         if let active = byGroup[group], active.progress != nil {
             summary.inFlight = Int64(active.window.lockedCount)
             summary.waiting = Int64(active.window.delayedCount)
+            summary.expired &+= active.withheldCount
         } else {
             // Only a group in use commits what retention has taken.
             summary.expired &+= count(

@@ -81,6 +81,7 @@ final class SharePartition: @unchecked Sendable {
 
     var isRetired: Bool { state == .retired }
     var window: RecordWindow { queue.window }
+    var withheldCount: Int64 { queue.withheld.reduce(0) { $0 + $1.length } }
     var deadLetterProblem: String? { deadLetters.problem }
 
     /// The committed state; `nil` once this object no longer serves it.
@@ -105,7 +106,11 @@ final class SharePartition: @unchecked Sendable {
             guard queue.isValid(under: configuration) else { return retire() }
             queue.configuration = configuration
         }
+        // After an undo, the successor finds the withheld records in the committed state.
+        let visibleStart = partition.log.visibleStartOffset.rawValue
+        guard visibleStart >= queue.visibleStart else { return retire() }
         queue.expire(before: partition.log.logStartOffset.rawValue, progress)
+        queue.withhold(before: visibleStart, progress)
     }
 
     // MARK: Requests

@@ -22,13 +22,17 @@ struct ShareQueue {
     var configuration: ShareGroupConfiguration
     private(set) var window = RecordWindow()
     private var cache = BatchCache()
-    /// Every unsettled record below it is in the window.
+    /// Every unsettled record below it is in the window, or withheld.
     private var cursor: Int64
     private var updates: [ShareUpdate] = []
     /// No lock ends, and no delay, before these times.
     private var earliest = Moment(wall: .max, monotonic: .max)
     /// Records below it cannot be read again.
     private var logStart: Int64 = 0
+    /// Records below it are not delivered, though the log may still hide them.
+    private(set) var visibleStart: Int64 = 0
+    /// The hidden records that are unsettled and not in the window; they expire once they are gone.
+    private(set) var withheld: [Range<Int64>] = []
 
     init(_ progress: ShareProgress, _ configuration: ShareGroupConfiguration) {
         self.configuration = configuration
@@ -154,6 +158,12 @@ struct ShareQueue {
     mutating func expire(before start: Int64, _ progress: ShareProgress) {
         guard start > logStart else { return }
         logStart = start
+        for offsets in withheld where offsets.lowerBound < start {
+            note(ShareUpdate(offsets.clamped(to: 0..<start), .expired))
+        }
+        withheld = withheld.filter { $0.upperBound > start }.map {
+            $0.clamped(to: start..<Int64.max)
+        }
         for place in window.places(of: 0..<start) where isWaiting(place) {
             CoverageMark.shareRecordsExpired.hit()
             propose(.expired, for: place)
@@ -163,6 +173,31 @@ struct ShareQueue {
             if case .released = range.outcome { note(ShareUpdate(range.offsets, .expired)) }
         }
         cursor = start
+    }
+
+    /// Passes over what the log hides, as ``expire(before:_:)`` would, but commits nothing.
+    mutating func withhold(before start: Int64, _ progress: ShareProgress) {
+        guard start > visibleStart else { return }
+        visibleStart = start
+        for place in window.places(of: 0..<start) where isWaiting(place) { withhold(place) }
+        window.compact()
+        guard cursor < start else { return }
+        for range in progress.unsettled(in: cursor..<start) {
+            if case .released = range.outcome { withhold(range.offsets) }
+        }
+        cursor = start
+    }
+
+    private mutating func withhold(_ place: Int) {
+        withhold(window[place].offset..<window[place].offset + 1)
+        window.settle(place)
+    }
+
+    private mutating func withhold(_ offsets: Range<Int64>) {
+        guard let last = withheld.last, last.upperBound == offsets.lowerBound else {
+            return withheld.append(offsets)
+        }
+        withheld[withheld.count - 1] = last.lowerBound..<offsets.upperBound
     }
 
     mutating func dropBatches() { cache = BatchCache() }
@@ -346,6 +381,7 @@ struct ShareQueue {
             for place in window.places(of: update.offsets) where window[place].phase != .settled {
                 switch update.outcome {
                 case .released where window[place].offset < logStart: propose(.expired, for: place)
+                case .released where window[place].offset < visibleStart: withhold(place)
                 case .released(_, let due): window.set(place, to: phase(due: due, now: now.wall))
                 case .archiving: window.set(place, to: .archiving)
                 case .accepted, .skipped, .expired, .discarded, .deadLettered: window.settle(place)

@@ -6,6 +6,7 @@ import KafkaProtocol
 /// Objects that an upload has replaced are collected, so an older list of extents is not safe.
 package enum LogChange: Sendable {
     case deleteRecords(before: Offset)
+    case hiding(HidingCommand)
     case uploaded(UploadCommand)
     case endTiering(logStart: Offset)
     /// An empty log becomes that of a recovery point.

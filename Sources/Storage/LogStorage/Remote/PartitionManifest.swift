@@ -33,7 +33,8 @@ package struct PartitionManifest: Sendable, Equatable {
             self.isUploading = isUploading
             hold = CompactionHold(stableEnd: log.firstUnstableOffset)
             state.raftTerm = log.appliedTerm
-            state.logStartOffset = log.logStartOffset
+            // A restored cluster has no acts, so what is hidden now is deleted there.
+            state.logStartOffset = log.visibleStartOffset
             state.logEndOffset = log.logEndOffset
             state.epochs = log.epochs
             state.shares = log.shares
@@ -51,6 +52,7 @@ package struct PartitionManifest: Sendable, Equatable {
         guard let sections = log.sections(restorableTo: capture.hold.stableEnd) else { return nil }
         state = capture.state
         state.sections = sections
+        state.sections.hidden = HiddenRecords()
         isComplete = capture.isUploading
         let end = state.logEndOffset
         var start = min(max(state.logStartOffset, log.logStartOffset), end)

@@ -54,6 +54,6 @@ extension PartitionLog {
         producers.transactions.open.first?.firstOffset ?? logEndOffset
     }
 
-    /// How far a `read_committed` consumer may read; never below this replica's log start.
-    package var lastStableOffset: Offset { max(firstUnstableOffset, logStartOffset) }
+    /// How far a `read_committed` consumer may read; never below the visible start.
+    package var lastStableOffset: Offset { max(firstUnstableOffset, visibleStartOffset) }
 }
