@@ -19,6 +19,16 @@ extension RaftNode {
         startCampaign(asksFirst && configuration.preVote ? .preVote : .election)
     }
 
+    /// Has a leader of `floor` or an earlier term stand for election in the term after `floor`.
+    ///
+    /// As in a transfer, the voters disregard the lease, which is its own.
+    package mutating func campaign(above floor: Term) {
+        guard role == .leader, term <= floor, !isForcingLeadership else { return }
+        wake()
+        becomeFollower(term: floor, leader: nil)
+        startCampaign(.transfer)
+    }
+
     mutating func startCampaign(_ kind: CampaignKind) {
         guard role != .leader, mayCampaign, !isForcingLeadership else { return }
         runCampaign(kind)

@@ -271,6 +271,13 @@ public final class PartitionReplica: @unchecked Sendable {
         manager.markDirty(self)
     }
 
+    /// See `RaftNode.campaign(above:)`; not to be called from the delegate's methods.
+    package func campaign(above floor: Term) {
+        guard !isStopped, !hasFailed, node.role == .leader, node.term <= floor else { return }
+        node.campaign(above: floor)
+        if node.role == .follower { campaign() } else { manager.markDirty(self) }
+    }
+
     /// See `RaftNode.firstTerm`.
     package func expectTerms(above term: Term) { node.firstTerm = term }
 
