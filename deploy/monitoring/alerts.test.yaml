@@ -207,6 +207,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'chronik_undo_yielded_total{job="chronik", instance="a"}'
+        values: 0x10 1x80
+    alert_rule_test:
+      - {alertname: ChronikUndoYielded, eval_time: 10m}
+      - alertname: ChronikUndoYielded
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik}
+            exp_annotations:
+              summary: "Deleted data was dropped before its time, and cannot be brought back."
+              remedy: "The nodes' logs name the acts and the cause; add disk space, or lower undo.retention.ms."
+      - {alertname: ChronikUndoYielded, eval_time: 75m}
+
+  - interval: 1m
+    input_series:
       - series: 'raft_tls_certificate_expiry_timestamp_seconds{job="chronik", instance="a"}'
         values: 86400x60
       - series: 'chronik_admin_tls_certificate_expiry_timestamp_seconds{job="chronik", instance="a"}'

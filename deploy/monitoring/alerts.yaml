@@ -106,6 +106,14 @@ groups:
           summary: "The newest recovery point is over an hour old."
           remedy: "Run chronik cluster health; it says why the object store cannot be used."
 
+      - alert: ChronikUndoYielded
+        expr: max by (job) (increase(chronik_undo_yielded_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Deleted data was dropped before its time, and cannot be brought back."
+          remedy: "The nodes' logs name the acts and the cause; add disk space, or lower undo.retention.ms."
+
       - alert: ChronikCertificateExpiring
         expr: >-
           min by (job, instance) ({__name__=~"chronik_tls_certificate_expiry_timestamp_seconds|chronik_admin_tls_certificate_expiry_timestamp_seconds|raft_tls_certificate_expiry_timestamp_seconds"}) - time() < 14 * 86400
