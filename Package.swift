@@ -176,12 +176,13 @@ let package = Package(
         module("Registry", in: .node, ["ControlPlane", "SchemaRegistry"]),
         module("Links", in: .node, ["Coordination", "Mirroring"]),
         module("Backup", in: .node, ["Coordination", "LogMaintenance"]),
+        module("Undo", in: .node, ["Backup", "Mirroring"]),
         module("RecordAPIs", in: .node, ["KafkaServer", "ControlPlane"]),
         module("KafkaAPIs", in: .node, ["ClientMetrics", "RecordAPIs", "Coordination"]),
         module(
             "Operations",
             in: .node,
-            ["Registry", "ClientMetrics", "Backup", "KafkaServer", "KafkaClient"]
+            ["Registry", "ClientMetrics", "Undo", "KafkaServer", "KafkaClient"]
         ),
         module("Broker", in: .node, ["KafkaAPIs", "Operations", "Links"]),
 

@@ -140,7 +140,15 @@ extension MetadataController {
         let records = partitionRecords(placement, of: topic.id, from: Int(old))
         if validateOnly { return Decision(records: [], answer: ()) }
         self = preview
-        return Decision(records: yielded + decide(records, ()).records, answer: ())
+        var all = yielded + decide(records, ()).records
+        // A copy that cannot grow keeps the new partitions from being compacted until its act is final.
+        for id in decided.undoConfiguration(of: topic).copies
+        where decided.storedTopic(id)?.partitions.count == Int(old)
+            && decided.partitionCount + placement.count <= settings.maxPartitions
+        {
+            all += decide(partitionRecords(placement, of: id, from: Int(old)), ()).records
+        }
+        return Decision(records: all, answer: ())
     }
 
     /// Whether a topic may have the name, whatever others there are.

@@ -11,6 +11,7 @@ import Partitions
 import Platform
 import Registry
 import Security
+import Undo
 import WriteAheadLog
 
 /// A whole broker in one process: everything between its data directory and its listener.
@@ -60,12 +61,14 @@ package final class Node: Sendable {
     package let links: LinkService
     package let registry: RegistryService
     package let console: ConsoleSources
+    package var undo: UndoService { undoLayer.service }
     package var audit: AuditLog { clients.audit }
     package var authorizer: Authorizer { control.metadata.authorizer }
     let partitions: PartitionLayer
     let clients: ClientLayer
     private let control: ControlLayer
     private let coordination: CoordinationLayer
+    private let undoLayer: UndoLayer
     /// Runs for as long as it is held.
     private let scrubber: Scrubber
     /// Held for as long as the node lives.
@@ -109,6 +112,13 @@ package final class Node: Sendable {
         clusterID = control.cache.clusterID
         let operations = OperationsLayer(boot, partitions, control, coordination)
         admin = operations.admin
+        undoLayer = await UndoLayer(
+            boot,
+            partitions,
+            control,
+            coordination,
+            recoveryPoints: operations.recoveryPoints
+        )
         clients = ClientLayer(
             boot,
             partitions,
@@ -178,6 +188,7 @@ package final class Node: Sendable {
         admin.beginStopping()
         await links.stop()
         await registry.stop()
+        await undoLayer.stop()
         await control.duties?.leave()
         await clients.server.stop()
         let stops = partitions.shards.map { shard in

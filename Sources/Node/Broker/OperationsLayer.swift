@@ -15,6 +15,7 @@ import ShareDelivery
 /// Backups, statistics, metrics, and the backend of the admin port.
 struct OperationsLayer: Sendable {
     let admin: NodeAdmin
+    let recoveryPoints: RecoveryPointService?
     let statistics: ClusterStatistics
     let clientMetrics: ClientMetricsReceiver
     let clientReports: ClientMetricsCall
@@ -26,7 +27,7 @@ struct OperationsLayer: Sendable {
         _ coordination: CoordinationLayer
     ) {
         let (environment, metrics) = (partitions.environment, boot.metrics)
-        let recoveryPoints = Self.startBackups(boot, partitions, control, coordination)
+        recoveryPoints = Self.startBackups(boot, partitions, control, coordination)
         statistics = ClusterStatistics(
             control.cluster,
             groups: coordination.groups,

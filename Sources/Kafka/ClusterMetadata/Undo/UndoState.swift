@@ -34,7 +34,7 @@ package struct UndoState: Sendable {
     /// Oldest first.
     package func acts(of topicID: KafkaUUID) -> [UndoAct] { byTopic[topicID] ?? [] }
 
-    /// Whether nothing of the act has to be kept. An outdated image errs only towards keeping.
+    /// Whether nothing of the act has to be kept; an outdated image errs only towards keeping.
     package func isFinal(_ id: Int64) -> Bool { id < nextID && self[id]?.isPurging ?? true }
 
     /// The act whose undo is about to give a topic this name.
@@ -58,6 +58,17 @@ package struct UndoState: Sendable {
             case .recordDeletion, .mirrorStart, .retention:
                 other.movesStart && other.id < act.id && other.state == .kept
             }
+        }
+    }
+
+    /// The same for a purge: a compaction's copy has the topic's hidden records too.
+    package func purged(with act: UndoAct) -> [UndoAct] {
+        let ids = finalized(with: act).map(\.id)
+        return acts(of: act.topicID).filter { other in
+            guard case .compaction = other.kind, act.movesStart else {
+                return ids.contains(other.id)
+            }
+            return !other.isPurging
         }
     }
 

@@ -1,0 +1,57 @@
+import Backup
+import ControlPlane
+import NodeCore
+import Platform
+import Undo
+
+/// What lists, undoes and purges acts, and keeps them within their time and space.
+struct UndoLayer: Sendable {
+    let service: UndoService
+    private let keeper: UndoKeeper
+    private let monitor: KeptSpaceMonitor
+
+    init(
+        _ boot: NodeBoot,
+        _ partitions: PartitionLayer,
+        _ control: ControlLayer,
+        _ coordination: CoordinationLayer,
+        recoveryPoints: RecoveryPointService?
+    ) async {
+        let (cluster, calls) = (control.cluster, boot.calls)
+        let parts = UndoParts(
+            records: KeptRecords(cluster: cluster, calls: calls),
+            positions: SavedPositions(
+                cluster: cluster,
+                groups: coordination.groups,
+                shares: coordination.shares,
+                calls: calls
+            ),
+            copies: CompactionCopies(
+                cluster: cluster,
+                maintenance: partitions.maintenance,
+                calls: calls
+            ),
+            eraser: Eraser(
+                cluster: cluster,
+                maintenance: partitions.maintenance,
+                recoveryPoints: recoveryPoints,
+                calls: calls
+            )
+        )
+        service = UndoService(cluster: cluster, parts: parts)
+        keeper = UndoKeeper(cluster: cluster, parts: parts)
+        monitor = KeptSpaceMonitor(
+            cluster: cluster,
+            parts: parts,
+            worker: boot.platform.makeWorker(name: "free-space"),
+            metrics: boot.metrics
+        )
+        await keeper.start()
+        await monitor.start()
+    }
+
+    func stop() async {
+        await keeper.stop()
+        await monitor.stop()
+    }
+}

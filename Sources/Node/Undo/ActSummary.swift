@@ -1,0 +1,129 @@
+import ClusterMetadata
+import NodeCore
+import Security
+
+/// An act as an operator sees it, whether the metadata or a coordinator keeps it.
+package struct ActSummary: Sendable, Equatable {
+    /// The raw values are in JSON.
+    package enum Kind: String, Sendable, CaseIterable {
+        case deleteTopic = "delete_topic"
+        case deleteRecords = "delete_records"
+        case followSource = "follow_source"
+        case shortenRetention = "shorten_retention"
+        case enableCompaction = "enable_compaction"
+        case resetOffsets = "reset_offsets"
+        case deleteOffsets = "delete_offsets"
+        case deleteGroup = "delete_group"
+    }
+
+    package enum State: String, Sendable {
+        case kept, undoing, purging
+    }
+
+    package enum Subject: Sendable, Equatable {
+        case topic(String)
+        case group(String)
+
+        package var resource: AclResource {
+            switch self {
+            case .topic(let name): .topic(name)
+            case .group(let id): .group(id)
+            }
+        }
+    }
+
+    package var id: String
+    package var kind: Kind
+    package var subject: Subject
+    /// `nil` if no client asked for it: a link did, or the nodes' settings.
+    package var principal: String?
+    /// Milliseconds since 1970, like ``expiry``.
+    package var time: Int64
+    package var expiry: Int64
+    package var state: State
+    /// Offsets that are kept; `nil` if that is unknown, and for a group.
+    package var records: Int64?
+    /// Their size on one replica; `nil` likewise.
+    package var bytes: Int64?
+    /// `nil` for a topic.
+    package var positions: Int?
+
+    /// The operations that the act took, and that a purge of it takes.
+    package var destroying: [(operation: AclOperation, resource: AclResource)] {
+        switch kind {
+        case .shortenRetention, .enableCompaction:
+            [(.alterConfigs, subject.resource), (.delete, subject.resource)]
+        default: [(.delete, subject.resource)]
+        }
+    }
+}
+
+extension ActSummary {
+    init(_ act: UndoAct, in image: MetadataImage) {
+        let kind: Kind =
+            switch act.kind {
+            case .topicDeletion: .deleteTopic
+            case .recordDeletion: .deleteRecords
+            case .mirrorStart: .followSource
+            case .retention: .shortenRetention
+            case .compaction: .enableCompaction
+            }
+        let state: State =
+            switch act.state {
+            case .kept: .kept
+            case .undoing: .undoing
+            case .purging: .purging
+            }
+        self.init(
+            id: "\(act.id)",
+            kind: kind,
+            subject: .topic(image.name(of: act)),
+            principal: act.principal,
+            time: act.time,
+            expiry: image.expiry(of: act),
+            state: state
+        )
+    }
+
+    init(_ act: GroupAct, in image: MetadataImage) {
+        self.init(
+            id: act.id,
+            kind: act.kind,
+            subject: .group(act.group),
+            principal: act.principal,
+            time: act.time,
+            expiry: min(act.time, .max / 2) + image.undoRetention,
+            state: .kept,
+            positions: act.positions
+        )
+    }
+
+    /// Counts what the leaders of the act's kept topic, or else of its own, have reported.
+    mutating func measure(_ act: UndoAct, in partitions: [KeptPartition?]?) {
+        guard let known = partitions?.compactMap({ $0 }), known.count == partitions?.count else {
+            return
+        }
+        let sizes = known.map { $0.size(keptFor: act) }
+        (records, bytes) = (sizes.reduce(0) { $0 + $1.records }, sizes.reduce(0) { $0 + $1.bytes })
+    }
+}
+
+extension KeptPartition {
+    /// The offsets of a range that the log still has.
+    func count(_ range: Range<Int64>) -> Int64 { Int64(range.clamped(to: offsets).count) }
+
+    fileprivate func size(keptFor act: UndoAct) -> (records: Int64, bytes: Int64) {
+        let all = hidden.reduce(0) { $0 + count($1.offsets) }
+        guard act.movesStart else { return (count(offsets) - all, max(0, bytes - hiddenBytes)) }
+        let own = hidden.filter { $0.act == act.id }.reduce(0) { $0 + count($1.offsets) }
+        return (own, own == 0 ? 0 : Int64(Double(hiddenBytes) * Double(own) / Double(all)))
+    }
+}
+
+extension MetadataImage {
+    /// What the act's topic is called now, or was when it was deleted.
+    func name(of act: UndoAct) -> String {
+        let deletion = undo.acts(of: act.topicID).last { $0.kind == .topicDeletion }
+        return topicNames[act.topicID] ?? deletion?.topic ?? act.topic
+    }
+}

@@ -1,0 +1,162 @@
+import ClusterMetadata
+import ControlPlane
+import KafkaWire
+import NodeCore
+import Partitions
+import Platform
+import Synchronization
+
+/// Makes the oldest acts final while this node's disk is low on free space, and reports what is kept.
+package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
+    private final class Figures: Sendable {
+        let keptBytes = Atomic(0)
+        let yielded = Atomic(0)
+    }
+
+    private static let interval = Int64.milliseconds(200)
+    /// Measuring visits every partition, so it is rare while the disk has free space.
+    private static let measuringInterval = Int64.seconds(5)
+    /// The files of an act that has yielded are gone within about this time.
+    private static let settlingTime = Int64.seconds(2)
+
+    package nonisolated let loop: EventLoop
+    private let cluster: ClusterState
+    private let records: KeptRecords
+    private let worker: Worker
+    private let figures = Figures()
+    private let log: EventLog
+    private var lastLogged: Int64?
+    private var isWatching = false
+    private var isStopped = false
+    private var nextMeasuring = Int64.min
+    /// What has yielded and may not be free yet.
+    private var freeing: (bytes: Int, until: Int64) = (0, .min)
+
+    package init(cluster: ClusterState, parts: UndoParts, worker: Worker, metrics: MetricsRegistry)
+    {
+        loop = cluster.loop
+        self.cluster = cluster
+        self.worker = worker
+        records = parts.records
+        log = EventLog(Logger("undo"), clock: loop.clock)
+        lastLogged = cluster.image.undo.recentlyEnded.last?.act.id
+        let (figures, published) = (figures, cluster.published)
+        metrics.sampled(
+            "chronik_undo_acts",
+            "Acts on topics that can be undone, or are being undone or purged.",
+            kind: .gauge
+        ) { Double(published.read { $0.undo.count }) }
+        metrics.sampled(
+            "chronik_undo_kept_bytes",
+            "Size of the records that this node keeps only so that an act can be undone.",
+            kind: .gauge
+        ) { Double(figures.keptBytes.load(ordering: .relaxed)) }
+        metrics.sampled(
+            "chronik_undo_yielded_total",
+            "Acts that became final early, for free space or because of a limit.",
+            kind: .counter
+        ) { Double(figures.yielded.load(ordering: .relaxed)) }
+    }
+
+    /// The free space below which acts yield: it must last at the full rate of produces until they have.
+    static func reserve(ofDisk total: Int) -> Int { max(total / 20, min(total / 4, 2 << 30)) }
+
+    /// The oldest acts that keep so many bytes here; a topic's bytes count equally for its acts.
+    static func acts(
+        freeing wanted: Int,
+        of undo: UndoState,
+        localBytes: [KafkaUUID: Int]
+    ) -> [(id: Int64, bytes: Int)] {
+        var chosen: [(id: Int64, bytes: Int)] = []
+        var left = wanted
+        for act in undo.all where left > 0 && act.state == .kept {
+            guard let bytes = localBytes[act.keptTopicID ?? act.topicID], bytes > 0 else {
+                continue
+            }
+            let share = act.movesStart ? bytes / undo.acts(of: act.topicID).count : bytes
+            chosen.append((act.id, share))
+            left -= share
+        }
+        return chosen
+    }
+
+    package func start() async {
+        await cluster.metadata.addObserver(WeakObserver(self))
+        actsChanged()
+    }
+
+    package func stop() { isStopped = true }
+
+    package nonisolated func imageChanged(_ delta: MetadataDelta, in metadata: MetadataService) {
+        if delta.actsChanged { onLoop { $0.actsChanged() } }
+    }
+
+    private func actsChanged() {
+        logEndings()
+        nextMeasuring = min(nextMeasuring, loop.clock.monotonicNanoseconds + Self.interval)
+        guard !isWatching else { return }
+        isWatching = true
+        Task(executorPreference: loop) { [weak self, loop] in
+            while await self?.check() == true { await loop.sleep(nanoseconds: Self.interval) }
+        }
+    }
+
+    private func logEndings() {
+        let ended = cluster.image.undo.recentlyEnded
+        let known = ended.lastIndex { $0.act.id == lastLogged }
+        for (act, ending) in ended.dropFirst(known.map { $0 + 1 } ?? 0) {
+            lastLogged = act.id
+            if ending.isYield { figures.yielded.add(1, ordering: .relaxed) }
+            log.info(Self.message(for: ending), ["act": "\(act.id)", "topic": act.topic])
+        }
+    }
+
+    private static func message(for ending: UndoEnding) -> String {
+        switch ending {
+        case .undone: "an act was undone"
+        case .purged: "an act was purged, and its records are erased"
+        case .expired: "an act is final; its time to be undone is over"
+        case .freeSpace: "an act is final early, because a disk is low on free space"
+        case .partitionLimit: "an act is final early, because of the limit of partitions"
+        case .actLimit: "an act is final early, because of the limit of acts"
+        }
+    }
+
+    /// Whether there are acts to watch.
+    private func check() async -> Bool {
+        guard !isStopped, cluster.image.undo.count > 0 else {
+            figures.keptBytes.store(0, ordering: .relaxed)
+            isWatching = false
+            return false
+        }
+        let now = loop.clock.monotonicNanoseconds
+        if now >= freeing.until { freeing.bytes = 0 }
+        let wanted = await shortage() - freeing.bytes
+        guard wanted > 0 || now >= nextMeasuring else { return true }
+        nextMeasuring = now + Self.measuringInterval
+        let localBytes = await records.localBytes()
+        figures.keptBytes.store(localBytes.values.reduce(0, +), ordering: .relaxed)
+        for act in Self.acts(freeing: wanted, of: cluster.image.undo, localBytes: localBytes) {
+            let command = MetadataCommand(.undo(.yield(act: act.id)))
+            guard (try? await cluster.metadata.write(command).requireDone()) != nil else { break }
+            freeing = (
+                freeing.bytes + act.bytes, loop.clock.monotonicNanoseconds + Self.settlingTime
+            )
+        }
+        return true
+    }
+
+    /// How far the free space is below the reserve; the WAL and the topics may have a disk each.
+    private func shortage() async -> Int {
+        let environment = cluster.shards[0].environment
+        let (files, directory) = (environment.files, environment.dataDirectory)
+        return await worker.run {
+            let topics = directory + "/topics"
+            let path = files.exists(topics) ? topics : directory
+            guard let free = try? files.availableBytes(path),
+                let total = try? files.totalBytes(path)
+            else { return 0 }
+            return Self.reserve(ofDisk: total) - free
+        }
+    }
+}

@@ -1,0 +1,201 @@
+import ClusterMetadata
+import KafkaProtocol
+import KafkaWire
+import NodeCore
+import Security
+
+/// The parts of the cluster that keep something for acts.
+package struct UndoParts: Sendable {
+    let records: KeptRecords
+    let positions: SavedPositions
+    let copies: CompactionCopies
+    let eraser: Eraser
+
+    package init(
+        records: KeptRecords,
+        positions: SavedPositions,
+        copies: CompactionCopies,
+        eraser: Eraser
+    ) {
+        (self.records, self.positions, self.copies, self.eraser) = (
+            records, positions, copies, eraser
+        )
+    }
+}
+
+/// Makes the plans for one act of the metadata.
+struct TopicPlanner {
+    let act: UndoAct
+    let image: MetadataImage
+    let parts: UndoParts
+
+    private var topicName: String { image.name(of: act) }
+
+    /// Without a name, a deleted topic returns under its own.
+    func undo(as asked: String?) async throws(MetadataProblem) -> UndoPlan {
+        let name = asked ?? (act.kind == .topicDeletion ? act.topic : nil)
+        try image.checkUndo(of: act, as: name)
+        let acts = image.undo.undone(with: act)
+        var (plan, partitions) = await begin(with: acts)
+        plan.name = name
+        plan.needs.append((.create, .topic(name ?? topicName)))
+        let unknown = partitions.indices.filter { partitions[$0] == nil }
+        if !unknown.isEmpty {
+            plan.missing.append(
+                "No leader responds for partitions \(String.listing(unknown)), so their records"
+                    + " cannot be checked; the undo ends when they are back."
+            )
+        }
+        switch act.kind {
+        case .topicDeletion: addTopic(to: &plan, partitions)
+        case .compaction: await addCompaction(to: &plan)
+        case .recordDeletion, .mirrorStart, .retention: addRecords(of: acts, to: &plan, partitions)
+        }
+        plan.details += acts.reversed().flatMap(\.previousValues).map(Self.describe)
+        if let name { await addReturn(as: name, to: &plan) }
+        return plan
+    }
+
+    func purge() async throws(MetadataProblem) -> UndoPlan {
+        if case .undoing = act.state {
+            throw .init(.invalidRequest, "act \(act.id) is being undone; delete the data again")
+        }
+        var plan = await begin(with: image.undo.purged(with: act)).plan
+        let amount = plan.act.records.map { String.counted($0, "record") } ?? "the records"
+        plan.summary =
+            "Erase \(amount) of topic '\(topicName)' that act \(act.id) keeps; this is final."
+        if plan.acts.count > 1 {
+            plan.warnings.append("It takes acts \(String.listing(plan.acts)) together.")
+        }
+        plan.warnings += await parts.eraser.consequences(of: act)
+        return plan
+    }
+
+    private func begin(
+        with acts: [UndoAct]
+    ) async -> (plan: UndoPlan, partitions: [KeptPartition?]) {
+        var summary = ActSummary(act, in: image)
+        var partitions: [KeptPartition?] = []
+        if let topic = image.storedTopic(act.keptTopicID ?? act.topicID) {
+            let unknown = [KeptPartition?](repeating: nil, count: topic.partitions.count)
+            partitions = await parts.records.describe([topic])[topic.id] ?? unknown
+            summary.measure(act, in: partitions)
+        }
+        var plan = UndoPlan(act: summary, summary: "", acts: acts.map { "\($0.id)" })
+        plan.needs = acts.flatMap { ActSummary($0, in: image).destroying }
+        return (plan, partitions)
+    }
+
+    private func addTopic(to plan: inout UndoPlan, _ partitions: [KeptPartition?]) {
+        let amount = plan.act.records.map { " and " + String.counted($0, "record") } ?? ""
+        let name = plan.name == act.topic ? "" : " as '\(plan.name ?? "")'"
+        plan.summary =
+            "Bring back topic '\(act.topic)'\(name), with"
+            + " \(String.counted(partitions.count, "partition"))\(amount)."
+        if plan.name != act.topic, partitions.contains(where: { $0?.hasOpenTransactions == true }) {
+            plan.details.append("It returns once its open transactions have ended.")
+        }
+        let earlier = image.undo.acts(of: act.topicID).filter { $0.id < act.id && !$0.isPurging }
+        guard !earlier.isEmpty else { return }
+        plan.details.append("Its earlier acts stay: \(String.listing(earlier.map(\.id))).")
+    }
+
+    private func addCompaction(to plan: inout UndoPlan) async {
+        plan.summary = "Turn the compaction of topic '\(topicName)' off again"
+        plan.summary += plan.name.map { ", and bring back its records as topic '\($0)'." } ?? "."
+        guard let found = await parts.copies.describe(act) else {
+            plan.missing.append("A partition's leader does not say what has been compacted.")
+            return
+        }
+        if plan.name != nil {
+            plan.missing += found.missing
+        } else if found.isCompacted {
+            plan.missing.append(
+                "The records that compaction has removed. To get them back as a new topic, give"
+                    + " its name with --as; otherwise they are deleted for good."
+            )
+        }
+    }
+
+    private func addRecords(
+        of acts: [UndoAct],
+        to plan: inout UndoPlan,
+        _ partitions: [KeptPartition?]
+    ) {
+        var (returning, expired): (Int64, Int64) = (0, 0)
+        for (index, partition) in partitions.enumerated() {
+            guard let partition else { continue }
+            let ranges = partition.hidden.filter { hidden in acts.contains { $0.id == hidden.act } }
+            let kept = ranges.reduce(0) { $0 + partition.count($1.offsets) }
+            let gone = ranges.reduce(0) { $0 + Int64($1.offsets.count) } - kept
+            returning += kept
+            guard gone > 0, partition.hasDroppedEarly else {
+                expired += gone
+                continue
+            }
+            plan.missing.append(
+                "\(String.counted(gone, "record")) of partition \(index), below offset"
+                    + " \(partition.offsets.lowerBound): its leader had to drop them."
+            )
+        }
+        let bound = partitions.contains { $0 == nil } ? "at least " : ""
+        plan.summary =
+            "Bring back \(bound)\(String.counted(returning, "record")) of topic '\(topicName)'."
+        if expired > 0 {
+            plan.details.append("\(expired) more would have expired by now without the act.")
+        }
+        guard acts.count > 1 else { return }
+        let later = String.listing(acts.dropFirst().map(\.id))
+        plan.warnings.append("The later acts on the topic are undone with it: \(later).")
+    }
+
+    /// The positions and the readers that a topic has once it has a name again.
+    private func addReturn(as name: String, to plan: inout UndoPlan) async {
+        if let (groups, missing) = await parts.positions.groups(of: act) {
+            plan.missing += missing
+            if !groups.isEmpty {
+                let count = String.counted(groups.count, "group")
+                plan.details.append("The positions of \(count) return with it.")
+            }
+        } else {
+            plan.missing.append(
+                "A group coordinator does not respond, so the groups' positions cannot be checked;"
+                    + " the undo ends when it is back."
+            )
+        }
+        guard name != topicName else { return }
+        // Otherwise the right to delete a topic would be one to read it.
+        plan.needs.append((.read, .topic(topicName)))
+        let added = readers(of: name).subtracting(readers(of: topicName)).sorted()
+        guard !added.isEmpty else { return }
+        plan.warnings.append(
+            "The ACLs of '\(name)' let \(String.listing(added)) read records of '\(topicName)'."
+        )
+    }
+
+    /// The principals that an ACL allows to read a topic, and none denies it; `*` without any ACL.
+    private func readers(of topic: String) -> Set<String> {
+        let rules = image.acls.filter { acl in
+            guard acl.resourceType == .topic else { return false }
+            return acl.pattern == .prefixed
+                ? topic.utf8.starts(with: acl.resourceName.utf8)
+                : [topic, AclBinding.wildcard].contains(acl.resourceName)
+        }
+        if rules.isEmpty, image.policies.cluster.exemptions.allowsEveryone { return ["User:*"] }
+        func principals(_ permission: AclBinding.Permission) -> [String] {
+            rules.filter { $0.permission == permission && [.read, .all].contains($0.operation) }
+                .map(\.principal.description)
+        }
+        return Set(principals(.allow)).subtracting(principals(.deny))
+    }
+
+    private static func describe(_ previous: UndoAct.PreviousValue) -> String {
+        var value = previous.value
+        if let number = Int64(value), number < 0 {
+            value += " (no limit)"
+        } else if previous.key.hasSuffix(".ms"), let number = Int64(value) {
+            value += " (\(String.duration(milliseconds: number)))"
+        }
+        return "\(previous.key) is \(value) again."
+    }
+}

@@ -1,0 +1,172 @@
+import ClusterMetadata
+import ControlPlane
+import KafkaWire
+import NodeCore
+import Partitions
+import Platform
+
+/// On the metadata's leader, completes the undos and purges that have begun, and expires acts.
+///
+/// Every step can be repeated, so the next leader goes on where this one stopped. Each job is a task
+/// of its own: a partition without a leader holds up only the undo that needs it.
+package actor UndoKeeper: LoopActor, MetadataObserver {
+    private enum Job: Hashable {
+        case expire
+        case erase
+        case undo(topicID: KafkaUUID)
+    }
+
+    private static let retryInterval = Int64.milliseconds(400)
+    /// The longest time between two looks, so that a change of the clock is noticed.
+    private static let maxInterval = Int64.seconds(30)
+
+    package nonisolated let loop: EventLoop
+    private let cluster: ClusterState
+    private let parts: UndoParts
+    private var isLeader = false
+    private var isStopped = false
+    private var running: Set<Job> = []
+    private var timer: LoopTimer?
+
+    package init(cluster: ClusterState, parts: UndoParts) {
+        loop = cluster.loop
+        self.cluster = cluster
+        self.parts = parts
+    }
+
+    package func start() async { await cluster.metadata.addObserver(WeakObserver(self)) }
+
+    package func stop() {
+        isStopped = true
+        timer?.cancel()
+    }
+
+    package nonisolated func imageChanged(_ delta: MetadataDelta, in metadata: MetadataService) {
+        if delta.actsChanged || delta.brokerConfigsChanged { onLoop { $0.check() } }
+    }
+
+    package nonisolated func leadershipChanged(isLeader: Bool) {
+        onLoop {
+            $0.isLeader = isLeader
+            $0.check()
+        }
+    }
+
+    private func check() {
+        timer?.cancel()
+        let image = cluster.image
+        guard isLeader, !isStopped, image.undo.count > 0 else { return }
+        let now = loop.clock.wallMilliseconds
+        var delay = Self.maxInterval
+        for act in image.undo.all {
+            switch act.state {
+            case .undoing: start(.undo(topicID: act.topicID))
+            case .purging: start(.erase)
+            case .kept:
+                let left = image.undoRetention == 0 ? 0 : image.expiry(of: act) &- now
+                guard left > 0 else {
+                    start(.expire)
+                    continue
+                }
+                delay = min(delay, .milliseconds(min(left, 3_600_000)))
+            }
+        }
+        timer = loop.schedule(after: delay) { [weak self] in self?.onLoop { $0.check() } }
+    }
+
+    private func start(_ job: Job) {
+        guard running.insert(job).inserted else { return }
+        Task(executorPreference: loop) { await self.run(job) }
+    }
+
+    private func run(_ job: Job) async {
+        let isDone =
+            switch job {
+            case .expire: await expire()
+            case .erase: await erase()
+            case .undo(let topicID): await undoActs(of: topicID)
+            }
+        if !isDone { await loop.sleep(nanoseconds: Self.retryInterval) }
+        running.remove(job)
+        check()
+    }
+
+    /// Never done: the leader's time decides, and may lag behind the one that made the job due.
+    private func expire() async -> Bool {
+        _ = await write(.expire)
+        return false
+    }
+
+    private func erase() async -> Bool {
+        let acts = cluster.image.undo.all.filter(\.isPurging)
+        guard await parts.eraser.erase(acts).isEmpty else { return false }
+        return await finish(acts)
+    }
+
+    private func undoActs(of topicID: KafkaUUID) async -> Bool {
+        let image = cluster.image
+        var revealed: [UndoAct] = []
+        var isDone = true
+        for act in image.undo.acts(of: topicID) {
+            guard case .undoing(let name) = act.state else { continue }
+            if act.movesStart {
+                revealed.append(act)
+            } else if await prepareReturn(of: act, as: name, in: image) {
+                if await !finish([act]) { isDone = false }
+            } else {
+                isDone = false
+            }
+        }
+        guard !revealed.isEmpty else { return isDone }
+        if let topic = image.storedTopic(topicID) {
+            guard await parts.records.reveal(revealed.map(\.id), in: topic) else { return false }
+        }
+        return await finish(revealed) && isDone
+    }
+
+    /// The positions come first: a consumer that found the topic without them would reset its own.
+    private func prepareReturn(
+        of act: UndoAct,
+        as name: String?,
+        in image: MetadataImage
+    ) async -> Bool {
+        guard let name, let topic = act.keptTopicID.flatMap({ image.storedTopic($0) }) else {
+            return true
+        }
+        if case .compaction = act.kind {
+            guard await parts.copies.finish(act) else { return false }
+        } else if name != act.topic {
+            // The markers of its transactions are addressed to the old name.
+            let partitions = await parts.records.describe([topic])[topic.id] ?? [nil]
+            guard partitions.allSatisfy({ $0?.hasOpenTransactions == false }) else { return false }
+        }
+        return await parts.positions.restore(act, as: name)
+    }
+
+    private func finish(_ acts: [UndoAct]) async -> Bool {
+        for act in acts.reversed() {
+            guard await write(.finish(act: act.id)) else { return false }
+        }
+        return true
+    }
+
+    private func write(_ command: UndoCommand) async -> Bool {
+        guard !isStopped else { return false }
+        return (try? await cluster.metadata.write(MetadataCommand(.undo(command))).requireDone())
+            != nil
+    }
+}
+
+/// Lets the metadata service, which retains its observers, call one that holds the service.
+final class WeakObserver: MetadataObserver, @unchecked Sendable {
+    // Unchecked: the reference never changes but to `nil`.
+    private weak var observer: (any MetadataObserver & AnyObject)?
+
+    init(_ observer: any MetadataObserver & AnyObject) { self.observer = observer }
+
+    func imageChanged(_ delta: MetadataDelta, in metadata: MetadataService) {
+        observer?.imageChanged(delta, in: metadata)
+    }
+
+    func leadershipChanged(isLeader: Bool) { observer?.leadershipChanged(isLeader: isLeader) }
+}

@@ -1,0 +1,51 @@
+import NodeCore
+import Security
+
+/// What an undo or a purge would do, in sentences for the operator; making it changes nothing.
+package struct UndoPlan: Sendable {
+    package var act: ActSummary
+    /// The name of the topic that would return, if one does.
+    package var name: String?
+    package var summary: String
+    package var details: [String] = []
+    package var warnings: [String] = []
+    /// What would not come back, or cannot be checked; the undo needs the operator's acceptance.
+    package var missing: [String] = []
+    /// What the caller must be allowed. As in Kafka, Create on the cluster counts for every topic.
+    package var needs: [(operation: AclOperation, resource: AclResource)] = []
+    /// The ids of the act and of those that go with it.
+    package var acts: [String]
+
+    /// Differs between plans that the operator must see again; figures that grow are no part of it.
+    package var basis: String {
+        "\(acts) \(name ?? "") \(missing.count) \(warnings.count)"
+    }
+}
+
+/// How far an undo or a purge has come; the cluster completes it by itself.
+package enum UndoProgress: Sendable, Equatable {
+    case done
+    /// With what is still awaited.
+    case pending([String])
+}
+
+extension String {
+    static func counted(_ count: some BinaryInteger, _ noun: String) -> String {
+        "\(count) \(noun)\(count == 1 ? "" : "s")"
+    }
+
+    /// The first few of many names.
+    static func listing(_ names: [some CustomStringConvertible]) -> String {
+        let shown = names.prefix(8).map(\.description).joined(separator: ", ")
+        return names.count > 8 ? "\(shown) and \(names.count - 8) more" : shown
+    }
+
+    /// The duration in the largest unit that divides it.
+    static func duration(milliseconds: Int64) -> String {
+        let units: [(length: Int64, name: String)] = [
+            (86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"), (1_000, "second"),
+        ]
+        let unit = units.first { milliseconds > 0 && milliseconds % $0.length == 0 }
+        return counted(milliseconds / (unit?.length ?? 1), unit?.name ?? "millisecond")
+    }
+}

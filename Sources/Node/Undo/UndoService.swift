@@ -1,0 +1,209 @@
+import ClusterMetadata
+import ControlPlane
+import KafkaProtocol
+import KafkaWire
+import NodeCore
+import Platform
+import Security
+
+/// Lists, plans, undoes and purges acts, on any node; its callers check the ACLs of a plan.
+package struct UndoService: Sendable {
+    private static let pollInterval = Int64.milliseconds(20)
+
+    private let cluster: ClusterState
+    private let parts: UndoParts
+
+    package init(cluster: ClusterState, parts: UndoParts) {
+        self.cluster = cluster
+        self.parts = parts
+    }
+
+    /// Milliseconds for which an act can be undone; 0 if none is kept.
+    package var retention: Int64 { cluster.image.undoRetention }
+
+    /// The acts of a topic or group, or all; oldest first.
+    ///
+    /// The list is incomplete if a group coordinator or the metadata's leader did not respond.
+    package func list(
+        of subject: ActSummary.Subject? = nil,
+        withSizes: Bool = true
+    ) async -> (acts: [ActSummary], isComplete: Bool) {
+        let current = try? await cluster.metadata.linearizableImage()
+        let image = current ?? cluster.image
+        let acts = image.undo.all.filter { subject == nil || subject == .topic(image.name(of: $0)) }
+        var seen: Set<KafkaUUID> = []
+        let topics = (withSizes ? acts : []).compactMap {
+            image.storedTopic($0.keptTopicID ?? $0.topicID)
+        }
+        let sizes = await parts.records.describe(topics.filter { seen.insert($0.id).inserted })
+        var summaries = acts.map { act in
+            var summary = ActSummary(act, in: image)
+            if !act.isPurging { summary.measure(act, in: sizes[act.keptTopicID ?? act.topicID]) }
+            return summary
+        }
+        var group: String?
+        switch subject {
+        case .topic: return (summaries, current != nil)
+        case .group(let id): group = id
+        case nil: break
+        }
+        let ofGroups = await parts.positions.acts(of: group)
+        summaries += ofGroups.acts.map { ActSummary($0, in: image) }
+        let sorted = summaries.enumerated().sorted { ($0.1.time, $0.0) < ($1.1.time, $1.0) }
+        return (sorted.map(\.element), current != nil && ofGroups.isComplete)
+    }
+
+    // MARK: Plans
+
+    /// The plan to undo an act of a topic or group, by default its latest.
+    ///
+    /// `name` is for a deleted topic, or for the records that compaction has removed.
+    package func planUndo(
+        of subject: ActSummary.Subject,
+        act id: String? = nil,
+        as name: String? = nil
+    ) async throws(MetadataProblem) -> UndoPlan {
+        let image = try await cluster.metadata.linearizableImage()
+        switch subject {
+        case .topic(let topic):
+            let found = image.undo.all.last { act in
+                image.name(of: act) == topic && (id.map { $0 == "\(act.id)" } ?? !act.isPurging)
+            }
+            guard let found else { throw Self.noAct(id, of: "topic", topic, in: image) }
+            return try await TopicPlanner(act: found, image: image, parts: parts).undo(as: name)
+        case .group(let group):
+            guard name == nil else {
+                throw .init(.invalidRequest, "a group's positions return under its own name")
+            }
+            return try await planUndo(try await act(id, of: group, in: image), in: image)
+        }
+    }
+
+    private func planUndo(
+        _ act: GroupAct,
+        in image: MetadataImage
+    ) async throws(MetadataProblem) -> UndoPlan {
+        let undo = try await parts.positions.plan(act)
+        let count = String.counted(undo.changes.count, "position")
+        var plan = UndoPlan(
+            act: ActSummary(act, in: image),
+            summary: "Bring back \(count) of group '\(act.group)'.",
+            acts: [act.id]
+        )
+        plan.details = undo.changes.map { change in
+            let (from, to) = (change.current.map { "\($0)" }, change.restored.map { "\($0)" })
+            return "\(change.topic)-\(change.partition): from \(from ?? "none") to \(to ?? "none")"
+        }
+        plan.missing = undo.missing
+        plan.needs = plan.act.destroying + [(.read, .group(act.group))]
+        plan.needs += Set(undo.changes.map(\.topic)).sorted().map { (.read, .topic($0)) }
+        return plan
+    }
+
+    /// The plan to make an act final, and to erase what it keeps.
+    package func planPurge(act id: String) async throws(MetadataProblem) -> UndoPlan {
+        let image = try await cluster.metadata.linearizableImage()
+        if let number = Int64(id) {
+            guard let act = image.undo[number] else { throw Self.unknown(id) }
+            return try await TopicPlanner(act: act, image: image, parts: parts).purge()
+        }
+        let act = try await act(id, of: nil, in: image)
+        var plan = UndoPlan(
+            act: ActSummary(act, in: image),
+            summary: "Forget the earlier positions of group '\(act.group)'; this is final.",
+            acts: [id]
+        )
+        plan.needs = plan.act.destroying
+        return plan
+    }
+
+    private func act(
+        _ id: String?,
+        of group: String?,
+        in image: MetadataImage
+    ) async throws(MetadataProblem) -> GroupAct {
+        let (acts, isComplete) = await parts.positions.acts(of: group)
+        if let act = acts.last(where: { id == nil || $0.id == id }) { return act }
+        guard isComplete else {
+            throw .init(.coordinatorNotAvailable, "a group coordinator does not respond; try again")
+        }
+        throw group.map { Self.noAct(id, of: "group", $0, in: image) } ?? Self.unknown(id ?? "")
+    }
+
+    private static func unknown(_ id: String) -> MetadataProblem {
+        .init(.resourceNotFound, "there is no act '\(id.prefix(64))'; see chronik undo list")
+    }
+
+    private static func noAct(
+        _ id: String?,
+        of kind: String,
+        _ name: String,
+        in image: MetadataImage
+    ) -> MetadataProblem {
+        let reason =
+            image.featureLevel < .level4
+            ? "undo needs feature level 4; upgrade every node"
+            : image.undoRetention == 0 ? "undo.retention.ms is 0" : "see chronik undo list"
+        let what = id.map { "no act '\($0.prefix(64))'" } ?? "nothing to undo"
+        return .init(.resourceNotFound, "\(kind) '\(name.prefix(249))' has \(what); \(reason)")
+    }
+
+    // MARK: Changes
+
+    /// Carries a plan out, and waits for its end for up to so many nanoseconds.
+    package func undo(
+        _ plan: UndoPlan,
+        acceptingMissing: Bool = false,
+        by principal: String? = nil,
+        within timeout: Int64 = .seconds(20)
+    ) async throws(MetadataProblem) -> UndoProgress {
+        guard plan.missing.isEmpty || acceptingMissing else {
+            throw .init(
+                .policyViolation,
+                "nothing was changed, because the undo would be incomplete; accept what is missing"
+                    + " (--accept-missing): " + plan.missing.joined(separator: " ")
+            )
+        }
+        guard let id = Int64(plan.act.id) else {
+            try await parts.positions.undo(try await groupAct(of: plan), by: principal)
+            return .done
+        }
+        try await cluster.metadata.write(MetadataCommand(.undo(.begin(act: id, name: plan.name))))
+            .requireDone()
+        if await hasEnded(plan, from: id, within: timeout) { return .done }
+        return .pending(["a partition's leader, a group coordinator, or an open transaction"])
+    }
+
+    package func purge(
+        _ plan: UndoPlan,
+        within timeout: Int64 = .seconds(20)
+    ) async throws(MetadataProblem) -> UndoProgress {
+        guard let id = Int64(plan.act.id) else {
+            try await parts.positions.purge(try await groupAct(of: plan))
+            return .done
+        }
+        try await cluster.metadata.write(MetadataCommand(.undo(.purge(act: id)))).requireDone()
+        if await hasEnded(plan, from: id, within: timeout) { return .done }
+        let awaited = await parts.eraser.erase(cluster.image.undo.all.filter(\.isPurging))
+        return .pending(awaited.isEmpty ? ["the metadata's leader"] : awaited)
+    }
+
+    private func groupAct(of plan: UndoPlan) async throws(MetadataProblem) -> GroupAct {
+        guard case .group(let group) = plan.act.subject else { throw Self.unknown(plan.act.id) }
+        return try await act(plan.act.id, of: group, in: cluster.image)
+    }
+
+    /// An act that is being undone or purged leaves the metadata only when that is done.
+    private func hasEnded(_ plan: UndoPlan, from id: Int64, within timeout: Int64) async -> Bool {
+        let (loop, ids) = (cluster.loop, plan.acts.compactMap { Int64($0) })
+        let deadline = loop.clock.monotonicNanoseconds + timeout
+        func isOver(_ undo: UndoState) -> Bool {
+            id < undo.nextID && undo[id] == nil && ids.allSatisfy { undo[$0] == nil }
+        }
+        while !isOver(cluster.image.undo) {
+            guard loop.clock.monotonicNanoseconds < deadline else { return false }
+            await loop.sleep(nanoseconds: Self.pollInterval)
+        }
+        return true
+    }
+}
