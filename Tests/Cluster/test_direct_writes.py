@@ -32,6 +32,8 @@ MODES = {
 }
 OPTIONS = ["--set", "wal.total.bytes=32MiB", "--set", "wal.file.bytes=4MiB"]
 OPTIONS += ["--set", "log.retention.check.interval.ms=100"]
+# Only the files of records that are gone for good are reused.
+OPTIONS += ["--set", "undo.retention.ms=0"]
 # The batches have the timestamp 0, and small segments roll between the kills.
 TOPIC_CONFIG = {"retention.ms": "-1", "segment.bytes": str(3 << 20)}
 # LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS (twice), and

@@ -44,6 +44,7 @@ struct ControlLayer: Sendable {
         worker = boot.platform.makeWorker(name: "admin")
         let hasRestarted = boot.recovered.has(MetadataPartition.groupID)
         partitions.features.configurations.connect(metadata)
+        partitions.environment.deletionActs.connect(metadata)
         if let bucket = partitions.features.objectStorage?.bucket {
             let log = MetadataGenerationLog(
                 metadata: metadata,

@@ -55,6 +55,7 @@ package struct ShardMaintenance: Sendable {
         features.add(cleaner)
         features.add(repairs)
         features.add(RemoteRetention(loop: shard.loop, configurations: environment.configurations))
+        features.add(HiddenRetention(shard: shard, configurations: environment.configurations))
         cleaner.start()
         guard let objectStorage, let uploader, let rewriter else { return }
         features.add(uploader)

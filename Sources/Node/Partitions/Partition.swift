@@ -420,31 +420,7 @@ package final class Partition: @unchecked Sendable {
         events.damageFound(in: self)
     }
 
-    // MARK: DeleteRecords
-
-    /// Moves the log's start, through the log of Raft, so that every replica does.
-    func deleteRecords(before offset: Int64) async -> (lowWatermark: Int64, error: ErrorCode) {
-        if let error = checkLeadership(clientEpoch: -1) { return (-1, error) }
-        if let refusal = mirrorRefusal { return (-1, refusal.code) }
-        if isCompacted, configuration.compaction?.alsoDeletes == false {
-            return (-1, .policyViolation)
-        }
-        let end = log.logEndOffset.rawValue
-        let target = offset == -1 ? end : offset
-        guard target >= 0 && target <= end else { return (-1, .offsetOutOfRange) }
-        if case let start = log.logStartOffset.rawValue, target > start {
-            CoverageMark.recordsDeleted.hit()
-            do {
-                _ = try await replica.proposeAndWait(
-                    RaftPayload(PartitionCommand.deleteRecords(before: target).encoded())
-                )
-            } catch {
-                return (-1, AppendProblem(proposing: error).code)
-            }
-            if !isRemoved { events.shard.deletions.requested(of: self, start..<target) }
-        }
-        return (log.logStartOffset.rawValue, .none)
-    }
+    // MARK: Ending
 
     /// Ends the partition, which is deleted, on this node; everybody waiting learns that it is gone.
     func remove() {
@@ -519,6 +495,10 @@ extension Partition: ReplicaDelegate {
         stateMachine.forgetMirroredProducers()
         chargeMemory()
         events.committed(self)
+        if stateMachine.hasHidingChanged {
+            stateMachine.hasHidingChanged = false
+            events.hidingChanged(in: self)
+        }
     }
 
     package func turnEnded(for replica: PartitionReplica) { finishDemanding() }

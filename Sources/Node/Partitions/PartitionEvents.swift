@@ -34,6 +34,10 @@ struct PartitionEvents {
         for observer in features.commitObservers { observer.committed(partition) }
     }
 
+    func hidingChanged(in partition: Partition) {
+        for observer in features.observers { observer.hidingChanged(in: partition) }
+    }
+
     func damageFound(in partition: Partition) {
         for observer in features.observers { observer.damageFound(in: partition) }
     }

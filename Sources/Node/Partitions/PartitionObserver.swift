@@ -13,6 +13,8 @@ package protocol PartitionObserver: AnyObject, Sendable {
     func configurationChanged(of partition: Partition)
     /// Local retention is about to be applied; by age only if `expires`.
     func retentionDue(for partition: Partition, now: Int64, expires: Bool)
+    /// `log.hidden` may have changed.
+    func hidingChanged(in partition: Partition)
     /// There is new damage in `log.damage`, or an index is marked as damaged.
     func damageFound(in partition: Partition)
     /// The replica is deleted or has left this node.
@@ -33,6 +35,7 @@ extension PartitionObserver {
     package func leaderChanged(of partition: Partition, to leader: KnownLeader) {}
     package func configurationChanged(of partition: Partition) {}
     package func retentionDue(for partition: Partition, now: Int64, expires: Bool) {}
+    package func hidingChanged(in partition: Partition) {}
     package func damageFound(in partition: Partition) {}
     package func removed(_ partition: Partition) {}
     package func stop() {}

@@ -22,6 +22,8 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     private(set) var replayError: (any Error)?
     /// The log's section, decoded: every produce looks at it.
     private(set) var mirror: MirrorCheckpoint?
+    /// Set by a ``HidingCommand`` or a snapshot, until the observers know.
+    var hasHidingChanged = false
     /// For an internal topic.
     weak var replicatedLog: ReplicatedLog?
 
@@ -79,7 +81,9 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         }
         switch PartitionCommand(decoding: payload) {
         case .deleteRecords(let before): log.deleteRecords(before: Offset(before), raftIndex: index)
-        case .hiding(let command): log.apply(command, raftIndex: index)
+        case .hiding(let command):
+            log.apply(command, raftIndex: index)
+            hasHidingChanged = true
         case .evictProducers(let eviction): log.producers.apply(eviction)
         case .mirror(let checkpoint):
             (mirror, log.sections[.mirror]) = (checkpoint, checkpoint.encoded())
@@ -122,6 +126,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     func restored(to replacement: LogReplacement) {
         wantsWholeSnapshots = false
+        hasHidingChanged = true
         log.finishReplacing(with: replacement)
         begin()
     }

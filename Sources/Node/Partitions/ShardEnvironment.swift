@@ -33,6 +33,7 @@ package struct ShardEnvironment: Sendable {
     let cacheBytesPerLoop: Int
     package let leaders: LeaderTable
     package let published: PublishedImage
+    package let deletionActs: DeletionActs
     /// Between two looks at retention.
     let retentionNanoseconds: Int64
     /// How long an idle idempotent producer is remembered.
@@ -92,6 +93,7 @@ package struct ShardEnvironment: Sendable {
         self.cacheBytesPerLoop = cacheBytesPerLoop
         self.leaders = leaders
         self.published = published
+        deletionActs = DeletionActs(nodeID: leaders.nodeID, published: published)
         self.retentionNanoseconds = retentionNanoseconds
         self.producerMilliseconds = producerMilliseconds
         self.log = log
@@ -132,6 +134,13 @@ package struct ShardEnvironment: Sendable {
 /// What the WAL remembered of a group, on its way to the loop that will own it.
 package typealias RecoveredGroup = WALRaftStorage
 
+extension EffectiveTopicConfiguration {
+    /// The start of a mirror or a copy follows its source's, whose segments and sizes are not ours.
+    package var hasOwnRetention: Bool {
+        mirror?.state ?? .promoted == .promoted && undo.copyOf == nil
+    }
+}
+
 extension LogConfiguration {
     /// The broker's own topics are kept whole, whatever their configuration says: it reads them from
     /// their start.
@@ -142,21 +151,28 @@ extension LogConfiguration {
         remoteStorage: (any RemoteStorage)?
     ) {
         let isKeptWhole = InternalTopic(rawValue: id.topic) != nil
-        // A mirror's start follows the source's, whose segments, sizes and clock are not ours.
-        let hasRetention = !isKeptWhole && topic.mirror?.state ?? .promoted == .promoted
+        // While a shortened retention can be undone, it only hides records.
+        func limit(_ own: Int64, kept: Int64?) -> Int64 {
+            let kept = kept ?? own
+            return isKeptWhole || !topic.hasOwnRetention || min(own, kept) < 0 ? -1 : max(own, kept)
+        }
         self.init(
             segmentBytes: topic.segmentBytes,
             segmentMilliseconds: topic.segmentMilliseconds,
             indexIntervalBytes: topic.indexIntervalBytes,
             indexBytes: topic.indexBytes,
-            retentionBytes: hasRetention ? topic.retentionBytes : -1,
-            retentionMilliseconds: hasRetention ? topic.retentionMilliseconds : -1,
+            retentionBytes: limit(topic.retentionBytes, kept: topic.undo.retention?.bytes),
+            retentionMilliseconds: limit(
+                topic.retentionMilliseconds,
+                kept: topic.undo.retention?.milliseconds
+            ),
             producerMilliseconds: environment.dynamicValue(of: .producerExpiration).map {
                 Int64($0)
             } ?? environment.producerMilliseconds
         )
         guard !isKeptWhole else { return }
         isCompacted = topic.compaction != nil
+        latestAct = topic.undo.acts.last ?? 0
         if topic.tiering.mode == .uploading { remoteStorage?.configure(&self, for: topic.tiering) }
     }
 }

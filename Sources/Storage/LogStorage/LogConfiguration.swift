@@ -35,6 +35,8 @@ package struct LogConfiguration: Sendable, Equatable {
     /// The time that merged extents may span: `segment.ms`, before local retention shortens it.
     package var extentMilliseconds: Int64
     package var isCompacted = false
+    /// The latest act on the topic that these limits allow for; 0 without one.
+    package var latestAct: Int64 = 0
 
     package init(
         segmentBytes: Int = 1 << 30,

@@ -45,7 +45,7 @@ struct LogRetention {
         let isOld = abs(now - (unflushedSince ?? now)) > limits.segmentMilliseconds
         let seals =
             drop < log.segments.count && log.segments.last?.size != 0
-            && log.visibleStartOffset >= log.flushedOffset && !log.sections.hidden.entries.isEmpty
+            && log.visibleStartOffset >= log.flushedOffset && !log.hidden.entries.isEmpty
         guard isTiered else {
             let start = start(of: log, from: log.logStartOffset, without: drop, limits, now: now)
             return Decision(drop: drop, logStart: start, flushes: isOld, sealsNewest: seals)
@@ -103,7 +103,10 @@ struct LogRetention {
 
     /// Hidden records need no local copy where local retention may leave them to the bucket.
     private static func neededFrom(in log: PartitionLog) -> Offset {
-        log.remote.isTiered && localRetention(of: log) != nil
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .keptRecordsDropped { return log.visibleStartOffset }
+        #endif
+        return log.remote.isTiered && localRetention(of: log) != nil
             ? log.visibleStartOffset : log.logStartOffset
     }
 
@@ -115,6 +118,10 @@ struct LogRetention {
     private static func limits(of log: PartitionLog, _ check: Check) -> LogConfiguration {
         var limits = log.configuration
         if check == .withoutExpiry { limits.retentionMilliseconds = -1 }
+        // The metadata is behind the log, and so may be the limits; or the act is about to end.
+        if log.hidden.entries.last?.act ?? 0 > limits.latestAct {
+            (limits.retentionBytes, limits.retentionMilliseconds) = (-1, -1)
+        }
         return limits
     }
 

@@ -25,6 +25,8 @@ extension CoverageMark {
     package static let localSegmentDropped = Self("local-segment-dropped")
     package static let snapshotSkipsRemote = Self("snapshot-skips-remote")
     package static let prefixDownloaded = Self("prefix-downloaded")
+    package static let retentionHidden = Self("retention-hidden")
+    package static let hiddenRecordsDeleted = Self("hidden-records-deleted")
 
     package static let logStorageMarks: [Self] = [
         coldRead, segmentRolled, segmentNotWritten, flushSyncShared, retentionDropped,
@@ -32,7 +34,7 @@ extension CoverageMark {
         tombstoneDropped, abortedRecordsDropped, markerDropped, localSegmentDropped,
         snapshotSkipsRemote, prefixDownloaded, writtenUnbuffered, writtenBuffered,
         writtenOverOldBytes, adoptedBesideWrite, segmentFileReused, spareExpired, oldBytesExpired,
-        segmentFreedInSteps,
+        segmentFreedInSteps, retentionHidden, hiddenRecordsDeleted,
     ]
 }
 
@@ -100,5 +102,7 @@ extension PlantedMistake {
     package static let pointNotUploaded = Self()
     /// A checkpoint has how far a share group has come, and omits what it has left unsettled.
     package static let unsettledRecordsForgotten = Self()
+    /// Retention drops the segments whose records are hidden.
+    package static let keptRecordsDropped = Self()
 }
 #endif

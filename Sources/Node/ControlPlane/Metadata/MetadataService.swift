@@ -14,7 +14,7 @@ import WriteAheadLog
 /// it does not, and lets the node follow what is committed.
 ///
 /// Group 0 is the partition `__chronik_metadata`-0. Only committed records change the image.
-package actor MetadataService: LoopActor, MetadataStore, ReplicatedState {
+package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, ReplicatedState {
     package static let patience = Int64.seconds(30)
     package static let pause = Int64.milliseconds(20)
 

@@ -179,7 +179,8 @@ actor PartitionRepair: LoopActor {
             return "no other replica exists; restore the file from a backup, or "
                 + (isStandalone
                     ? "stop the node and run `chronik-server repair`"
-                    : "delete the records through these offsets, or the topic")
+                    : "delete the records through these offsets, or the topic, and then run"
+                        + " `chronik undo purge`")
         }
         return mayRepair
             ? "none needed while another replica has these offsets"

@@ -31,11 +31,16 @@ package actor CurrentConfigurations: LoopActor {
         connection.withLock { $0.metadata = metadata }
     }
 
-    /// `nil` if the topic is deleted, or the metadata leader cannot be asked.
-    func configuration(ofTopic id: KafkaUUID) async -> EffectiveTopicConfiguration? {
+    /// `nil` if the metadata leader cannot be asked.
+    func image() async -> MetadataImage? {
         let read = next ?? Task(executorPreference: loop) { await self.readImage() }
         next = read
-        guard let image = await read.value, let topic = image.topic(id) else { return nil }
+        return await read.value
+    }
+
+    /// `nil` if the topic is deleted, or the metadata leader cannot be asked.
+    func configuration(ofTopic id: KafkaUUID) async -> EffectiveTopicConfiguration? {
+        guard let image = await image(), let topic = image.topic(id) else { return nil }
         var configuration = ConfigurationLookup(
             topic: topic.configs,
             on: nodeID,

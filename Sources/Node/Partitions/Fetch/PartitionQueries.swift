@@ -71,13 +71,4 @@ extension PartitionShard {
         guard let partition = partition(id, of: group), !partition.hasFailed else { return nil }
         return partition.log.producers.producers
     }
-
-    package func deleteRecords(
-        of id: TopicPartition,
-        group: UInt64,
-        before offset: Int64
-    ) async -> (lowWatermark: Int64, error: ErrorCode) {
-        guard let partition = partition(id, of: group) else { return (-1, .notLeaderOrFollower) }
-        return await partition.deleteRecords(before: offset)
-    }
 }

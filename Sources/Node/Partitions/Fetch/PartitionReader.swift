@@ -203,7 +203,7 @@ final class PartitionReader {
     ) -> ErrorCode {
         guard !partition.isRemoved else { return .notLeaderOrFollower }
         // Retention was faster.
-        guard offset >= partition.log.visibleStartOffset else { return partition.outOfRange }
+        guard offset >= partition.log.logStartOffset else { return partition.outOfRange }
         if let damage = error as? SegmentDamage {
             partition.report(damage)
             return .kafkaStorageError

@@ -24,6 +24,8 @@ package struct ReadItem: Sendable {
     var waits = false
     /// Records from segments come in memory of their own, and never as a region of a file.
     package var copies = false
+    /// The log begins at its physical start, for a reader that keeps hidden records too.
+    package var includesHidden = false
 
     package init(
         groupID: UInt64,
@@ -105,10 +107,11 @@ package struct ReadOutcome: Sendable {
         item.isReadCommitted ? lastStableOffset : highWatermark
     }
 
-    fileprivate mutating func setOffsets(of log: PartitionLog) {
+    fileprivate mutating func setOffsets(of log: PartitionLog, for item: ReadItem) {
         highWatermark = log.logEndOffset.rawValue
         lastStableOffset = log.lastStableOffset.rawValue
-        logStartOffset = log.visibleStartOffset.rawValue
+        logStartOffset =
+            (item.includesHidden ? log.logStartOffset : log.visibleStartOffset).rawValue
     }
 
     /// Whether there is something in it beside records.
@@ -209,7 +212,7 @@ extension PartitionShard {
                     outcome = ReadOutcome(error: .notLeaderOrFollower)
                     break reading
                 }
-                outcome.setOffsets(of: partition.log)
+                outcome.setOffsets(of: partition.log, for: item)
                 reader.redirect(item, of: partition, into: &outcome)
                 if outcome.mustBeTold { break reading }
                 let isEpochUnknown = item.lastFetchedEpoch > partition.leaderEpoch ?? .max
@@ -222,7 +225,7 @@ extension PartitionShard {
                         outcome = ReadOutcome(error: .notLeaderOrFollower)
                         break reading
                     }
-                    outcome.setOffsets(of: partition.log)
+                    outcome.setOffsets(of: partition.log, for: item)
                 }
                 if isEpochUnknown {
                     outcome.error = partition.outOfRange

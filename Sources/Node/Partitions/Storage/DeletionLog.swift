@@ -29,12 +29,12 @@ final class DeletionLog: @unchecked Sendable {
         let led = partitions.compactMap { partition -> (Partition, Int32, Int64)? in
             guard !partition.isInternal, let epoch = partition.leaderEpoch else { return nil }
             let known = starts[partition.groupID].flatMap { $0.epoch == epoch ? $0.offset : nil }
-            return (partition, epoch, known ?? partition.log.logStartOffset.rawValue)
+            return (partition, epoch, known ?? partition.log.visibleStartOffset.rawValue)
         }
         check()
         starts.removeAll(keepingCapacity: true)
         for (partition, epoch, old) in led {
-            let new = partition.log.logStartOffset.rawValue
+            let new = partition.log.visibleStartOffset.rawValue
             starts[partition.groupID] = (epoch, new)
             guard new > old else { continue }
             retention.info("retention deleted records", Self.fields(partition, old..<new))

@@ -62,7 +62,7 @@ package struct HiddenRecords: Sendable, Equatable {
     private var raftIndex: UInt64 = 0
     /// By ascending act.
     package private(set) var entries: [Entry] = []
-    /// Ascending. A command of theirs may still be on its way from a leader with older metadata.
+    /// Ascending; a command of theirs may still be on its way from a leader with older metadata.
     private var revealed: [Int64] = []
     /// The end of what final acts have deleted.
     package private(set) var deletedBefore = Offset.zero

@@ -32,11 +32,9 @@ extension PartitionLog {
             .reduce(remote.byteCount) { $0 - $1.byteCount }
     }
 
-    /// An estimate of the hidden records' bytes on this node's disk.
-    package var hiddenByteCount: Int {
-        let (start, visible) = (localStartOffset, visibleStartOffset)
-        guard start < visible else { return 0 }
-        return max(0, estimatedBytes(from: start) - estimatedBytes(from: visible))
+    /// An estimate of the bytes below an offset on this node's disk.
+    package func localByteCount(before offset: Offset) -> Int {
+        estimatedBytes(of: min(localStartOffset, offset)..<offset)
     }
 
     /// An estimate of the bytes of some records; those both here and in the bucket count once.

@@ -1,0 +1,164 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+
+/// Moves the visible start of one loop's partitions by a shortened retention, and ends hiding.
+///
+/// | who | when | does |
+/// |---|---|---|
+/// | the leader | retention is checked during an act that shortened it | hides by the cluster's limits |
+/// | the leader | an act is final | proposes to delete what it hides |
+/// | each replica | its disk stays full | drops what acts keep: no command may get committed |
+///
+/// A proposal that is refused or lost is made again by the next check.
+final class HiddenRetention: PartitionObserver, @unchecked Sendable {
+    // Unchecked: confined to the shard's loop.
+    private static let checkInterval = Int64.milliseconds(500)
+    /// Until then the metadata leader can make acts final, oldest first and on all replicas alike.
+    private static let fullDiskTimeout = Int64.seconds(3)
+
+    private weak var shard: PartitionShard?
+    private let loop: EventLoop
+    private let published: PublishedImage
+    private let configurations: CurrentConfigurations
+    private let dropLimiter: LogLimiter
+    /// By Raft group, the partitions that keep records for an act.
+    private var watched: [UInt64: Partition] = [:]
+    /// The groups with a proposal to finalize under way.
+    private var finalizing: Set<UInt64> = []
+    private var timer: LoopTimer?
+    /// By the monotonic clock.
+    private var fullSince: Int64?
+
+    init(shard: PartitionShard, configurations: CurrentConfigurations) {
+        self.shard = shard
+        self.configurations = configurations
+        loop = shard.loop
+        published = shard.environment.published
+        dropLimiter = LogLimiter(every: .seconds(10), clock: shard.loop.clock)
+    }
+
+    func started(_ partition: Partition, isReopened: Bool) { follow(partition) }
+
+    func configurationChanged(of partition: Partition) { follow(partition) }
+
+    func hidingChanged(in partition: Partition) {
+        partition.dropDeletedSegments()
+        follow(partition)
+    }
+
+    func removed(_ partition: Partition) { watched[partition.groupID] = nil }
+
+    func stop() {
+        watched = [:]
+        timer.take()?.cancel()
+    }
+
+    func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
+        let configuration = partition.configuration
+        guard configuration.undo.retention != nil, configuration.hasOwnRetention else { return }
+        // What is dropped here is still recorded for the act, so that an undo reports it as missing.
+        let beforeDrop = staysFull ? partition.log.visibleStartOffset : nil
+        if staysFull {
+            drop(in: partition, before: configuration.start(of: partition.log, now: now, expires))
+        }
+        guard let epoch = partition.leaderEpoch else { return }
+        // What is hidden is deleted later, so neither this node's settings nor its image may decide.
+        Task(executorPreference: loop) { [configurations] in
+            guard let image = await configurations.image(), partition.leaderEpoch == epoch,
+                let topic = image.storedTopic(partition.topicID),
+                let act = image.undo.acts(of: topic.id).last(where: \.shortensRetention)
+            else { return }
+            let first = beforeDrop ?? partition.log.visibleStartOffset
+            let end = image.clusterConfiguration(of: topic).start(
+                of: partition.log,
+                now: now,
+                expires
+            )
+            guard end > first else { return }
+            CoverageMark.retentionHidden.hit()
+            let command = PartitionCommand.hiding(.hide(act: act.id, offsets: first..<end))
+            _ = try? partition.replica.propose(RaftPayload(command.encoded()))
+        }
+    }
+
+    private func follow(_ partition: Partition) {
+        let keeps =
+            !partition.log.hidden.entries.isEmpty || partition.configuration.undo.retention != nil
+        watched[partition.groupID] = keeps && !partition.isRemoved ? partition : nil
+        guard keeps else { return }
+        finalize(in: partition, by: published.current.undo)
+        scheduleCheck()
+    }
+
+    private func scheduleCheck() {
+        guard timer == nil else { return }
+        timer = loop.schedule(after: Self.checkInterval) { [weak self] in self?.check() }
+    }
+
+    private func check() {
+        timer = nil
+        guard !watched.isEmpty, let shard else { return fullSince = nil }
+        let isFull = shard.assumeIsolated { $0.status.isDiskFull }
+        fullSince = isFull ? fullSince ?? loop.clock.monotonicNanoseconds : nil
+        let undo = published.current.undo
+        for partition in watched.values.sorted(by: { $0.groupID < $1.groupID }) {
+            finalize(in: partition, by: undo)
+            if staysFull { drop(in: partition, before: partition.log.visibleStartOffset) }
+        }
+        scheduleCheck()
+    }
+
+    private var staysFull: Bool {
+        fullSince.map { loop.clock.monotonicNanoseconds - $0 >= Self.fullDiskTimeout } ?? false
+    }
+
+    /// An act takes the earlier ones along when it becomes final, so the oldest entries suffice.
+    private func finalize(in partition: Partition, by undo: UndoState) {
+        let group = partition.groupID
+        guard partition.leaderEpoch != nil, !finalizing.contains(group) else { return }
+        let acts = partition.log.hidden.entries.prefix { undo.isFinal($0.act) }.map(\.act)
+        guard !acts.isEmpty else { return }
+        finalizing.insert(group)
+        CoverageMark.hiddenRecordsDeleted.hit()
+        let command = PartitionCommand.hiding(.finalize(acts: acts))
+        partition.replica.propose(RaftPayload(command.encoded())) { [weak self] _ in
+            self?.finalizing.remove(group)
+        }
+    }
+
+    private func drop(in partition: Partition, before offset: Offset) {
+        guard partition.log.dropKeptRecords(before: offset) else { return }
+        dropLimiter.limited { suppressed in
+            shard?.environment.log.warning(
+                "the disk is full; this replica has dropped records that were kept for undo",
+                [
+                    "partition": "\(partition.id)", "before": "\(offset)",
+                    "suppressed": "\(suppressed)",
+                ]
+            )
+        }
+        partition.dropDeletedSegments()
+    }
+}
+
+extension EffectiveTopicConfiguration {
+    fileprivate func start(of log: PartitionLog, now: Int64, _ expires: Bool) -> Offset {
+        log.visibleStart(
+            retainingBytes: retentionBytes,
+            milliseconds: expires ? retentionMilliseconds : -1,
+            now: now
+        )
+    }
+}
+
+extension UndoAct {
+    fileprivate var shortensRetention: Bool {
+        if case .retention = kind { state == .kept } else { false }
+    }
+}

@@ -1,0 +1,53 @@
+import ClusterMetadata
+import KafkaProtocol
+import KafkaWire
+import NodeCore
+import Security
+import Synchronization
+
+/// Has the metadata leader decide a command.
+package protocol MetadataWriter: AnyObject, Sendable {
+    func write(
+        _ command: MetadataCommand,
+        for client: ClientIdentity?
+    ) async throws(MetadataProblem) -> MetadataAnswer
+}
+
+/// Gets the act under which a node hides records instead of deleting them.
+package final class DeletionActs: Sendable {
+    private struct Connection {
+        weak var metadata: (any MetadataWriter)?
+    }
+
+    private let nodeID: Int32
+    private let published: PublishedImage
+    private let connection = Mutex(Connection())
+
+    init(nodeID: Int32, published: PublishedImage) {
+        self.nodeID = nodeID
+        self.published = published
+    }
+
+    package func connect(_ metadata: any MetadataWriter) {
+        connection.withLock { $0.metadata = metadata }
+    }
+
+    /// Makes an act or joins one; 0 if the records are not to be kept.
+    ///
+    /// The metadata leader says whether undo is off: this node's image may be outdated.
+    package func act(
+        for topicID: KafkaUUID,
+        isMirror: Bool,
+        client: ClientIdentity? = nil
+    ) async throws(MetadataProblem) -> Int64 {
+        guard published.read({ $0.featureLevel }) >= .level4 else { return 0 }
+        let command = MetadataCommand(
+            .undo(.deleteRecords(topicID: topicID, node: nodeID, isMirror: isMirror))
+        )
+        let metadata = connection.withLock { $0.metadata }
+        guard case .act(let id) = try await metadata?.write(command, for: client) else {
+            throw MetadataProblem(.requestTimedOut, "the metadata cannot be written")
+        }
+        return id
+    }
+}

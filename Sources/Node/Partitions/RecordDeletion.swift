@@ -1,0 +1,91 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Platform
+import Raft
+import RaftRuntime
+
+/// What DeleteRecords does in a partition.
+package enum RecordDeletion: Sendable {
+    case refused(ErrorCode)
+    /// No record that clients see is below the offset.
+    case nothing(lowWatermark: Int64)
+    case due(Range<Int64>)
+
+    /// An `offset` of -1 is the log's end.
+    fileprivate init(before offset: Int64, in partition: Partition) {
+        let log = partition.log
+        let (start, end) = (log.visibleStartOffset.rawValue, log.logEndOffset.rawValue)
+        let target = offset == -1 ? end : offset
+        if let error = partition.checkLeadership(clientEpoch: -1) ?? partition.mirrorRefusal?.code {
+            self = .refused(error)
+        } else if partition.isCompacted, partition.configuration.compaction?.alsoDeletes == false {
+            self = .refused(.policyViolation)
+        } else if target < 0 || target > end {
+            self = .refused(.offsetOutOfRange)
+        } else {
+            self = target > start ? .due(start..<target) : .nothing(lowWatermark: start)
+        }
+    }
+}
+
+extension PartitionShard {
+    package func planDeletion(
+        of id: TopicPartition,
+        group: UInt64,
+        before offset: Int64
+    ) -> RecordDeletion {
+        partition(id, of: group).map { RecordDeletion(before: offset, in: $0) }
+            ?? .refused(.notLeaderOrFollower)
+    }
+
+    /// Hides the records under an act; with act 0 they are deleted for good.
+    package func deleteRecords(
+        of id: TopicPartition,
+        group: UInt64,
+        before offset: Int64,
+        act: Int64 = 0
+    ) async -> (lowWatermark: Int64, error: ErrorCode) {
+        guard let partition = partition(id, of: group) else { return (-1, .notLeaderOrFollower) }
+        return await partition.deleteRecords(before: offset, act: act)
+    }
+}
+
+extension Partition {
+    /// Moves the log's start, through the log of Raft, so that every replica does.
+    func deleteRecords(
+        before offset: Int64,
+        act: Int64 = 0
+    ) async -> (lowWatermark: Int64, error: ErrorCode) {
+        let offsets: Range<Int64>
+        switch RecordDeletion(before: offset, in: self) {
+        case .refused(let error): return (-1, error)
+        case .nothing(let start): return (start, .none)
+        case .due(let due): offsets = due
+        }
+        CoverageMark.recordsDeleted.hit()
+        let (first, end) = (Offset(offsets.lowerBound), Offset(offsets.upperBound))
+        let command: PartitionCommand =
+            act == 0
+            ? .deleteRecords(before: end.rawValue) : .hiding(.hide(act: act, offsets: first..<end))
+        do {
+            _ = try await replica.proposeAndWait(RaftPayload(command.encoded()))
+        } catch {
+            return (-1, AppendProblem(proposing: error).code)
+        }
+        // The act was undone meanwhile. Clients retry this error, and get another act.
+        guard log.visibleStartOffset >= end else { return (-1, .requestTimedOut) }
+        if !isRemoved { events.shard.deletions.requested(of: self, offsets) }
+        return (log.visibleStartOffset.rawValue, .none)
+    }
+
+    /// Removes the segments below the log's start now, instead of at the next check of retention.
+    package func dropDeletedSegments() {
+        guard !isRemoved, let oldest = log.segments.first, oldest.nextOffset <= log.logStartOffset,
+            log.applyRetention(now: events.shard.loop.clock.wallMilliseconds, expires: false)
+        else { return }
+        chargeMemory()
+        events.flusher.requestFlush(self)
+    }
+}
