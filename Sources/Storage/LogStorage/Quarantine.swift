@@ -8,7 +8,7 @@ import Synchronization
 /// `quarantine/0003/topics/t-0/checkpoint`. Files of a `topics` or `wal` that is a volume of its own
 /// go to a `quarantine` inside that directory, so nothing is copied.
 ///
-/// Only an operator deletes entries. While they take more than a quarter of the volume, further
+/// Only an operator deletes entries, or purges their topic. While they take more than a quarter of the volume, further
 /// moves are refused. Every method blocks.
 package final class Quarantine: Sendable {
     package static let directoryName = "quarantine"
@@ -29,9 +29,13 @@ package final class Quarantine: Sendable {
     /// The size of all entries at the last ``measure()`` or move; does not block.
     package var bytes: Int { measuredBytes.load(ordering: .relaxed) }
 
+    /// The directories that may hold entries.
+    package var roots: [String] {
+        ["", "/topics", "/wal"].map { "\(dataDirectory)\($0)/\(Self.directoryName)" }
+    }
+
     /// Updates ``bytes``, which falls when an operator deletes entries.
     package func measure() {
-        let roots = ["", "/topics", "/wal"].map { "\(dataDirectory)\($0)/\(Self.directoryName)" }
         measuredBytes.store(roots.reduce(0) { $0 + size(of: $1) }, ordering: .relaxed)
     }
 

@@ -43,6 +43,8 @@ package struct UndoAct: Sendable, Equatable {
     /// That of the last request that was merged into it; the time to undo counts from here.
     package var lastTime: Int64
     package var state = State.kept
+    /// Whether the bucket may hold what is purged; set by the purge, which may remove the topic.
+    package var wasTiered = false
 
     /// Whether it has moved the log start of a topic that clients still see.
     package var movesStart: Bool {
@@ -60,6 +62,9 @@ package struct UndoAct: Sendable, Equatable {
         case .recordDeletion, .mirrorStart, .retention: nil
         }
     }
+
+    /// The topic of which a purge erases the deleted records, or all.
+    package var erasedTopicID: KafkaUUID { keptTopicID ?? topicID }
 
     package var previousValues: [PreviousValue] {
         switch kind {

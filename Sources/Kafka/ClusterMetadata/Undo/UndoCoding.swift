@@ -106,6 +106,7 @@ extension UndoAct {
             writer.write(UInt8(3))
             writer.write(since)
         }
+        writer.write(flag: wasTiered)
     }
 
     fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -122,6 +123,7 @@ extension UndoAct {
         case 3: state = .purging(since: try reader.read())
         case let other: throw .unsupportedVersion(Int16(other))
         }
+        wasTiered = try reader.readFlag()
     }
 }
 

@@ -94,13 +94,18 @@ extension MetadataController {
 
     private mutating func purge(_ act: UndoAct) throws(MetadataProblem) -> [MetadataRecord] {
         guard !act.isPurging else { return [] }
-        let acts = decided.undo.finalized(with: act)
+        let acts = decided.undo.purged(with: act)
         guard acts.allSatisfy({ $0.state == .kept }) else {
             throw .init(.invalidRequest, "act \(act.id) is being undone; delete the data again")
         }
         var records: [MetadataRecord] = []
+        let image = decided
         for var each in acts {
             each.state = .purging(since: origin.time)
+            each.wasTiered = image.mayHaveObjects(
+                each.erasedTopicID,
+                staticBroker: settings.brokerConfigs
+            )
             records += decide(undo: [.act(each)]) + removeKeptTopic(of: each)
         }
         return records
@@ -119,6 +124,16 @@ extension MetadataImage {
         return undo.all.filter {
             $0.state == .kept && (retention == 0 || $0.lastTime <= time &- retention)
         }
+    }
+
+    /// Whether the topic uploads, or its configuration shows that it once did.
+    package func mayHaveObjects(_ topicID: KafkaUUID, staticBroker: [String: String]) -> Bool {
+        guard let configs = storedTopic(topicID)?.configs else { return false }
+        return TopicTiering.deletesRemote(configs)
+            || brokers.contains {
+                ConfigurationLookup(topic: configs, on: $0.id, in: self, staticBroker: staticBroker)
+                    .value(of: TopicTiering.enableKey) == "true"
+            }
     }
 
     /// Throws why the undo cannot begin, with the remedy.

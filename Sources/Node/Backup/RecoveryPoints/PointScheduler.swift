@@ -17,6 +17,8 @@ actor PointScheduler: LoopActor {
     private static let maxAgeMilliseconds: Int64 = 1 << 40
     /// Failed attempts before partitions are omitted; they outlast an election.
     private static let attemptsWithAllPartitions = 5
+    /// A purge does not wait for the rounds to go through a large bucket.
+    private static let pagesOfPurge = 100 * Collector.maxPages
 
     nonisolated let loop: EventLoop
     private(set) var status = PointStatus()
@@ -40,6 +42,8 @@ actor PointScheduler: LoopActor {
     private let heldPoints: HeldPoints
     /// Whether the last cut omitted partitions; the next does not wait for them again.
     private var omitsPartitions = false
+    /// During a purge: the next whole point does not keep the points that name these objects.
+    private var suspects: SuspectObjects?
 
     init(
         clusterID: String,
@@ -70,7 +74,7 @@ actor PointScheduler: LoopActor {
         let known = status.newest
         status = reported
         status.newest = reported.newest ?? known
-        (failures, collector, isRequested) = (nil, nil, false)
+        (failures, collector, isRequested, suspects) = (nil, nil, false, nil)
         heldPoints.report(nil)
     }
 
@@ -92,6 +96,10 @@ actor PointScheduler: LoopActor {
         startIfDue()
         return reported
     }
+
+    func expirePoints(naming suspects: SuspectObjects?) { self.suspects = suspects }
+
+    func waitForAttempt() async { await attempt?.value }
 
     // MARK: Scheduling
 
@@ -138,10 +146,19 @@ actor PointScheduler: LoopActor {
                 omittable: omittable(after: plan.previous)
             ).take(plan, clusterID: clusterID)
             omitsPartitions = taken.omitsPartitions
-            let (point, verdict) = (taken.point, try await objectCheck.verdict(on: taken.objects))
+            var point = taken.point
+            let verdict = try await objectCheck.verdict(on: taken.objects)
             if case .outdated = verdict {
                 isRequested = true
                 return
+            }
+            if case .complete = verdict, !omitsPartitions, let suspects,
+                sources.bucket.ownership.deletionScope != .nothing
+            {
+                point.predecessors = try await suspects.unaffected(
+                    of: point.predecessors,
+                    in: sources.bucket
+                )
             }
             let published = try await PublishedPoint(writing: point, to: sources.bucket)
             status.newest = .init(cut: cut, began: began, summary: .init(point))
@@ -227,9 +244,14 @@ actor PointScheduler: LoopActor {
     private func collector(for plan: PointPlan) async throws -> Collector {
         if let collector, collector.pointID == plan.id { return collector }
         // A token that the store no longer accepts must not fail every later round.
-        let token = listingToken
+        let token = suspects == nil ? listingToken : nil
         listingToken = nil
-        let listed = try await Collector(listing: sources.bucket, after: token, for: plan)
+        let listed = try await Collector(
+            listing: sources.bucket,
+            after: token,
+            for: plan,
+            pages: suspects == nil ? Collector.maxPages : Self.pagesOfPurge
+        )
         (collector, listingToken) = (listed, listed.nextToken)
         return listed
     }

@@ -104,6 +104,18 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         return status
     }
 
+    // MARK: Purges
+
+    /// While this node leads the metadata, its points do not keep those that name one of the objects.
+    ///
+    /// Only a point that has all partitions and all its objects takes their place.
+    package func expirePoints(naming suspects: SuspectObjects?) async {
+        await scheduler.expirePoints(naming: suspects)
+    }
+
+    /// Returns once this node has collected after the point that it is taking, or has just written.
+    package func waitForCollection() async { await scheduler.waitForAttempt() }
+
     // MARK: The admin API
 
     /// Returns a point whose cut began after this call, once its root is in the store.

@@ -13,9 +13,10 @@ import RaftRuntime
 /// |---|---|---|
 /// | the leader has compacted them | its segments | the cleaner's checks |
 /// | their object has dead bytes | that object | the collector |
+/// | their object may hold purged records | that object | the purge |
 /// | their object is lost | a replica's disk | a recovery point, a verification or a failed read |
 ///
-/// The first two ask again while there is work left, so only lost objects are retried here.
+/// The first three ask again while there is work left, so only lost objects are retried here.
 package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the loop of its shard.
 
@@ -28,6 +29,15 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         /// The leader's when the batches were read.
         let term: Int32
         let replacement: ExtentReplacement
+        var isEvacuated = false
+    }
+
+    /// An object to repack, with the partitions that had extents in it.
+    private struct Repack {
+        let object: ObjectName
+        let partitions: [Partition]
+        /// A purge waits for it.
+        let isEvacuation: Bool
     }
 
     package let lost: LostObjects
@@ -37,8 +47,12 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     private let logger: Logger
     private let limiter: LogLimiter
     private var dirty = PartitionQueue()
-    /// The objects to repack, each with the partitions that had extents in it.
-    private var sparse: [(object: ObjectName, partitions: [Partition])] = []
+    /// Evacuations come first.
+    private var sparse: [Repack] = []
+    /// Counts the rounds of reading and writing.
+    private var rounds: UInt64 = 0
+    /// The last round that has read an object to evacuate.
+    private var evacuatingRound: UInt64 = 0
     /// From before the PUT until every entry is applied, refused, or of a term that is over.
     private var inFlight: (object: ObjectName, groups: Set<UInt64>)?
     private var state = State.idle
@@ -64,6 +78,9 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         inFlight.flatMap { $0.groups.contains(partition.groupID) ? [$0.object] : nil } ?? []
     }
 
+    /// What one round reads, it also writes.
+    var currentRound: UInt64? { state == .running ? rounds : nil }
+
     // MARK: Requests
 
     /// Uploads the cleaned batches of those partitions whose extents are behind their segments.
@@ -74,16 +91,36 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
 
     /// Moves the partitions' extents out of some objects; it replaces the last such request.
     func repack(_ objects: Set<ObjectName>, on shard: isolated PartitionShard) {
+        sparse = sparse.filter(\.isEvacuation) + plan(objects, evacuating: false, on: shard)
+        start()
+    }
+
+    /// Repacks for a purge, unless an earlier request is not done; returns the objects still in use.
+    func evacuate(_ objects: Set<ObjectName>, on shard: isolated PartitionShard) -> Set<ObjectName>
+    {
+        let used = plan(objects, evacuating: true, on: shard)
+        if sparse.first?.isEvacuation != true, currentRound != evacuatingRound {
+            sparse = used + sparse.filter { !objects.contains($0.object) }
+            start()
+        }
+        return Set(used.map(\.object))
+    }
+
+    private func plan(
+        _ objects: Set<ObjectName>,
+        evacuating: Bool,
+        on shard: isolated PartitionShard
+    ) -> [Repack] {
         let partitions = shard.partitions.values.sorted { $0.groupID < $1.groupID }
         var users: [ObjectName: [Partition]] = [:]
-        for partition in partitions where uploadingTerm(partition) != nil {
+        for partition in partitions where uploadingTerm(partition, evacuating: evacuating) != nil {
             let used = partition.log.remote.extents.lazy.compactMap(\.content?.object)
             for object in objects.intersection(used) {
                 users[object, default: []].append(partition)
             }
         }
-        sparse = users.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
-        start()
+        return users.sorted { $0.key < $1.key }
+            .map { Repack(object: $0.key, partitions: $0.value, isEvacuation: evacuating) }
     }
 
     /// Checks objects that seem to be missing or damaged, and uploads their records again.
@@ -113,6 +150,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         state = .running
         Task.immediate(executorPreference: loop) { [self] in
             while state == .running, hasWork {
+                rounds += 1
                 if lost.hasDue { await uploadLost() }
                 for partition in await commit(await readCleaned()) {
                     CoverageMark.generationUploaded.hit()
@@ -174,9 +212,11 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     private func readSparse() async -> [Part] {
         var (parts, left) = ([Part](), storage.settings.uploadBytes)
         while left > 0, parts.count < Self.extentsPerObject, !sparse.isEmpty {
-            let (object, partitions) = sparse.removeFirst()
-            let live = partitions.flatMap { liveExtents(of: $0, in: object) }
+            let repack = sparse.removeFirst()
+            if repack.isEvacuation { evacuatingRound = rounds }
+            let live = repack.partitions.flatMap { liveExtents(of: $0, in: repack) }
             guard !live.isEmpty else { continue }
+            let starts = live.map(\.partition.log.logStartOffset)
             do throws(ObjectStoreError) {
                 let extents = live.map(\.extent)
                 let batches = try await storage.bucket.reader.batches(
@@ -184,13 +224,16 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
                     checkedOn: storage.uploadWorker
                 )
                 let replacements = await storage.uploadWorker.run {
-                    zip(extents, batches).map {
-                        ExtentReplacement(of: [$0], by: $1, cleanedThrough: $0.cleanedThrough)
-                    }
+                    extents.indices.map { Self.copy(extents[$0], batches[$0], from: starts[$0]) }
                 }
                 for case (let user, let replacement?) in zip(live, replacements) {
                     parts.append(
-                        Part(partition: user.partition, term: user.term, replacement: replacement)
+                        Part(
+                            partition: user.partition,
+                            term: user.term,
+                            replacement: replacement,
+                            isEvacuated: repack.isEvacuation
+                        )
                     )
                     left -= replacement.byteCount
                 }
@@ -199,6 +242,18 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
             }
         }
         return parts
+    }
+
+    /// `nil` if the log starts inside a batch whose records cannot be told apart.
+    private static func copy(
+        _ extent: RemoteExtent,
+        _ batches: [RecordBatch],
+        from start: Offset
+    ) -> ExtentReplacement? {
+        guard let kept = try? batches.map({ try $0.trimmed(before: start) ?? $0 }) else {
+            return nil
+        }
+        return ExtentReplacement(of: [extent], by: kept, cleanedThrough: extent.cleanedThrough)
     }
 
     // MARK: Writing
@@ -240,9 +295,11 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
 
     private func propose(_ extent: RemoteExtent, of part: Part, done: @escaping (Bool) -> Void) {
         let partition = part.partition
-        guard uploadingTerm(partition) == part.term, part.replacement.isCurrent(in: partition.log)
+        guard uploadingTerm(partition, evacuating: part.isEvacuated) == part.term,
+            part.replacement.isCurrent(in: partition.log)
         else { return done(false) }
-        let isProposed = extent.propose(to: partition, in: part.term) {
+        let isProposed = extent.propose(to: partition, in: part.term, isEvacuated: part.isEvacuated)
+        {
             done((try? $0.get()) != nil)
         }
         if !isProposed { done(false) }
@@ -258,8 +315,8 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         }
     }
 
-    private func uploadingTerm(_ partition: Partition) -> Int32? {
-        partition.isUploading ? partition.leaderEpoch : nil
+    private func uploadingTerm(_ partition: Partition, evacuating: Bool = false) -> Int32? {
+        partition.writesObjects(evacuating: evacuating) ? partition.leaderEpoch : nil
     }
 
     private func cleansBucket(_ partition: Partition) -> Bool {
@@ -269,10 +326,12 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     /// The parts of a partition's extents in an object that are not deleted, if this replica uploads.
     private func liveExtents(
         of partition: Partition,
-        in object: ObjectName
+        in repack: Repack
     ) -> [(partition: Partition, term: Int32, extent: RemoteExtent)] {
-        guard let term = uploadingTerm(partition) else { return [] }
-        return partition.log.remote.extents.filter { $0.content?.object == object }
+        guard let term = uploadingTerm(partition, evacuating: repack.isEvacuation) else {
+            return []
+        }
+        return partition.log.remote.extents.filter { $0.content?.object == repack.object }
             .compactMap { $0.clamped(to: partition.log.logStartOffset..<Offset(.max)) }
             .map { (partition, term, $0) }
     }

@@ -9,7 +9,7 @@ package struct NodeObjectStorage: Sendable {
     /// By loop: reads batches and lays out objects for its uploader.
     let buildWorkers: [Worker]
     /// Rewrites and checks objects that are in the store; no new upload waits for it.
-    let uploadWorker: Worker
+    package let uploadWorker: Worker
     let uploadSlots: UploadSlots
     /// Free space that ``DiskHeadroom`` keeps.
     let headroomBytes: Int

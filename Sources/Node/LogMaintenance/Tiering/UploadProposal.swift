@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import Partitions
@@ -8,14 +9,19 @@ import RaftRuntime
 extension RemoteExtent {
     /// Proposes that the extent, read in `term`, is in the bucket.
     ///
+    /// An extent that `isEvacuated` is also taken by a tiered log that has stopped uploading.
+    ///
     /// - Returns: False, without calling `completion`, if this replica no longer uploads in that term.
     func propose(
         to partition: Partition,
         in term: Int32,
+        isEvacuated: Bool = false,
         completion: @escaping (Result<ByteSlice, RaftError>) -> Void
     ) -> Bool {
         let (log, replica) = (partition.log, partition.replica)
-        guard partition.isUploading, replica.takesProposals(in: Term(UInt64(term))) else {
+        guard partition.writesObjects(evacuating: isEvacuated),
+            replica.takesProposals(in: Term(UInt64(term)))
+        else {
             return false
         }
         let command = UploadCommand(
@@ -25,5 +31,15 @@ extension RemoteExtent {
         )
         replica.propose(RaftPayload(PartitionCommand.uploaded(command).encoded()), completion)
         return true
+    }
+}
+
+extension Partition {
+    /// Whether its leader may put extents into the bucket.
+    ///
+    /// `remote.log.copy.disable` must not keep the purged records of another topic there.
+    func writesObjects(evacuating: Bool) -> Bool {
+        isUploading
+            || (evacuating && log.remote.isTiered && configuration.tiering.mode != .deletingRemote)
     }
 }

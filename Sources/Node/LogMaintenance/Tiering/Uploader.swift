@@ -40,12 +40,14 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
     /// May hold partitions that have left the state `queued` since.
     private var queue = Queue<PartitionUploads>()
     private var state = State.idle
-    /// Objects that are being built or written.
-    private var objects = 0
+    /// Objects that are being built or written, numbered as they are begun.
+    private(set) var unfinishedObjects: Set<UInt64> = []
+    private var begunObjects: UInt64 = 0
     /// Set while no object is begun because the last one failed.
     private var backoffTimer: LoopTimer?
     private var consecutiveFailures = 0
 
+    private var objects: Int { unfinishedObjects.count }
     private var settings: ObjectStorageSettings { storage.settings }
     private var metrics: UploadMetrics { storage.uploadMetrics }
     private var interval: Int64 { .milliseconds(settings.uploadIntervalMilliseconds) }
@@ -212,7 +214,9 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
             storage.uploadSlots.acquire(holding: objects)
         else { return }
         state = .building
-        objects += 1
+        begunObjects += 1
+        let number = begunObjects
+        unfinishedObjects.insert(number)
         Task(executorPreference: loop) { [self] in
             let built = await buildObject()
             if state == .building { state = .idle }
@@ -221,7 +225,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
                 await write(body, as: name, of: members)
             }
             storage.uploadSlots.release(holding: objects)
-            objects -= 1
+            unfinishedObjects.remove(number)
             planObject()
         }
     }

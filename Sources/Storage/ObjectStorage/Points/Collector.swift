@@ -34,11 +34,12 @@ package struct Collector: Sendable {
     package init(
         listing bucket: Bucket,
         after start: String?,
-        for plan: PointPlan
+        for plan: PointPlan,
+        pages: Int = Self.maxPages
     ) async throws(ObjectStoreError) {
         var listed: [ObjectName: Int] = [:]
         var token = start
-        for _ in 0..<Self.maxPages {
+        for _ in 0..<pages {
             let page = try await bucket.reader.list(prefix: ObjectName.prefix, after: token)
             for entry in page.entries {
                 if let name = ObjectName(key: entry.key) { listed[name] = entry.size }
