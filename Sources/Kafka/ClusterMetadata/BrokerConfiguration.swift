@@ -23,8 +23,11 @@ package enum BrokerConfigurationKeys {
     static let sinceLevel3 =
         DynamicSetting.allCases.map(\.key) + KafkaBrokerKeys.all + DeadLetterKeys.all
 
+    /// Likewise below ``FeatureLevel/level4``; they hold for the whole cluster.
+    static let sinceLevel4 = [ClockAcceptance.key, UndoState.retentionKey]
+
     /// The keys that are no topic's default; only their dynamic values are known here.
-    package static let ofNode = rates + sinceLevel3 + [UndoState.retentionKey]
+    package static let ofNode = rates + sinceLevel3 + sinceLevel4
 
     package static let topicDefaults = TopicConfigurationKey.all.filter { $0.brokerKey != nil }
 

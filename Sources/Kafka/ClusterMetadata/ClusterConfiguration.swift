@@ -1,6 +1,6 @@
 /// A topic's configuration, on one node or by the cluster's settings alone.
 extension MetadataImage {
-    /// What a node's replicas of the topic go by.
+    /// What a node's replicas of the topic go by; its own values delete nothing for the cluster.
     package func configuration(
         of topic: Topic,
         on node: Int32,
@@ -12,6 +12,7 @@ extension MetadataImage {
             in: self,
             staticBroker: staticBroker
         ).effective
+        configuration.restrict(to: clusterConfiguration(of: topic, staticBroker: staticBroker))
         configuration.mirror = links.configuration(of: topic.id)
         configuration.undo = undoConfiguration(of: topic)
         return configuration
@@ -47,9 +48,11 @@ extension MetadataImage {
         _ configs: [String: String],
         staticBroker: [String: String] = [:]
     ) -> ConfigurationLookup {
-        ConfigurationLookup(
+        // The dynamic values of a cluster's only broker are the cluster's.
+        let only = brokers.count == 1 ? brokers.first.map { self.configs(of: .broker($0.id)) } : nil
+        return ConfigurationLookup(
             topic: configs,
-            dynamicBroker: brokerConfigs,
+            dynamicBroker: brokerConfigs.merging(only ?? [:]) { _, own in own },
             staticBroker: staticBroker.merging(clusterValues) { _, cluster in cluster }
         )
     }

@@ -103,7 +103,7 @@ extension MetadataController {
         }
         var configs = decided.configs(of: .broker(id))
         let changed = try apply(changes, to: &configs, badValue: .invalidRequest, Self.brokerKey)
-        let clusterWide = DeadLetterKeys.all + [UndoState.retentionKey]
+        let clusterWide = DeadLetterKeys.all + BrokerConfigurationKeys.sinceLevel4
         if let key = clusterWide.first(where: { configs[$0.name] != nil }) {
             throw .init(
                 .invalidRequest,
@@ -192,7 +192,9 @@ extension MetadataController {
             {
                 throw .init(.invalidRequest, name, needs: .level3, at: level)
             }
-            if level < .level4, name == UndoState.retentionKey.name {
+            if level < .level4,
+                BrokerConfigurationKeys.sinceLevel4.contains(where: { $0.name == name })
+            {
                 throw .init(.invalidRequest, name, needs: .level4, at: level)
             }
             if let key = GroupConfigurationKey.all.first(where: { $0.definition.brokerKey == name })

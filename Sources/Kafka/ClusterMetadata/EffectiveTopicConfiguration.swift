@@ -20,11 +20,19 @@ package struct TopicCompaction: Sendable, Equatable {
     package var alsoDeletes: Bool
 }
 
+/// The limits by which one node trims its replicas that do not lead; -1: no limit.
+package struct OwnRetention: Sendable, Equatable {
+    package let milliseconds: Int64
+    package let bytes: Int64
+}
+
 /// What applies to a topic once overrides, the broker's settings and the defaults are laid over
 /// one another.
 package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var retentionMilliseconds: Int64
     package var retentionBytes: Int64
+    /// Set where this node's own limits keep less than the cluster's.
+    package var ownRetention: OwnRetention?
     package var segmentBytes: Int
     package var segmentMilliseconds: Int64
     package var indexIntervalBytes: Int
@@ -85,6 +93,28 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
             case "zstd": .zstd(level: Int32(clamping: long(Keys.zstdLevel)))
             default: .producer
             }
+    }
+
+    /// Makes one node's configuration safe for a leader, whose deletions reach the cluster.
+    ///
+    /// The node may keep more than the cluster, and choose how dirty a log gets before it is compacted.
+    mutating func restrict(to cluster: Self) {
+        func longer(_ own: Int64, _ other: Int64) -> Int64 {
+            min(own, other) < 0 ? -1 : max(own, other)
+        }
+        let own = OwnRetention(milliseconds: retentionMilliseconds, bytes: retentionBytes)
+        retentionMilliseconds = longer(own.milliseconds, cluster.retentionMilliseconds)
+        retentionBytes = longer(own.bytes, cluster.retentionBytes)
+        if cluster.compaction?.alsoDeletes != false,
+            max(-1, own.milliseconds) != retentionMilliseconds
+                || max(-1, own.bytes) != retentionBytes
+        {
+            ownRetention = own
+        }
+        let ratio = compaction?.minDirtyRatio
+        compaction = cluster.compaction
+        if let ratio { compaction?.minDirtyRatio = ratio }
+        segmentMilliseconds = min(segmentMilliseconds, compaction?.maxLagMilliseconds ?? .max)
     }
 
     /// Looked up once: a topic's configuration is worked out whenever one of its keys changes.

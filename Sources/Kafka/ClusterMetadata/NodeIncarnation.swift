@@ -16,7 +16,7 @@ package enum NodeIncarnation {
 
     package static func id(of number: UInt64) -> KafkaUUID { KafkaUUID(high: marker, low: number) }
 
-    static func supportedLevel(of number: UInt64) -> FeatureLevel {
+    package static func supportedLevel(of number: UInt64) -> FeatureLevel {
         FeatureLevel(rawValue: Int16(clamping: number % perMillisecond + 1)) ?? .initial
     }
 

@@ -83,6 +83,10 @@ package enum NodeOperation: UInt8, Sendable {
     case compactionCopies = 180
     /// Erase what a purge has deleted: see ``Eraser``. Since feature level 4.
     case erase = 185
+    /// Nothing, answered by a ``ClockReading``; only to a process that supports feature level 4.
+    case clock = 190
+    /// Where a replica's log starts: see ``ReplicaStart``. Since feature level 4.
+    case replicaStart = 191
 }
 
 /// Asks other nodes of the cluster.

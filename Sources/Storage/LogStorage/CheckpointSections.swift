@@ -25,6 +25,8 @@ package struct CheckpointSections: Sendable, Equatable {
         case mirror = 120
         /// ``HiddenRecords``. From feature level 4 on.
         case hidden = 130
+        /// ``TrimmedRecords``. From feature level 4 on.
+        case trimmed = 140
     }
 
     private var contents: [UInt16: ByteSlice] = [:]

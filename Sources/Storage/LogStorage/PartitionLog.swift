@@ -540,7 +540,9 @@ package final class PartitionLog: @unchecked Sendable {
         appliedRaftIndex = checkpoint.raftIndex
         appliedTerm = checkpoint.raftTerm
         flushedRaftIndex = checkpoint.raftIndex
+        let trimmed = logStartOffset > checkpoint.logStartOffset ? sections[.trimmed] : nil
         sections = checkpoint.sections
+        if let trimmed { sections[.trimmed] = trimmed }
         remote = checkpoint.remote
         manifest = SegmentManifest(checkpoint.segments)
         #if CHRONIK_PLANT

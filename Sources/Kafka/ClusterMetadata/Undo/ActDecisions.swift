@@ -97,7 +97,8 @@ extension MetadataController {
             switch record {
             case .topicConfig(let id, let key, _) where Self.retentionKeys.contains(key):
                 if !ids.contains(id), before.topic(id) != nil { ids.append(id) }
-            case .brokerConfig, .policy, .removeBroker: concernsAll = true
+            case .brokerConfig, .entityConfig(.broker, _, _), .policy, .removeBroker:
+                concernsAll = true
             default: break
             }
         }

@@ -12,6 +12,9 @@ package enum DirectoryLayout {
     /// Only a hint, which a node does without if it is damaged.
     package static let scrubProgressName = "scrub-progress"
 
+    /// The node's ``TrustedTime``.
+    package static let clockName = "clock"
+
     /// Exists from `chronik-server restore` until the restore is done.
     package static let restoreName = "restore"
 

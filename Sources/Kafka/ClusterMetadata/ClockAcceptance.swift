@@ -1,0 +1,21 @@
+/// An operator's statement that the nodes' clocks are right, although they have jumped.
+///
+/// It names the time, so that it cannot vouch for a later jump.
+package enum ClockAcceptance {
+    package static let key = ConfigurationKey(
+        "clock.accepted.time",
+        .long(0...1 << 40),
+        "0",
+        broker: "clock.accepted.time",
+        support: .since(.level4),
+        "The time now, in seconds since 1970: setting it accepts a clock that has jumped to that time."
+    )
+}
+
+extension MetadataImage {
+    /// Of the last ``ClockAcceptance``, in milliseconds since 1970.
+    package var acceptedClockTime: Int64? {
+        brokerConfigs[ClockAcceptance.key.name].flatMap { Int64($0) }
+            .map { min(max(0, $0), 1 << 40) * 1_000 }
+    }
+}

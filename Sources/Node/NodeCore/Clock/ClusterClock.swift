@@ -1,0 +1,108 @@
+import Platform
+import Synchronization
+
+/// A node's estimate of its cluster's time, and whether anything may expire by it.
+///
+/// It runs on the monotonic clock, so a jump of the system clock never shows in it; only the
+/// ``ClockKeeper`` sets it. As a `Clock`, its wall time is ``now``.
+package final class ClusterClock: Clock {
+    /// Milliseconds by which a node's system clock may differ from the majority's.
+    package static let maxSkew: Int64 = 300_000
+    /// A system clock that is this close is used as it is.
+    package static let precision: Int64 = 1_000
+
+    private enum State {
+        case starting
+        case paused
+        /// While the system clock, less the monotonic one, stays in this range.
+        case expiring(ClosedRange<Int64>)
+    }
+
+    package let system: any Clock
+    /// The trusted time less the monotonic clock, in milliseconds.
+    private let offset: Atomic<Int64>
+    private let firstAge = Atomic(Int64.min)
+    private let state = Mutex(State.starting)
+    private let restoredTime = Mutex<Int64?>(nil)
+
+    /// Nothing expires before the first ``set(to:systemClock:)``.
+    package init(_ system: any Clock) {
+        self.system = system
+        offset = Atomic(system.wallMilliseconds - system.monotonicNanoseconds / 1_000_000)
+    }
+
+    /// Goes by what the system clock shows now, for partitions that run without a node.
+    package convenience init(trusting system: any Clock) {
+        self.init(system)
+        set(to: TrustedTime(reference: system.wallMilliseconds), systemClock: .isReference)
+    }
+
+    package var monotonicNanoseconds: Int64 { system.monotonicNanoseconds }
+    package var wallMilliseconds: Int64 { now }
+    private var uptime: Int64 { system.monotonicNanoseconds / 1_000_000 }
+
+    /// Milliseconds since 1970; takes no lock.
+    package var now: Int64 {
+        let (wall, trusted) = (system.wallMilliseconds, uptime + offset.load(ordering: .relaxed))
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .wrongClockExpires { return wall }
+        #endif
+        return abs(wall - trusted) <= Self.precision ? wall : trusted
+    }
+
+    /// For the timestamps of records: the system clock's time, unless that is behind.
+    package var timestamp: Int64 { max(system.wallMilliseconds, now) }
+
+    /// True until the keeper has first looked at the clocks; a check should then be repeated soon.
+    package var isStarting: Bool {
+        state.withLock { if case .starting = $0 { true } else { false } }
+    }
+
+    /// False while this node's clock or the cluster's may be wrong.
+    package var mayExpire: Bool {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .wrongClockExpires { return true }
+        #endif
+        guard case .expiring(let offsets) = state.withLock({ $0 }) else { return false }
+        return offsets.contains(system.wallMilliseconds - uptime)
+    }
+
+    /// Whether what is older than `age` may expire; ask before reading ``now``.
+    package func mayExpire(after age: Int64) -> Bool { mayExpire && measures(age) }
+
+    /// Whether a timestamp that seems so old cannot be from a clock that was far behind.
+    package func measures(_ age: Int64) -> Bool {
+        now - min(max(0, age), TrustedTime.range.upperBound) >= firstAge.load(ordering: .relaxed)
+    }
+
+    /// The time of the recovery point that this process has restored.
+    package var restoredPointTime: Int64? {
+        get { restoredTime.withLock { $0 } }
+        set { restoredTime.withLock { $0 = newValue } }
+    }
+
+    // MARK: For the keeper
+
+    /// How this node's system clock relates to the reference of a ``TrustedTime``.
+    package enum SystemClock: Sendable {
+        case isReference
+        /// The reference is the majority's clock.
+        case isCompared
+        /// It is not known yet what the majority's clock shows.
+        case isUncompared
+    }
+
+    package func set(to trusted: TrustedTime, systemClock: SystemClock) {
+        let uptime = uptime
+        firstAge.store(trusted.agesFrom, ordering: .relaxed)
+        let (expected, limit) =
+            systemClock == .isReference
+            ? (trusted.time, TrustedTime.tolerance) : (trusted.reference, Self.maxSkew)
+        let offsets = expected - uptime - limit...expected - uptime + limit
+        state.withLock { state in
+            offset.store(trusted.time - uptime, ordering: .relaxed)
+            guard systemClock != .isUncompared else { return }
+            state = trusted.isSettled ? .expiring(offsets) : .paused
+        }
+    }
+}

@@ -1,0 +1,165 @@
+import Bytes
+
+/// The time that a node believes, and how it follows a reference clock that may be set wrong.
+///
+/// The reference is the system clock of a standalone node, and the majority's in a cluster. The
+/// trusted time advances with the monotonic clock. All times are in milliseconds.
+///
+/// | the reference | the trusted time | expiry |
+/// |---|---|---|
+/// | moves ahead by up to an hour | catches up by a tenth of the running time | goes on |
+/// | moves back by up to an hour | follows | goes on |
+/// | moves further | stays | waits until it returns, or is accepted |
+/// | is over a day ahead at a start | follows | waits for a day of running time |
+/// | takes back what it gained at the last start or acceptance | follows | goes on |
+package struct TrustedTime: Sendable, Equatable {
+    package static let tolerance: Int64 = 3_600_000
+    static let day: Int64 = 86_400_000
+    /// A longer one is more likely a clock that was wrong before the stop, or is now.
+    private static let longestDowntime = 30 * day
+    /// So that no sum overflows.
+    package static let range: ClosedRange<Int64> = -(1 << 56)...(1 << 56)
+
+    package private(set) var time: Int64
+    /// What the reference showed at `time`.
+    package private(set) var reference: Int64
+    /// The last step of `time` that the monotonic clock has not confirmed.
+    package private(set) var step: Int64 = 0
+    /// The running time for which expiry still waits after that step.
+    package private(set) var wait: Int64 = 0
+    /// Earlier timestamps may be from a clock that was far behind, so all ages count from here.
+    package private(set) var agesFrom = range.lowerBound
+    /// The operator's last acceptance; each counts once.
+    package private(set) var acceptance: Int64 = 0
+    /// Whether `time` lacks a downtime that the reference could not measure.
+    private var lacksDowntime = false
+
+    /// For a node without a record, whose data may show when it was last in use.
+    ///
+    /// That time is never trusted: it can only make expiry wait.
+    package init(reference: Int64, lastUse: Int64? = nil) {
+        (time, self.reference) = (reference, reference)
+        guard let lastUse, lastUse >= 0, lastUse < reference - Self.day else { return }
+        (step, wait) = (reference - lastUse, Self.tolerance)
+    }
+
+    package var hasJumped: Bool { abs(reference - time) > Self.tolerance }
+    package var isSettled: Bool { !hasJumped && wait == 0 }
+    private var isReferenceBehind: Bool { reference < time - Self.tolerance }
+
+    /// The first reading after a start.
+    package mutating func resume(at reading: Int64) {
+        let downtime = reading - reference
+        if hasJumped, isCorrection(reading) {
+            endJump(at: reading)
+        } else if hasJumped, (0...Self.day).contains(downtime) {
+            time += downtime
+        } else if hasJumped || downtime < -Self.tolerance {
+            lacksDowntime = true
+        } else {
+            skip(max(0, downtime))
+        }
+        follow(reading, byAtMost: 0)
+    }
+
+    /// A reading after `elapsed` of running time.
+    package mutating func advance(by elapsed: Int64, to reading: Int64) {
+        time += elapsed
+        reference += elapsed
+        if hasJumped, isCorrection(reading), lacksDowntime || reading <= time + Self.tolerance {
+            endJump(at: reading)
+        }
+        follow(reading, byAtMost: elapsed / 10)
+        guard wait > 0, !hasJumped else { return }
+        if wait > elapsed { wait -= elapsed } else { endWait() }
+    }
+
+    /// Takes the reference for right if `stated`, the operator's time, agrees with it.
+    ///
+    /// - Returns: False if it is a new acceptance that does not agree.
+    package mutating func accept(_ stated: Int64) -> Bool {
+        guard stated != acceptance else { return true }
+        acceptance = stated
+        guard abs(stated - reference) <= Self.tolerance else { return false }
+        if wait > 0 { endWait() }
+        guard hasJumped else { return true }
+        step = max(0, reference - time)
+        agesFrom = step > 0 ? reference : min(agesFrom, reference)
+        (time, lacksDowntime) = (reference, false)
+        return true
+    }
+
+    /// Takes the state of a node that has seen more of the same reference.
+    package mutating func adopt(_ other: TrustedTime) {
+        let own = agesFrom
+        self = other
+        agesFrom = max(agesFrom, min(own, time))
+    }
+
+    /// Whether a reference that had jumped has moved towards the trusted time, and is not behind it.
+    private func isCorrection(_ reading: Int64) -> Bool {
+        reading >= time - Self.tolerance
+            && (isReferenceBehind || reading < reference - Self.tolerance)
+    }
+
+    private mutating func endJump(at reading: Int64) {
+        // Clients on this machine have stamped their records with the same clock.
+        if isReferenceBehind { agesFrom = time }
+        skip(max(0, reading - time))
+    }
+
+    private mutating func skip(_ downtime: Int64) {
+        time += downtime
+        step = wait > 0 ? step + downtime : downtime
+        if downtime > Self.day { wait = Self.day }
+    }
+
+    private mutating func follow(_ reading: Int64, byAtMost limit: Int64) {
+        reference = reading
+        if isReferenceBehind, time - reading <= step + Self.tolerance {
+            step = max(0, step - (time - reading))
+            time = reading
+            if step <= Self.day { wait = 0 }
+        }
+        guard !hasJumped else { return }
+        time = min(reading, time + limit)
+        agesFrom = min(agesFrom, time)
+        lacksDowntime = false
+    }
+
+    private mutating func endWait() {
+        wait = 0
+        if step > Self.longestDowntime { agesFrom = time }
+    }
+}
+
+/// Layout: version u8 (1), then as i64 time, reference, step, wait, ages from and acceptance, then
+/// lacks downtime u8.
+extension TrustedTime {
+    package func write(to writer: inout ByteWriter) {
+        writer.write(UInt8(1))
+        for field in [time, reference, step, wait, agesFrom, acceptance] { writer.write(field) }
+        writer.write(UInt8(lacksDowntime ? 1 : 0))
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        let version: UInt8 = try reader.read()
+        guard version == 1 else { throw .unsupportedVersion(Int16(version)) }
+        time = try reader.readTime()
+        reference = try reader.readTime()
+        step = try reader.readTime()
+        wait = try reader.readTime()
+        agesFrom = try reader.readTime()
+        acceptance = try reader.readTime()
+        lacksDowntime = try reader.read(UInt8.self) == 1
+        guard step >= 0, (0...Self.day).contains(wait) else { throw .invalidLength(wait) }
+    }
+}
+
+extension ByteReader {
+    package mutating func readTime() throws(MalformedBytes) -> Int64 {
+        let time = try readInt64()
+        guard TrustedTime.range.contains(time) else { throw .invalidLength(time) }
+        return time
+    }
+}

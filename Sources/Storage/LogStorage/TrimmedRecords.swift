@@ -1,0 +1,49 @@
+import Bytes
+import KafkaProtocol
+
+/// Marks a replica that lacks records which the cluster may still keep.
+///
+/// A snapshot passes the mark on, since its receiver lacks them too. Layout: cluster start i64,
+/// time i64.
+package struct TrimmedRecords: Sendable, Equatable {
+    /// The cluster's log starts here or later.
+    package let clusterStart: Offset
+    /// When the replica was last trimmed, in milliseconds since 1970; no trimmed record is newer.
+    package let time: Int64
+
+    fileprivate func encoded() -> ByteSlice {
+        var writer = ByteWriter(capacity: 16)
+        writer.write(clusterStart.rawValue)
+        writer.write(time)
+        return writer.finishContiguous()
+    }
+
+    /// What cannot be read claims the least.
+    fileprivate static func decoded(_ bytes: ByteSlice) -> Self {
+        var reader = ByteReader(bytes)
+        let (start, time) = (try? reader.readInt64(), try? reader.readInt64())
+        return Self(clusterStart: Offset(max(0, start ?? 0)), time: time ?? .max)
+    }
+}
+
+extension PartitionLog {
+    package var trimmed: TrimmedRecords? { sections[.trimmed].map(TrimmedRecords.decoded) }
+
+    /// Marks the log before its start moves by one node's own limits; one checkpoint saves both.
+    package func markTrimmed(now: Int64) {
+        let mark = TrimmedRecords(
+            clusterStart: trimmed?.clusterStart ?? logStartOffset,
+            time: max(now, trimmed?.time ?? now)
+        )
+        sections[.trimmed] = mark.encoded()
+    }
+
+    /// The log has all that the cluster has.
+    package func unmarkTrimmed() { sections[.trimmed] = nil }
+
+    /// The start that a fetch reports; a link deletes up to it, so it is never one replica's own.
+    package func reportedStartOffset(includesHidden: Bool) -> Offset {
+        let start = min(logStartOffset, trimmed?.clusterStart ?? logStartOffset)
+        return includesHidden ? start : max(start, min(hidden.end, logEndOffset))
+    }
+}
