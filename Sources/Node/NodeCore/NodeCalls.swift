@@ -79,6 +79,8 @@ package enum NodeOperation: UInt8, Sendable {
     case keptRecords = 170
     /// The positions that coordinators have saved: see ``SavedPositions``. Since feature level 4.
     case savedPositions = 175
+    /// A share group's whole state in partitions: see ``ShareStateClient``. Since feature level 4.
+    case readShareState = 176
     /// Describe or complete a copy: see ``CompactionCopies``. Since feature level 4.
     case compactionCopies = 180
     /// Erase what a purge has deleted: see ``Eraser``. Since feature level 4.
