@@ -242,12 +242,15 @@ extension MetadataImage {
         if PlantedMistake.inForce == .removedWithReplicas { return }
         #endif
         let replicas = loads[id]?.replicas ?? 0
-        guard replicas == 0 else {
-            throw .init(
-                .invalidRequest,
-                "node \(id) has replicas of \(replicas) partitions; reassign those first"
-            )
-        }
+        guard replicas > 0 else { return }
+        let live = replicas - keptReplicaCount(on: id)
+        throw .init(
+            .invalidRequest,
+            live > 0
+                ? "node \(id) has replicas of \(live) partitions; reassign those first"
+                : "node \(id) has \(replicas) replicas that are kept for undo; they move while it"
+                    + " drains, or go with `chronik undo purge`"
+        )
     }
 }
 

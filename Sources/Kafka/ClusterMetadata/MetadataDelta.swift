@@ -10,6 +10,7 @@ package struct MetadataDelta: Sendable {
     package struct PartitionChange: Sendable {
         package let id: TopicPartition
         package let topicID: KafkaUUID
+        let directory: TopicPartition
         /// `nil` when it has been made.
         package let old: MetadataImage.Partition?
         /// `nil` when it is gone.
@@ -145,6 +146,7 @@ package struct MetadataDelta: Sendable {
             PartitionChange(
                 id: TopicPartition(topic: topic.name, partition: index),
                 topicID: topic.id,
+                directory: topic.directory(of: index),
                 old: old,
                 new: new
             )
@@ -172,7 +174,13 @@ package struct MetadataDelta: Sendable {
     package struct Placement: Sendable {
         package let id: TopicPartition
         package let topicID: KafkaUUID
+        package let directory: TopicPartition
         package let partition: MetadataImage.Partition
+
+        fileprivate init(_ change: PartitionChange, _ partition: MetadataImage.Partition) {
+            (id, topicID, directory) = (change.id, change.topicID, change.directory)
+            self.partition = partition
+        }
     }
 
     /// Partitions the broker has to begin with.
@@ -181,7 +189,7 @@ package struct MetadataDelta: Sendable {
             guard let new = change.new, new.assignment.isHosted(on: broker),
                 change.old.map({ !$0.assignment.isHosted(on: broker) }) ?? true
             else { return nil }
-            return Placement(id: change.id, topicID: change.topicID, partition: new)
+            return Placement(change, new)
         }
     }
 
@@ -191,7 +199,7 @@ package struct MetadataDelta: Sendable {
             guard let old = change.old, old.assignment.isHosted(on: broker),
                 change.new.map({ !$0.assignment.isHosted(on: broker) }) ?? true
             else { return nil }
-            return Placement(id: change.id, topicID: change.topicID, partition: old)
+            return Placement(change, old)
         }
     }
 
@@ -201,7 +209,7 @@ package struct MetadataDelta: Sendable {
             guard let old = change.old, let new = change.new, old.assignment != new.assignment,
                 new.assignment.isHosted(on: broker)
             else { return nil }
-            return Placement(id: change.id, topicID: change.topicID, partition: new)
+            return Placement(change, new)
         }
     }
 

@@ -180,7 +180,10 @@ package struct MetadataSnapshotWriter: Sendable {
         }
         if let restore = image.restore { records.append(.restore(restore)) }
         records += image.recovery.records.map { .recovery($0) }
-        if !image.removedTopics.isEmpty { records.append(.removedTopics(image.removedTopics)) }
+        // The record also says that producers may know a name from an earlier topic, as after an act.
+        if !image.removedTopics.isEmpty || image.undo.nextID > 1 {
+            records.append(.removedTopics(image.removedTopics))
+        }
         return records
     }
 }

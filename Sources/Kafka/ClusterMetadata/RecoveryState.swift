@@ -109,7 +109,7 @@ extension MetadataController {
     }
 
     /// Prefers racks with few of the replicas, and then nodes with few replicas.
-    private func extend(
+    func extend(
         _ replicas: [Int32],
         to count: Int,
         from nodes: [MetadataImage.Broker]

@@ -125,9 +125,6 @@ package final class LeaderTable: Sendable {
         for waiter in waiters { waiter.signal.fire() }
     }
 
-    /// Whether there are replicas that cannot come up, and nobody else is known to lead.
-    package var hasAbandoned: Bool { state.withLock { !$0.abandoned.isEmpty } }
-
     /// The groups that this node leads and serves, and those whose replica cannot come up.
     package var groups: (led: Set<UInt64>, abandoned: Set<UInt64>) {
         let (epochs, abandoned) = state.withLock { ($0.epochs, $0.abandoned) }

@@ -15,7 +15,12 @@ import RaftRuntime
 package final class Partition: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
 
-    package let id: TopicPartition
+    /// Changes when its topic is deleted and kept, or comes back.
+    package private(set) var id: TopicPartition
+    /// See ``MetadataImage/Topic/isKept``.
+    package private(set) var isKept: Bool
+    /// The name of its directory, which never changes.
+    package let directory: TopicPartition
     package let topicID: KafkaUUID
     package let groupID: UInt64
     /// One of the broker's own topics.
@@ -30,6 +35,8 @@ package final class Partition: @unchecked Sendable {
     package private(set) var nextOffset: Int64
     /// The term this replica leads in; `nil` while it does not lead.
     package private(set) var leaderEpoch: Int32?
+    /// It serves only in later epochs: clients ignore a leader below an epoch they know of the name.
+    private var epochFloor: Int32
     package private(set) var hasFailed = false
     package private(set) var isRemoved = false
     private let inSync: InSyncTable
@@ -47,23 +54,19 @@ package final class Partition: @unchecked Sendable {
     private(set) var hasLeaderSince = Int64.max
 
     init(
-        id: TopicPartition,
-        topicID: KafkaUUID,
-        groupID: UInt64,
+        _ start: PartitionStart,
         replica: PartitionReplica,
         stateMachine: PartitionStateMachine,
-        configuration: EffectiveTopicConfiguration,
         inSync: InSyncTable,
         events: PartitionEvents,
         clock: any Clock
     ) {
-        self.id = id
-        self.topicID = topicID
-        self.groupID = groupID
+        (id, isKept, directory) = (start.id, start.id.isKept, start.directory)
+        (topicID, groupID, epochFloor) = (start.topicID, start.groupID, start.epochFloor)
         isInternal = InternalTopic(rawValue: id.topic) != nil
         self.replica = replica
         self.stateMachine = stateMachine
-        self.configuration = configuration
+        configuration = start.configuration
         self.inSync = inSync
         self.events = events
         self.clock = clock
@@ -321,7 +324,33 @@ package final class Partition: @unchecked Sendable {
     }
 
     package func serve(in term: Term) {
-        leadershipChanged(Int32(truncatingIfNeeded: term.rawValue))
+        let (epoch, floor) = (Int32(truncatingIfNeeded: term.rawValue), LeaderEpoch(epochFloor))
+        guard epoch > epochFloor else { return campaignAboveFloor() }
+        // Only a topic that has come back has epochs at or below its floor.
+        if let first = log.epochs.entries.first, first.epoch <= floor {
+            log.producers.resumedAt =
+                log.epochs.entries.first { $0.epoch > floor }?.startOffset ?? log.logEndOffset
+        }
+        leadershipChanged(epoch)
+    }
+
+    private func campaignAboveFloor() {
+        events.shard.loop.execute { [self] in replica.campaign(above: Term(UInt64(epochFloor))) }
+    }
+
+    /// The replica runs on, and what it has proposed may still be committed.
+    func rename(to new: TopicPartition) {
+        (id, isKept) = (new, new.isKept)
+        fetches.wake()
+    }
+
+    func raiseEpochFloor(to floor: Int32) {
+        guard floor > epochFloor else { return }
+        epochFloor = floor
+        replica.expectTerms(above: Term(UInt64(floor)))
+        guard let epoch = leaderEpoch, epoch <= epochFloor else { return }
+        leadershipChanged(nil)
+        campaignAboveFloor()
     }
 
     /// Transfers the leadership to the best follower, if there is one that can lead.

@@ -71,8 +71,8 @@ struct PartitionEvents {
             let reason =
                 "the leader lacks records that this replica knows as committed, so the replica is"
                 + " offline until it is reassigned"
-            Task(executorPreference: shard.loop) { [shard, id = partition.id] in
-                await shard.quarantine(id, because: reason)
+            Task(executorPreference: shard.loop) { [shard] in
+                await shard.quarantine(partition.groupID, in: partition.directory, because: reason)
             }
             return
         }

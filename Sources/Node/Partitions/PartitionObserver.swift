@@ -1,3 +1,4 @@
+import KafkaProtocol
 import NodeCore
 
 /// A feature that follows the partitions of one event loop, and keeps its own state about them.
@@ -11,6 +12,8 @@ package protocol PartitionObserver: AnyObject, Sendable {
     /// The replica has learned which node leads.
     func leaderChanged(of partition: Partition, to leader: KnownLeader)
     func configurationChanged(of partition: Partition)
+    /// Its topic is deleted and kept, or has come back; ``configurationChanged(of:)`` follows.
+    func renamed(_ partition: Partition, from old: TopicPartition)
     /// Local retention is about to be applied; by age only if `expires`.
     func retentionDue(for partition: Partition, now: Int64, expires: Bool)
     /// `log.hidden` may have changed.
@@ -34,6 +37,7 @@ extension PartitionObserver {
     package func leadershipChanged(of partition: Partition, to epoch: Int32?) {}
     package func leaderChanged(of partition: Partition, to leader: KnownLeader) {}
     package func configurationChanged(of partition: Partition) {}
+    package func renamed(_ partition: Partition, from old: TopicPartition) {}
     package func retentionDue(for partition: Partition, now: Int64, expires: Bool) {}
     package func hidingChanged(in partition: Partition) {}
     package func damageFound(in partition: Partition) {}

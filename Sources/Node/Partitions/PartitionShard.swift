@@ -23,8 +23,10 @@ package actor PartitionShard: LoopActor {
     /// Which voters are in sync where this loop leads.
     package nonisolated let inSync = InSyncTable()
     private let cache: TailCache
-    package private(set) var partitions: [TopicPartition: Partition] = [:]
-    private var partitionsByGroup: [UInt64: Partition] = [:]
+    /// By Raft group, with those of kept topics.
+    package private(set) var partitions: [UInt64: Partition] = [:]
+    /// While a name passes from one topic to another, it stands for the one that took it last.
+    private var partitionsByName: [TopicPartition: Partition] = [:]
     package nonisolated let scheduler: StorageScheduler
     package private(set) var flusher: SegmentFlusher
     private let directWriter: DirectWriter
@@ -242,7 +244,7 @@ package actor PartitionShard: LoopActor {
                 writer: environment.segmentWriter,
                 directory: opened.directory,
                 log: environment.log,
-                partition: start.id,
+                groupID: start.groupID,
                 shard: self
             )
         )
@@ -257,12 +259,9 @@ package actor PartitionShard: LoopActor {
         )
         replica.expectTerms(above: start.votedUpTo)
         let partition = Partition(
-            id: start.id,
-            topicID: start.topicID,
-            groupID: start.groupID,
+            start,
             replica: replica,
             stateMachine: stateMachine,
-            configuration: start.configuration,
             inSync: inSync,
             events: PartitionEvents(
                 shard: self,
@@ -274,8 +273,8 @@ package actor PartitionShard: LoopActor {
             clock: loop.clock
         )
         if !partition.isInternal { partition.traffic.nodeRecords = environment.producedRecords }
-        partitions[start.id] = partition
-        partitionsByGroup[start.groupID] = partition
+        partitions[start.groupID] = partition
+        partitionsByName[start.id] = partition
         flusher.follow(partition)
         directWriter.follow(partition)
         if !log.damage.isEmpty { partition.announceDamage() }
@@ -304,44 +303,55 @@ package actor PartitionShard: LoopActor {
     }
 
     /// Stops a partition that is deleted and removes its files.
-    package func remove(_ id: TopicPartition) async {
-        guard let partition = takeOut(id) else { return }
+    package func remove(_ groupID: UInt64) async {
+        guard let partition = takeOut(groupID) else { return }
         partition.remove()
-        await directories.remove(id)
+        await directories.remove(partition.directory)
     }
 
     /// Keeps all that a partition has committed in the quarantine; false if that failed.
     @discardableResult
-    package func quarantine(_ id: TopicPartition, because reason: String) async -> Bool {
-        if let partition = partitions[id] { await flusher.flushAndWait(partition) }
-        return await directories.quarantine(id, .contradicted(reason)) == nil
+    package func quarantine(
+        _ groupID: UInt64,
+        in directory: TopicPartition,
+        because reason: String
+    ) async -> Bool {
+        if let partition = partitions[groupID] { await flusher.flushAndWait(partition) }
+        return await directories.quarantine(directory, .contradicted(reason)) == nil
     }
 
     /// Stops a partition for good, and leaves its files.
-    package func abandon(_ id: TopicPartition) { takeOut(id)?.remove() }
+    package func abandon(_ groupID: UInt64) { takeOut(groupID)?.remove() }
 
     /// Stops a replica that is no member of its group any more and removes its files; its vote is
     /// kept, should it come back.
-    package func retire(_ id: TopicPartition) async {
-        if let stale = partitions[id], directories.isStale(id) {
+    package func retire(_ groupID: UInt64) async {
+        guard let directory = partitions[groupID]?.directory else { return }
+        if let stale = partitions[groupID], directories.isStale(directory) {
             await flusher.flushAndWait([stale], within: .seconds(10))
             let records = UnflushedRecords(
-                id: id,
+                id: directory,
                 payloads: (stale.replica.storage as? WALRaftStorage)?.detachedPayloads ?? [],
                 flushed: stale.log.flushedOffset
             )
             await records.save(in: environment)
         }
         let isDurable = await withUnsafeContinuation { continuation in
-            guard let partition = takeOut(id) else { return continuation.resume(returning: false) }
+            guard let partition = takeOut(groupID) else {
+                return continuation.resume(returning: false)
+            }
             partition.retire { continuation.resume(returning: $0) }
         }
-        if isDurable { await directories.remove(id) }
+        if isDurable { await directories.remove(directory) }
     }
 
-    private func takeOut(_ id: TopicPartition) -> Partition? {
-        guard let partition = partitions.removeValue(forKey: id) else { return nil }
-        partitionsByGroup[partition.groupID] = nil
+    private func releaseName(of partition: Partition) {
+        if partitionsByName[partition.id] === partition { partitionsByName[partition.id] = nil }
+    }
+
+    private func takeOut(_ groupID: UInt64) -> Partition? {
+        guard let partition = partitions.removeValue(forKey: groupID) else { return nil }
+        releaseName(of: partition)
         environment.leaders.remove(partition.groupID)
         partition.log.discard()
         directWriter.forget(partition)
@@ -350,8 +360,8 @@ package actor PartitionShard: LoopActor {
     }
 
     /// Whether its replica can be of use only once it has begun anew.
-    package func mustBeginAnew(_ id: TopicPartition) -> Bool {
-        partitions[id]?.replica.storage.abstention?.isForGood ?? false
+    package func mustBeginAnew(_ groupID: UInt64) -> Bool {
+        partitions[groupID]?.replica.storage.abstention?.isForGood ?? false
     }
 
     /// Keeps what the WAL has of a replica that left this node before, for as long as its group
@@ -361,8 +371,26 @@ package actor PartitionShard: LoopActor {
     /// The group is deleted for good.
     package func dropTombstone(of groupID: UInt64) { manager.forgetRemoved(groupID) }
 
+    /// Gives a running replica the name, the epoch floor and the configuration that its topic has now.
+    package func update(
+        _ groupID: UInt64,
+        to id: TopicPartition,
+        epochFloor: Int32,
+        _ configuration: EffectiveTopicConfiguration
+    ) {
+        guard let partition = partitions[groupID] else { return }
+        if case let old = partition.id, old != id {
+            releaseName(of: partition)
+            partition.rename(to: id)
+            for observer in features.observers { observer.renamed(partition, from: old) }
+        }
+        partitionsByName[id] = partition
+        configure(id, configuration)
+        partition.raiseEpochFloor(to: epochFloor)
+    }
+
     package func configure(_ id: TopicPartition, _ configuration: EffectiveTopicConfiguration) {
-        guard let partition = partitions[id] else { return }
+        guard let partition = partitionsByName[id] else { return }
         partition.configuration = configuration
         partition.log.configuration = LogConfiguration(
             configuration,
@@ -373,22 +401,22 @@ package actor PartitionShard: LoopActor {
         for observer in features.observers { observer.configurationChanged(of: partition) }
     }
 
-    package func partition(_ id: TopicPartition) -> Partition? { partitions[id] }
+    package func partition(_ id: TopicPartition) -> Partition? { partitionsByName[id] }
 
     /// The partition of a Raft group; no name is hashed.
-    package func partition(ofGroup id: UInt64) -> Partition? { partitionsByGroup[id] }
+    package func partition(ofGroup id: UInt64) -> Partition? { partitions[id] }
 
     /// The partition if it is of that group: under its name there may still be one of a topic that was
     /// deleted.
     package func partition(_ id: TopicPartition, of groupID: UInt64) -> Partition? {
-        guard let partition = partitionsByGroup[groupID], partition.id == id else { return nil }
+        guard let partition = partitions[groupID], partition.id == id else { return nil }
         return partition
     }
 
     package func readEach<Reading>(
         _ read: (Partition) -> Reading
     ) -> [TopicPartition: Reading] {
-        partitions.mapValues(read)
+        partitionsByName.mapValues(read)
     }
 
     /// Ends background work, and flushes what the time allows.

@@ -14,7 +14,7 @@ struct SnapshotPlace: Sendable {
     let writer: Worker
     let directory: ClaimedDirectory
     let log: Logger
-    let partition: TopicPartition
+    let groupID: UInt64
     weak var shard: PartitionShard?
 }
 
@@ -53,7 +53,7 @@ final class PartitionSnapshotSource: SnapshotSource {
                 completion(result)
                 guard case .failure(let damage as SegmentDamage) = result else { return }
                 place.shard?.onLoop { shard in
-                    guard let partition = shard.partition(place.partition) else { return }
+                    guard let partition = shard.partition(ofGroup: place.groupID) else { return }
                     partition.report(damage)
                 }
             }

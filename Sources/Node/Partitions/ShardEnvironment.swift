@@ -120,6 +120,7 @@ package struct ShardEnvironment: Sendable {
         coldReaders[Int(groupID / UInt64(loops) % UInt64(coldReaders.count))]
     }
 
+    /// `id` is a ``Partition/directory``.
     func directory(of id: TopicPartition) -> PartitionDirectory {
         PartitionDirectory(
             path: "\(dataDirectory)/topics/\(id.topic)-\(id.partition)",

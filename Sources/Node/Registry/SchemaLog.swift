@@ -143,7 +143,7 @@ package final class SchemaLog: NodeCallHandler {
 
     private static func led(_ groupID: UInt64, on shard: isolated PartitionShard) -> Partition? {
         guard let partition = shard.partition(ofGroup: groupID), partition.leaderEpoch != nil,
-            partition.configuration.holdsSchemas
+            partition.configuration.holdsSchemas, !partition.isKept
         else { return nil }
         return partition
     }

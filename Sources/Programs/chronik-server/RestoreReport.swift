@@ -36,8 +36,14 @@ enum RestoreReport {
         return [
             "recovery point \(point.id) of \(time), cluster \(point.clusterID), \(nodes)",
             "",
-        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows) + security(of: plan)
-            + defaults(of: point)
+        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows) + keptTopics(of: plan)
+            + security(of: plan) + defaults(of: point)
+    }
+
+    private static func keptTopics(of plan: RestorePlan) -> [String] {
+        guard !plan.keptTopics.isEmpty else { return [] }
+        return ["", "kept for undo and not restored; a point from before the act has the records:"]
+            + plan.keptTopics.map { "  \($0)" }
     }
 
     private static func security(of plan: RestorePlan) -> [String] {

@@ -102,6 +102,11 @@ package struct ProducerTable: Sendable, Equatable {
     ///
     /// aiokafka counts on after a first batch that it gave up, for ever.
     package static let patienceWithStrangers: Int64 = 120_000
+    /// Where the log ended when its deleted topic came back; only a leader sets it.
+    ///
+    /// A producer that has not written since may have used its sequence numbers on another topic of
+    /// the name.
+    package var resumedAt = Offset.zero
 
     package init() {}
 
@@ -244,7 +249,7 @@ package struct ProducerTable: Sendable, Equatable {
         }
         if batch.producerEpoch < epoch { return .rejected(.invalidProducerEpoch) }
         if batch.producerEpoch > epoch {
-            return batch.baseSequence == 0 ? .new : .rejected(.outOfOrderSequenceNumber)
+            return batch.baseSequence == 0 ? .new : checkGap(before: batch)
         }
         if let known = pending?.batches.first(where: { Self.same($0, batch) }) {
             return .duplicatePending(known.baseOffset, logAppendTime: known.logAppendTime)
@@ -258,7 +263,14 @@ package struct ProducerTable: Sendable, Equatable {
         // Without a batch, the epoch is known from a marker.
         let last = (pending?.batches.last ?? recent.last)?.lastSequence ?? -1
         return batch.baseSequence == RecordBatch.sequence(last, plus: 1)
-            ? .new : .rejected(.outOfOrderSequenceNumber)
+            ? .new : checkGap(before: batch)
+    }
+
+    private mutating func checkGap(before batch: RecordBatch) -> Verdict {
+        guard staged[batch.producerID] == nil, let known = producers[batch.producerID],
+            let last = known.recent.last?.baseOffset ?? known.lastMarker?.offset, last < resumedAt
+        else { return .rejected(.outOfOrderSequenceNumber) }
+        return checkOutliving(batch)
     }
 
     /// Clients retry from their oldest batch on, so the lowest batch that comes twice is their first.

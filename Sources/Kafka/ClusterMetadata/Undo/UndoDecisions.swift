@@ -86,7 +86,14 @@ extension MetadataController {
             guard let name, let kept = act.keptTopicID else {
                 return ended + removeKeptTopic(of: act)
             }
-            return ended + decide(undo: [.rename(topicID: kept, to: name)])
+            var records: [MetadataRecord] = [.undo(.rename(topicID: kept, to: name))]
+            // Only the registry writes to a topic with this key, and only under its own name.
+            if name != SchemasTopic.name,
+                decided.storedTopic(kept)?.configs[SchemasTopic.key] != nil
+            {
+                records.append(.topicConfig(topicID: kept, key: SchemasTopic.key, value: nil))
+            }
+            return ended + decide(records, ()).records
         }
     }
 
@@ -161,6 +168,13 @@ extension MetadataImage {
         try MetadataController.checkName(name)
         guard InternalTopic(rawValue: name) == nil else {
             throw .init(.invalidTopicException, "'\(name)' is an internal topic's name")
+        }
+        // The registry would adopt any topic of its name.
+        guard act.topic == SchemasTopic.name || name != SchemasTopic.name else {
+            throw .init(
+                .invalidTopicException,
+                "'\(name)' is the schema registry's; choose another"
+            )
         }
         if let other = topic(name)?.name ?? topicConfusable(with: name) {
             throw .init(

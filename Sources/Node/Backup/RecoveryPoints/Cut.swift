@@ -108,8 +108,12 @@ actor Cut: LoopActor {
         point.predecessors = plan.predecessors
         point.parts = references
         point.logDefaults = sources.staticConfigs.filter { $0.key.hasPrefix("log.") }
-        (point.topics, point.highestEpoch) = await sources.worker.run { [contents] in
-            (contents.topics(of: after), contents.highestEpoch(in: after))
+        (point.topics, point.keptTopics, point.highestEpoch) = await sources.worker.run {
+            [contents] in
+            (
+                contents.topics(of: after), contents.topics(of: after, kept: true),
+                contents.highestEpoch(in: after)
+            )
         }
         return Taken(point: point, objects: contents.objects, omitsPartitions: !omitted.isEmpty)
     }
@@ -234,12 +238,14 @@ extension MetadataImage {
         _ isCovered: (Topic, Partition) -> Bool
     ) -> (required: String?, omitted: [KafkaUUID]) {
         var omitted: [KafkaUUID] = []
-        for topic in sortedTopics {
+        // The collector deletes the objects that a point does not name, so kept topics count too.
+        for topic in storedTopics {
             guard let found = topic.partitions.first(where: { !isCovered(topic, $0) }) else {
                 continue
             }
             guard omittable?.contains(topic, in: self) == true else {
-                return ("\(topic.name)-\(found.index)", [])
+                let kept = "partition \(found.index) of the \(description(ofKept: topic))"
+                return (topic.isKept ? kept : "\(topic.name)-\(found.index)", [])
             }
             omitted.append(topic.id)
         }

@@ -58,7 +58,10 @@ package struct ObjectStoreHealth: Sendable {
         of part: ShardMaintenance,
         on shard: isolated PartitionShard
     ) -> String? {
-        guard let first = part.rewriter?.lost.ofLeaders.first(where: { $0.error != nil }),
+        guard
+            let first = part.rewriter?.lost.ofLeaders.first(where: {
+                $0.error != nil && !$0.uses.allSatisfy(\.partition.isKept)
+            }),
             let error = first.error
         else { return nil }
         let (id, offsets) = (first.uses[0].partition.id, first.uses[0].extent.offsets)

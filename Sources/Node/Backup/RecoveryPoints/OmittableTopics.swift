@@ -9,7 +9,9 @@ struct OmittableTopics: Sendable {
     private let staticConfigs: [String: String]
 
     init(after previous: RecoveryPoint?, staticConfigs: [String: String]) {
-        saved = Set((previous?.topics ?? []).filter { $0.byteCount > 0 }.map(\.id))
+        saved = Set(
+            (previous.map { $0.topics + $0.keptTopics } ?? []).filter { $0.byteCount > 0 }.map(\.id)
+        )
         self.staticConfigs = staticConfigs
     }
 

@@ -14,6 +14,8 @@ package struct RestorePlan: Sendable {
     package let alternatives: [RecoveryPoint]
     /// The keys of objects with records that the point names and the store lacks, sorted.
     package let missingObjects: [String]
+    /// What the cluster kept for undo at the point, and a restore leaves out.
+    package let keptTopics: [String]
     package let userCount: Int
     /// Never ``SavedUsers/Contents/wrongKey``.
     package let users: SavedUsers.Contents
@@ -108,6 +110,7 @@ package enum RestorePreparation {
             newest: try? listed.first { $0.id == newest }?.root.get(),
             alternatives: others,
             missingObjects: try await missing(of: named, in: source),
+            keptTopics: cluster.image.keptTopics.map(cluster.image.description(ofKept:)).sorted(),
             userCount: cluster.users.count,
             users: users,
             aclCount: cluster.image.acls.count,

@@ -96,7 +96,7 @@ package final class ClusterNode: Sendable {
         _ records: ByteSlice,
         to place: MetadataImage.PartitionPlace
     ) async throws(MetadataProblem) -> Written {
-        guard let partition = image.partition(place) else {
+        guard let partition = image.partition(place), image.topic(place.topicID) != nil else {
             throw MetadataProblem(.unknownTopicOrPartition, "\(place.topic)-\(place.index)")
         }
         guard image.topic(place.topic)?.isInternal == false else {
@@ -121,7 +121,7 @@ package final class ClusterNode: Sendable {
         guard result.error == .none else {
             throw MetadataProblem(result.error, result.message ?? "\(id) rejected the batch")
         }
-        let group = await Self.group(of: id, on: shard)
+        let group = await Self.group(partition.groupID, on: shard)
         var answer = ByteWriter(capacity: 16)
         answer.write(result.baseOffset)
         answer.write(result.logAppendTime)
@@ -151,15 +151,15 @@ package final class ClusterNode: Sendable {
     package func group(of place: MetadataImage.PartitionPlace) async -> PartitionReplica.Info? {
         guard let partition = image.partition(place) else { return nil }
         return await Self.group(
-            of: TopicPartition(topic: place.topic, partition: place.index),
+            partition.groupID,
             on: shards[self.place(of: partition.groupID)]
         )
     }
 
     private static func group(
-        of id: TopicPartition,
+        _ groupID: UInt64,
         on shard: isolated PartitionShard
     ) -> PartitionReplica.Info? {
-        shard.partition(id)?.replica.info
+        shard.partition(ofGroup: groupID)?.replica.info
     }
 }

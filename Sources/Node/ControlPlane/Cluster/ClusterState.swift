@@ -74,7 +74,8 @@ package struct ClusterState: Sendable {
 
     package func status() async -> NodeStatus {
         var status = NodeStatus()
-        status.hasOffline = shards[0].environment.leaders.hasAbandoned
+        let (image, offline) = (image, shards[0].environment.leaders.groups.abandoned)
+        status.hasOffline = offline.contains { !image.isKept(group: $0) }
         for shard in shards {
             let part = await shard.status
             status.isDiskFull = status.isDiskFull || part.isDiskFull

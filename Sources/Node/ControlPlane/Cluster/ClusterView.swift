@@ -121,7 +121,8 @@ package struct ClusterView: Sendable {
         guard configured != nil else { return [] }
         let missing = status.replicas.filter { !status.inSyncReplicas.contains($0) }
         guard !missing.isEmpty,
-            let move = image.topic(status.topic)?.partitions[checked: status.partition]?.assignment,
+            let move = image.storedTopic(status.topic)?.partitions[checked: status.partition]?
+                .assignment,
             move.isReassigning
         else { return missing }
         if !move.target.contains(where: missing.contains) { return [] }
@@ -208,7 +209,9 @@ extension ClusterView {
         let sorted = reports.sorted { $0.key < $1.key }
         var problems: [ClusterHealth.Problem] = []
         for (node, report) in sorted {
-            problems += report.damage.map { .damaged(node: node, $0) }
+            problems += report.damage.filter { !MetadataImage.isKept($0.topic) }.map {
+                .damaged(node: node, $0)
+            }
         }
         for (node, report) in sorted {
             for id in report.offline.sorted().compactMap(partition(ofGroup:)) {
@@ -216,6 +219,26 @@ extension ClusterView {
             }
         }
         return problems
+    }
+
+    /// One warning for each kept topic whose replicas are missing, offline or damaged.
+    ///
+    /// No client depends on it, and deleting a broken topic must make the cluster healthy.
+    package var keptTopicWarnings: [ClusterHealth.Problem] {
+        let damaged = Set(reports.values.flatMap(\.damage).map(\.topic))
+        return image.keptTopics.filter { topic in
+            damaged.contains(topic.name)
+                || topic.partitions.contains { partition in
+                    let id = TopicPartition(topic: topic.name, partition: partition.index)
+                    return !missingReplicas(status(id, partition, nil)).isEmpty
+                        || reports.values.contains { $0.offline.contains(partition.groupID) }
+                }
+        }.map {
+            .other(
+                "the \(image.description(ofKept: $0)) has replicas that are not in sync or damaged,"
+                    + " so its undo may lack records"
+            )
+        }
     }
 
     /// Those of the nodes that reported, by node.

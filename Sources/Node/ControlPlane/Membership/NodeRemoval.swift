@@ -29,12 +29,14 @@ package struct NodeRemoval: Sendable {
     /// Its vote on the metadata goes first: while it has one, a node that is not there counts
     /// wherever a majority is asked for.
     package func removeNode(_ id: Int32) async -> NodeFarewell {
-        let image = image
         guard image.broker(id) != nil else { return .unknownNode }
+        let isMovingKept = await drainKeptReplicas(of: id)
+        let image = image
         do {
             try image.checkWithoutReplicas(id)
         } catch {
-            return .refused(reason: error.message)
+            return isMovingKept
+                ? .unavailable(reason: error.message) : .refused(reason: error.message)
         }
         if let known = image.broker(id),
             known.status == .leaving || (known.isDraining && !known.isFenced)
@@ -51,6 +53,25 @@ package struct NodeRemoval: Sendable {
             await cluster.loop.sleep(nanoseconds: Self.pause)
         }
         return await write(.unregisterBroker(id: id))
+    }
+
+    /// Waits a while for a node's last replicas to move, if they are kept ones, which only a drain moves.
+    ///
+    /// - Returns: Whether they are, and the node drains.
+    private func drainKeptReplicas(of id: Int32) async -> Bool {
+        let image = image
+        guard let known = image.broker(id), known.isDraining || known.isFenced,
+            case let kept = image.keptReplicaCount(on: id), kept > 0,
+            kept == image.loads[id]?.replicas,
+            await setDraining(true, of: id) == .done
+        else { return false }
+        // The caller may be on any loop, and a timer is set only from its own.
+        await Task(executorPreference: cluster.loop) { [cluster] in
+            await cluster.published.wait(on: cluster.loop, nanoseconds: Self.timeout / 8) {
+                $0.loads[id]?.replicas ?? 0 == 0
+            }
+        }.value
+        return true
     }
 
     package func setDraining(_ isDraining: Bool, of id: Int32) async -> NodeFarewell {

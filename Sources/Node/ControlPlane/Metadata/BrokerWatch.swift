@@ -88,6 +88,9 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
         if metadata.image.recovery.lacksReplicas {
             _ = await metadata.decide { $0.restoreReplicationFactors() }
         }
+        if metadata.image.brokers.contains(where: \.isDraining) {
+            _ = await metadata.decide { $0.moveKeptReplicas() }
+        }
         await FeatureFinalization.finalizeIfDue(in: metadata)
         if planned == reign { schedule() }
     }

@@ -41,7 +41,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     ///
     /// It may tell of a time long gone, since when they have come back and may be all that has their
     /// records: metadata that is as of now decides.
-    private var leaving: [UInt64: (id: TopicPartition, topicID: KafkaUUID)] = [:]
+    private var leaving: [UInt64: (directory: TopicPartition, topicID: KafkaUUID)] = [:]
     /// Groups of ``MetadataDelta/vanishedTopics``.
     private var vanished: Set<UInt64> = []
     /// Set if the data directory is, or once was, an old copy.
@@ -66,13 +66,14 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private var startup: (progress: StartupProgress, started: Int, all: Int)?
 
     private enum Step {
-        case start(TopicPartition, topicID: KafkaUUID, groupID: UInt64)
-        case remove(TopicPartition, topicID: KafkaUUID, groupID: UInt64)
+        case start(groupID: UInt64)
+        case remove(directory: TopicPartition, topicID: KafkaUUID, groupID: UInt64)
         /// What left this node, says metadata that is as of now.
         case retire(groupID: UInt64)
         /// The group is deleted for good.
         case forget(groupID: UInt64)
-        case configure(topic: String)
+        /// Also renames its replicas.
+        case configure(topicID: KafkaUUID)
         case configureAll
         /// What left this node while it was down goes.
         case sweep
@@ -117,19 +118,22 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 vanished.insert(gone.partition.groupID)
             }
             queue.append(
-                .remove(gone.id, topicID: gone.topicID, groupID: gone.partition.groupID)
+                .remove(
+                    directory: gone.directory,
+                    topicID: gone.topicID,
+                    groupID: gone.partition.groupID
+                )
             )
         }
-        for topic in delta.deletedTopics {
+        for topic in delta.removedTopics {
             queue += topic.partitions.map { .forget(groupID: $0.groupID) }
         }
         forgetOffsets(of: delta.deletedTopics)
-        for placed in delta.placed(on: nodeID) {
-            queue.append(
-                .start(placed.id, topicID: placed.topicID, groupID: placed.partition.groupID)
-            )
-        }
-        queue += delta.reconfiguredTopics.map { .configure(topic: $0.name) }
+        // A name is given up before another topic takes it.
+        let changed = delta.reconfiguredTopics
+        queue += changed.filter(\.isKept).map { .configure(topicID: $0.id) }
+        queue += delta.placed(on: nodeID).map { .start(groupID: $0.partition.groupID) }
+        queue += changed.filter { !$0.isKept }.map { .configure(topicID: $0.id) }
         if delta.brokerConfigsChanged { queue.append(.configureAll) }
         runInBackground()
     }
@@ -210,18 +214,8 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         reportingTo progress: StartupProgress = StartupProgress()
     ) async {
         self.mayBeOld = mayBeOld
-        var starts: [Step] = []
-        for topic in image.sortedTopics {
-            for partition in topic.partitions where partition.assignment.isHosted(on: nodeID) {
-                starts.append(
-                    .start(
-                        TopicPartition(topic: topic.name, partition: partition.index),
-                        topicID: topic.id,
-                        groupID: partition.groupID
-                    )
-                )
-            }
-        }
+        let starts = image.storedTopics.flatMap(\.partitions)
+            .filter { $0.assignment.isHosted(on: nodeID) }.map { Step.start(groupID: $0.groupID) }
         queue.insert(contentsOf: starts, at: 0)
         await keepTombstones(image)
         startup = (progress, 0, starts.count)
@@ -244,7 +238,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     /// Must come before the WAL releases what it has of a replica that was not started.
     private func saveIfStale(_ groupID: UInt64) async {
         let shard = shard(of: groupID)
-        guard let id = published.current.name(ofGroup: groupID), shard.directories.isStale(id)
+        guard let id = published.current.directory(ofGroup: groupID), shard.directories.isStale(id)
         else { return }
         let payloads = waiting[groupID]?.detachedPayloads ?? recovered.detachedPayloads(of: groupID)
         guard !payloads.isEmpty, savedStale.insert(groupID).inserted else { return }
@@ -265,10 +259,10 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         }
         for storage in left { reclaimer.unpin(storage.group) }
         var running: Set<TopicPartition> = [MetadataPartition.id]
-        for shard in shards { running.formUnion(await shard.partitions.keys) }
+        for shard in shards { running.formUnion(await shard.partitions.values.map(\.directory)) }
         for id in await shards[0].directories.list() where !running.contains(id) {
             // By then it may have come here again; its start is in the queue.
-            let partition = published.current.topic(id.topic)?.partitions[checked: id.partition]
+            let partition = published.current.partition(inDirectory: id)
             guard partition?.assignment.isHosted(on: nodeID) != true else { continue }
             await shards[0].directories.removeLeft(id, in: published.current)
         }
@@ -289,14 +283,14 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
 
     private func carryOut(_ step: Step) async {
         switch step {
-        case .start(let id, let topicID, let groupID):
+        case .start(let groupID):
             if let (progress, started, all) = startup, started < all {
                 progress.enter(.startingReplicas(started: started, of: all))
                 startup?.started += 1
             }
-            await start(id, topicID: topicID, groupID: groupID)
-        case .remove(let id, let topicID, let groupID):
-            leaving[groupID] = (id, topicID)
+            await start(groupID)
+        case .remove(let directory, let topicID, let groupID):
+            leaving[groupID] = (directory, topicID)
             if published.current.partition(ofGroup: groupID) == nil {
                 await removeLeaving(groupID, isDeleted: true)
             } else {
@@ -306,9 +300,9 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         case .forget(let groupID):
             await removeLeaving(groupID, isDeleted: true)
             await shard(of: groupID).dropTombstone(of: groupID)
-        case .configure(let topic): await configure(published.current.topic(topic))
+        case .configure(let topicID): await configure(topicID)
         case .configureAll:
-            for topic in published.current.sortedTopics { await configure(topic) }
+            for topic in published.current.storedTopics { await configure(topic.id) }
         case .sweep:
             hasMetAll = true
             queue += postponed
@@ -345,30 +339,32 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     }
 
     private func retire(_ groupID: UInt64) async {
-        guard let (id, topicID) = leaving[groupID] else { return }
+        guard leaving[groupID] != nil else { return }
         guard let partition = published.current.partition(ofGroup: groupID) else {
             return await removeLeaving(groupID, isDeleted: true)
         }
         let isHosted = partition.assignment.isHosted(on: nodeID)
-        let mustBeginAnew = await shard(of: groupID).mustBeginAnew(id)
+        let mustBeginAnew = await shard(of: groupID).mustBeginAnew(groupID)
         if !isHosted || mustBeginAnew { await removeLeaving(groupID, isDeleted: false) }
         leaving[groupID] = nil
-        if isHosted { await start(id, topicID: topicID, groupID: groupID) }
+        if isHosted { await start(groupID) }
     }
 
     private func removeLeaving(_ groupID: UInt64, isDeleted: Bool) async {
-        guard let (id, topicID) = leaving.removeValue(forKey: groupID) else { return }
+        guard let (directory, topicID) = leaving.removeValue(forKey: groupID) else { return }
         let shard = shard(of: groupID)
         let reason = "the metadata no longer has its topic, and records no deletion of it"
-        if vanished.remove(groupID) != nil, await !shard.quarantine(id, because: reason) {
-            await shard.abandon(id)
-        } else if await shard.partitions[id] == nil {
+        if vanished.remove(groupID) != nil,
+            await !shard.quarantine(groupID, in: directory, because: reason)
+        {
+            await shard.abandon(groupID)
+        } else if await shard.partitions[groupID] == nil {
             await saveIfStale(groupID)
-            await shard.directories.removeUnstarted(id, of: topicID)
+            await shard.directories.removeUnstarted(directory, of: topicID)
         } else if isDeleted {
-            await shard.remove(id)
+            await shard.remove(groupID)
         } else {
-            await shard.retire(id)
+            await shard.retire(groupID)
         }
         leaders.remove(groupID)
         waiting[groupID] = nil
@@ -389,19 +385,20 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         )
     }
 
-    private func start(_ id: TopicPartition, topicID: KafkaUUID, groupID: UInt64) async {
+    private func start(_ groupID: UInt64) async {
         // As of one moment: while this waits the metadata may come to be as of now, not the image.
         let (image, mayBeOld, rollback) = (published.current, mayBeOld, rollback)
         // Deleted again meanwhile, or moved away: the removal follows in the queue.
-        guard let topic = image.topic(topicID),
-            topic.partitions.indices.contains(Int(id.partition)),
-            let beginning = topic.partitions[Int(id.partition)].beginning(on: nodeID)
+        guard let place = image.groups[groupID], let topic = image.storedTopic(place.topicID),
+            let beginning = image.partition(place)?.beginning(on: nodeID)
         else { return }
+        let id = TopicPartition(topic: topic.name, partition: place.index)
+        let directory = topic.directory(of: place.index)
         // It never left, or is judged first.
-        let isRunning = await shard(of: groupID).partitions[id] != nil
+        let isRunning = await shard(of: groupID).partitions[groupID] != nil
         guard leaving[groupID] == nil, !isRunning else { return }
-        if mayBeOld, await shard(of: groupID).directories.isAnothers(id, than: topicID) {
-            postponed.append(.start(id, topicID: topicID, groupID: groupID))
+        if mayBeOld, await shard(of: groupID).directories.isAnothers(directory, than: topic.id) {
+            postponed.append(.start(groupID: groupID))
             return
         }
         var remembered = waiting.removeValue(forKey: groupID)
@@ -416,18 +413,23 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             let wentBack = rollback?.concerns(group: groupID, at: term) == true
             if remembered == nil || wentBack, mayBeOld {
                 keepWaiting(remembered, groupID)
-                postponed.append(.start(id, topicID: topicID, groupID: groupID))
+                postponed.append(.start(groupID: groupID))
                 return
             }
             var start = PartitionStart(
                 id: id,
-                topicID: topicID,
+                topicID: topic.id,
                 groupID: groupID,
-                configuration: configuration(of: topic, in: image),
+                configuration: image.configuration(
+                    of: topic,
+                    on: nodeID,
+                    staticBroker: staticConfigs
+                ),
                 beginning: beginning,
                 recovered: remembered,
                 deletedTopics: image.removedTopics
             )
+            (start.directory, start.epochFloor) = (directory, topic.epochFloor)
             if wentBack {
                 let assignment = topic.partitions[Int(id.partition)].assignment
                 start.abstention = rollback?.abstention(of: nodeID, in: assignment)
@@ -444,9 +446,9 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             if remembered == nil, error is PartitionStartError,
                 case .founder(let founders) = beginning, founders != [nodeID]
             {
-                return await startAbstaining(id, topicID: topicID, groupID: groupID)
+                return await startAbstaining(id, groupID: groupID)
             }
-            await couldNotStart(id, topicID, groupID, remembered, error)
+            await couldNotStart(id, groupID, remembered, error)
         }
     }
 
@@ -454,7 +456,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     ///
     /// The directory is the only sign that the replica may have voted, so the abstention must be
     /// durable before the directory goes to the quarantine.
-    private func startAbstaining(_ id: TopicPartition, topicID: KafkaUUID, groupID: UInt64) async {
+    private func startAbstaining(_ id: TopicPartition, groupID: UInt64) async {
         let storage = WALRaftStorage(group: groupID, membership: Membership())
         storage.abstain(until: .unreachable, .missingLog)
         reclaimer.pin(groupID, from: storage.oldestFile)
@@ -476,7 +478,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 )
             }
         }
-        retryStart(id, topicID: topicID, groupID: groupID)
+        retryStart(groupID)
     }
 
     /// What the write-ahead log has of a group must be there when it can be started.
@@ -487,7 +489,6 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
 
     private func couldNotStart(
         _ id: TopicPartition,
-        _ topicID: KafkaUUID,
         _ groupID: UInt64,
         _ remembered: RecoveredGroup?,
         _ error: any Error
@@ -495,7 +496,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         keepWaiting(remembered, groupID)
         // The files may be gone because the topic was deleted since.
         if mayBeOld, error is PartitionStartError {
-            postponed.append(.start(id, topicID: topicID, groupID: groupID))
+            postponed.append(.start(groupID: groupID))
             return
         }
         leaders.abandon(groupID)
@@ -513,40 +514,36 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 ["partition": "\(id)", "error": "\(error)", "suppressed": "\(suppressed)"]
             )
         }
-        retryStart(id, topicID: topicID, groupID: groupID)
+        retryStart(groupID)
     }
 
-    private func retryStart(_ id: TopicPartition, topicID: KafkaUUID, groupID: UInt64) {
+    private func retryStart(_ groupID: UInt64) {
         _ = loop.schedule(after: Self.retryNanoseconds) { [weak self] in
             self?.onLoop {
-                $0.queue.append(.start(id, topicID: topicID, groupID: groupID))
+                $0.queue.append(.start(groupID: groupID))
                 $0.runInBackground()
             }
         }
     }
 
-    private func configure(_ topic: MetadataImage.Topic?) async {
-        guard let topic else { return }
-        let configuration = configuration(of: topic, in: published.current)
+    private func configure(_ topicID: KafkaUUID) async {
+        let image = published.current
+        guard let topic = image.storedTopic(topicID) else { return }
+        let configuration = image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
         for partition in topic.partitions where partition.assignment.isHosted(on: nodeID) {
-            await shard(of: partition.groupID).configure(
-                TopicPartition(topic: topic.name, partition: partition.index),
+            let groupID = partition.groupID
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .keptTopicRemoved, topic.isKept {
+                await shard(of: groupID).remove(groupID)
+                await start(groupID)
+            }
+            #endif
+            await shard(of: groupID).update(
+                groupID,
+                to: TopicPartition(topic: topic.name, partition: partition.index),
+                epochFloor: topic.epochFloor,
                 configuration
             )
         }
-    }
-
-    private func configuration(
-        of topic: MetadataImage.Topic,
-        in image: MetadataImage
-    ) -> EffectiveTopicConfiguration {
-        var configuration = ConfigurationLookup(
-            topic: topic.configs,
-            on: nodeID,
-            in: image,
-            staticBroker: staticConfigs
-        ).effective
-        configuration.mirror = image.links.configuration(of: topic.id)
-        return configuration
     }
 }

@@ -122,12 +122,14 @@ package struct EmptyDiskApproval: NodeCallHandler {
         }
         let survey = await ReplicaSurvey(of: groups, in: image, by: cluster)
         let needed = await worker.run {
-            groups.count {
+            groups.filter {
                 survey.hasDamage(in: $0)
                     || (survey.plan(for: $0)?.verdict ?? .complete) != .complete
             }
         }
-        return needed == 0
-            ? nil : "\(needed) of its partitions may not be complete on the other nodes"
+        guard !needed.isEmpty else { return nil }
+        let kept = needed.count(where: image.isKept(group:))
+        return "\(needed.count) of its partitions may not be complete on the other nodes"
+            + (kept == 0 ? "" : " (\(kept) are kept for undo, and go with `chronik undo purge`)")
     }
 }

@@ -62,7 +62,18 @@ struct ReplicaSurvey: Sendable {
 
     /// `nil` if the partition has a majority, which elects a leader by itself.
     func plan(for group: UInt64) -> SurvivorPlan? {
-        guard let partition = image.partition(ofGroup: group), let id = image.name(ofGroup: group)
+        var plan = election(for: group)
+        if let topic = plan.flatMap({ image.storedTopic($0.topic) }), topic.isKept {
+            plan?.message +=
+                "; it is of the \(image.description(ofKept: topic)), which"
+                + " `chronik undo purge` gives up"
+        }
+        return plan
+    }
+
+    private func election(for group: UInt64) -> SurvivorPlan? {
+        guard let partition = image.partition(ofGroup: group),
+            let id = image.storedName(ofGroup: group)
         else { return nil }
         var plan = SurvivorPlan(
             topic: id.topic,

@@ -147,7 +147,7 @@ private struct ReplicaSteps: Sendable {
         on shard: isolated PartitionShard
     ) async -> SurvivorCommand? {
         let image = metadata.image
-        guard let known = image.partition(ofGroup: group), let id = image.name(ofGroup: group),
+        guard let known = image.partition(ofGroup: group), let id = image.directory(ofGroup: group),
             let election = known.assignment.election, !election.isPending,
             election.stale.contains(nodeID)
         else { return nil }
@@ -156,7 +156,9 @@ private struct ReplicaSteps: Sendable {
             index: LogIndex(known.assignment.settledIndex)
         )
         let isDurable: Bool = await withUnsafeContinuation { continuation in
-            guard shard.partition(id) == nil else { return continuation.resume(returning: false) }
+            guard shard.partition(ofGroup: group) == nil else {
+                return continuation.resume(returning: false)
+            }
             shard.manager.discardReplica(of: group, before: end) {
                 continuation.resume(returning: $0)
             }

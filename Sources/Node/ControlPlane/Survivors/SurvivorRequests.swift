@@ -33,7 +33,7 @@ package struct SurvivorRequests: Sendable {
     ) async -> LeadershipTransfer {
         do throws(MetadataProblem) {
             let image = (try? await cluster.metadata.linearizableImage()) ?? cluster.image
-            guard let partition = image.topic(topic)?.partitions[checked: index] else {
+            guard let partition = image.storedTopic(topic)?.partitions[checked: index] else {
                 return .unknownPartition
             }
             let group = partition.groupID

@@ -98,32 +98,32 @@ package actor Scrubber: LoopActor {
 
     private func runPass(_ pass: ScrubCursor) async {
         let start = pass.position ?? .init()
-        var partitions: [(reference: PartitionReference, shard: PartitionShard)] = []
+        var partitions: [(groupID: UInt64, shard: PartitionShard)] = []
         for shard in shards {
-            for (id, partition) in await shard.partitions where partition.groupID >= start.groupID {
-                partitions.append((PartitionReference(id, groupID: partition.groupID), shard))
+            for group in await shard.partitions.keys where group >= start.groupID {
+                partitions.append((group, shard))
             }
         }
-        partitions.sort { $0.reference.groupID < $1.reference.groupID }
-        for (reference, shard) in partitions {
-            let offset = reference.groupID == start.groupID ? start.offset : .zero
-            await scrub(reference, on: shard, from: offset, passStart: pass.passStart)
+        partitions.sort { $0.groupID < $1.groupID }
+        for (groupID, shard) in partitions {
+            let offset = groupID == start.groupID ? start.offset : .zero
+            await scrub(groupID, on: shard, from: offset, passStart: pass.passStart)
         }
     }
 
     private func scrub(
-        _ reference: PartitionReference,
+        _ groupID: UInt64,
         on shard: PartitionShard,
         from start: Offset,
         passStart: Int64
     ) async {
         func saveIfDue(_ offset: Offset) async {
             guard loop.clock.monotonicNanoseconds - savedAt >= Self.saveInterval else { return }
-            let position = ScrubCursor.Position(groupID: reference.groupID, offset: offset)
+            let position = ScrubCursor.Position(groupID: groupID, offset: offset)
             await save(ScrubCursor(passStart: passStart, position: position))
         }
         await saveIfDue(start)
-        let steps = PartitionScrub(reference: reference, metrics: metrics)
+        let steps = PartitionScrub(groupID: groupID, metrics: metrics)
         // What is written from now on waits for the next pass, or this one would never end.
         guard let end = await steps.begin(on: shard) else { return }
         var offset = start
@@ -155,12 +155,12 @@ private struct PartitionScrub: Sendable {
     /// What the check of a partition's small files counts for in the budget.
     private static let fileCheckBytes = 64 << 10
 
-    let reference: PartitionReference
+    let groupID: UInt64
     let metrics: RepairMetrics
 
     /// Verifies the checkpoint and `partition.metadata`; returns where the segments end.
     func begin(on shard: isolated PartitionShard) async -> Offset? {
-        guard let partition = shard.partition(reference.id, of: reference.groupID) else {
+        guard let partition = shard.partition(ofGroup: groupID) else {
             return nil
         }
         await shard.scheduler.run(.scrubbing) { ((), Self.fileCheckBytes) }
@@ -169,7 +169,7 @@ private struct PartitionScrub: Sendable {
     }
 
     func next(from offset: Offset, on shard: isolated PartitionShard) -> SegmentScrub? {
-        guard let log = shard.partition(reference.id, of: reference.groupID)?.log,
+        guard let log = shard.partition(ofGroup: groupID)?.log,
             let segment = log.segments.first(where: { $0.nextOffset > offset })
         else { return nil }
         return SegmentScrub(segment, epochs: log.epochs, from: offset)
@@ -182,7 +182,7 @@ private struct PartitionScrub: Sendable {
             return (result, result.bytesRead)
         }
         metrics.scrubbedBytes.increment(by: result.bytesRead)
-        guard let partition = shard.partition(reference.id, of: reference.groupID),
+        guard let partition = shard.partition(ofGroup: groupID),
             partition.log.current(scrub.segment) != nil
         else { return nil }
         for damage in result.damage { partition.report(damage) }

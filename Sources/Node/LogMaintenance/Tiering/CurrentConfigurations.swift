@@ -38,17 +38,10 @@ package actor CurrentConfigurations: LoopActor {
         return await read.value
     }
 
-    /// `nil` if the topic is deleted, or the metadata leader cannot be asked.
+    /// `nil` if the topic is gone for good, or the metadata leader cannot be asked.
     func configuration(ofTopic id: KafkaUUID) async -> EffectiveTopicConfiguration? {
-        guard let image = await image(), let topic = image.topic(id) else { return nil }
-        var configuration = ConfigurationLookup(
-            topic: topic.configs,
-            on: nodeID,
-            in: image,
-            staticBroker: staticConfigs
-        ).effective
-        configuration.mirror = image.links.configuration(of: id)
-        return configuration
+        guard let image = await image(), let topic = image.storedTopic(id) else { return nil }
+        return image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
     }
 
     private func readImage() async -> MetadataImage? {

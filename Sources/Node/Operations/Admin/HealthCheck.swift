@@ -95,7 +95,9 @@ final class HealthCheck: NodeCallHandler {
         problems += await ofPoints.map { .objectStore(node: nil, $0) }
         problems += await worker.run { [view] in view.replicaProblems + view.problems(readings) }
         problems += view.conditions(.error)
-        let warnings = await worker.run { [view] in view.conditions(.warning) + view.twoReplicas }
+        let warnings = await worker.run { [view] in
+            view.conditions(.warning) + view.twoReplicas + view.keptTopicWarnings
+        }
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
         return ClusterHealth(problems, warnings: warnings, unlistedDamage: unlisted)
     }

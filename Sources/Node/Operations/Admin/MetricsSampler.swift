@@ -53,7 +53,7 @@ final class MetricsSampler: Sendable {
         let (groups, space) = await (lags, disk)
         await worker.run { [self] in
             let statuses = view.statuses(readings)
-            let sorted = readings.joined().sorted {
+            let sorted = readings.joined().filter { !$0.key.isKept }.sorted {
                 ($0.key.topic, $0.key.partition) < ($1.key.topic, $1.key.partition)
             }
             topicsAndGroups.update(
@@ -69,7 +69,11 @@ final class MetricsSampler: Sendable {
             var values = self.values(view, statuses, sorted, at: now)
             let segments = Set(damage.map { "\($0.topic)-\($0.partition)/\($0.file)" })
             values.damagedSegments = segments.count
-            values.damage = Array(damage.prefix(ReplicaReport.maxListedDamage))
+            values.damage = Array(
+                damage.filter { !MetadataImage.isKept($0.topic) }.prefix(
+                    ReplicaReport.maxListedDamage
+                )
+            )
             samples.set(values)
             clientSeries.update()
         }

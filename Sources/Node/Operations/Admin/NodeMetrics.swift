@@ -61,12 +61,18 @@ package enum NodeMetrics {
             Double(published.current.topicCount)
         }
         registry.sampled("chronik_partitions", "Partitions in the cluster.", kind: .gauge) {
-            Double(published.current.partitionCount)
+            let image = published.current
+            return Double(
+                image.keptTopics.reduce(image.partitionCount) { $0 - $1.partitions.count }
+            )
         }
         registry.sampled(
             "chronik_leader_partitions",
             "Partitions this node leads, the metadata's own among them.",
             kind: .gauge
-        ) { Double(leaders.count) }
+        ) {
+            let image = published.current
+            return Double(leaders.groups.led.count { !image.isKept(group: $0) })
+        }
     }
 }

@@ -40,7 +40,7 @@ final class ReplicaReadiness: Sendable {
         else { return .notReady(reason: "the node's metadata is catching up") }
         let up = Set(node.nodeIDs.filter(node.hears))
         return await worker.run { [current] in
-            let needed = image.allTopics.flatMap(\.partitions).filter { needs(id, $0, up: up) }
+            let needed = image.storedTopics.flatMap(\.partitions).filter { needs(id, $0, up: up) }
             // After a quick restart, the in-sync replicas may be those of the last process.
             let behind = needed.count {
                 !current.contains($0.groupID) || !$0.leadership.inSync.contains(id)

@@ -23,6 +23,9 @@ final class PartitionReader {
 
     /// An outcome without offsets; it has an error if the consumer may not read here.
     func beginRead(_ item: ReadItem, of partition: Partition) -> ReadOutcome {
+        if partition.isKept, !item.includesKept {
+            return ReadOutcome(error: .unknownTopicOrPartition)
+        }
         let error = partition.checkReadable(
             clientEpoch: item.currentLeaderEpoch,
             offset: item.offset,

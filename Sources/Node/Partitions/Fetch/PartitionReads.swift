@@ -24,6 +24,8 @@ package struct ReadItem: Sendable {
     var waits = false
     /// Records from segments come in memory of their own, and never as a region of a file.
     package var copies = false
+    /// The node's own work may read a kept partition; to a client it does not exist.
+    package var includesKept = false
     /// The log begins at its physical start, for a reader that keeps hidden records too.
     package var includesHidden = false
 

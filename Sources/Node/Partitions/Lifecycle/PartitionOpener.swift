@@ -48,7 +48,7 @@ struct PartitionOpener: Sendable {
 
     var isInternal: Bool { InternalTopic(rawValue: start.id.topic) != nil }
 
-    private var place: PartitionDirectory { environment.directory(of: start.id) }
+    private var place: PartitionDirectory { environment.directory(of: start.directory) }
 
     func open() async throws -> OpenedPartition {
         do {
@@ -92,7 +92,7 @@ struct PartitionOpener: Sendable {
     func startOver(because finding: String) async throws -> OpenedPartition {
         let directories = ReplicaDirectories(environment: environment)
         if let error = await directories.quarantine(
-            start.id,
+            start.directory,
             .unusable(finding, group: start.groupID)
         ) {
             throw error

@@ -7,6 +7,8 @@ import Raft
 /// What is needed to start a partition.
 package struct PartitionStart: Sendable {
     let id: TopicPartition
+    /// See ``Partition/directory``.
+    package var directory: TopicPartition
     let topicID: KafkaUUID
     let groupID: UInt64
     let configuration: EffectiveTopicConfiguration
@@ -15,6 +17,8 @@ package struct PartitionStart: Sendable {
     /// A founder begins above this term: it may have voted there on a disk that is gone, or clients
     /// may know it from an earlier topic of the name.
     package var votedUpTo = Term.zero
+    /// Earlier topics of the name had no higher leader epoch.
+    package var epochFloor: Int32 = 0
     /// What the WAL remembered of the group.
     var recovered: RecoveredGroup?
     /// Set if the data directory is an old copy.
@@ -37,6 +41,7 @@ package struct PartitionStart: Sendable {
         state: (any ReplicatedState)? = nil
     ) {
         self.id = id
+        directory = id
         self.topicID = topicID
         self.groupID = groupID
         self.configuration = configuration

@@ -6,6 +6,8 @@ import NodeCore
 import Platform
 
 /// Lists, removes and quarantines the directories of replicas, on one loop's segment worker.
+///
+/// Each `id` is a ``Partition/directory``, which need not be the partition's name.
 package struct ReplicaDirectories: Sendable {
     let environment: ShardEnvironment
 
@@ -25,9 +27,7 @@ package struct ReplicaDirectories: Sendable {
 
     /// Whether the election of a survivor left this node's copy out.
     package func isStale(_ id: TopicPartition) -> Bool {
-        let partition = environment.published.current.topic(id.topic)?.partitions[
-            checked: id.partition
-        ]
+        let partition = environment.published.current.partition(inDirectory: id)
         return partition?.assignment.isStale(on: environment.replicaID.node) == true
     }
 
@@ -80,7 +80,9 @@ package struct ReplicaDirectories: Sendable {
         guard let owner else { return }
         var isExplained = owner == .unnamed
         if case .topic(let text) = owner, let topicID = KafkaUUID(text) {
-            let isMoved = image.group(of: id.topic, id.partition)?.topicID == topicID
+            let isMoved =
+                image.storedTopic(inDirectory: id.topic)?.id == topicID
+                && image.partition(inDirectory: id) != nil
             isExplained = isMoved || image.removedTopics.contains(topicID)
         }
         guard isExplained else {

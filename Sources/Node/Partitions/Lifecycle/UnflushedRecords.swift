@@ -13,6 +13,7 @@ import WriteAheadLog
 package struct UnflushedRecords: Sendable {
     private static let fileBytes = 4 << 20
 
+    /// A ``Partition/directory``.
     let id: TopicPartition
     let payloads: [DetachedPayload]
     /// The segments are known to have the records below this offset.

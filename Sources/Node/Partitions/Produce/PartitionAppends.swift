@@ -107,6 +107,10 @@ extension PartitionShard {
             partition.log.producers.refuse(entry.item.batch)
             entry.wait.settle(entry.slot, problem.result)
         }
+        // Its topic was deleted while it waited, and a marker may have found no transaction since.
+        if partition.isKept, !entry.item.partition.isKept {
+            return refuseForNow(AppendProblem(.notLeaderOrFollower))
+        }
         let batch: RecordBatch
         switch checked {
         case .success(let stored): batch = stored

@@ -132,7 +132,9 @@ final class DeadLetterSink: NodeCallHandler {
         toGroup groupID: UInt64,
         on shard: isolated PartitionShard
     ) async -> ErrorCode {
-        guard let partition = shard.partition(ofGroup: groupID) else { return .notLeaderOrFollower }
+        guard let partition = shard.partition(ofGroup: groupID), !partition.isKept else {
+            return .notLeaderOrFollower
+        }
         guard partition.configuration.acceptsDeadLetters, !partition.isInternal else {
             return .policyViolation
         }

@@ -94,10 +94,11 @@ package actor ShareShard: LoopActor {
     }
 
     func partition(ofGroup groupID: UInt64) throws(ShareError) -> LedPartition {
-        if let known = led[groupID] { return known }
+        if let known = led[groupID], !known.partition.isKept { return known }
         guard let found = context.partition(ofGroup: groupID), let epoch = found.leaderEpoch else {
             throw ShareError(.notLeaderOrFollower)
         }
+        guard !found.isKept else { throw ShareError(.unknownTopicId) }
         let partition = LedPartition(found, leaderEpoch: epoch, context)
         led[groupID] = partition
         if !isMaintaining {
@@ -107,7 +108,10 @@ package actor ShareShard: LoopActor {
         return partition
     }
 
-    private var sorted: [LedPartition] { led.sorted { $0.key < $1.key }.map(\.value) }
+    /// Without the kept partitions, whose delivery state stays as it was.
+    private var sorted: [LedPartition] {
+        led.sorted { $0.key < $1.key }.map(\.value).filter { !$0.partition.isKept }
+    }
 
     // MARK: In the background
 
@@ -159,11 +163,22 @@ package actor ShareShard: LoopActor {
         guard leads, !partition.log.shares.groups.isEmpty else { return }
         try? self.partition(ofGroup: partition.groupID).maintain()
     }
+
+    /// The entry in `led` stays: if the topic comes back, its groups must wait for their proposals.
+    private func renamed(_ partition: Partition) {
+        for group in led[partition.groupID]?.active ?? [] { group.retire() }
+        guard !partition.log.shares.groups.isEmpty else { return }
+        try? self.partition(ofGroup: partition.groupID).maintain()
+    }
 }
 
 extension ShareShard: CommitObserver {
     package nonisolated func leadershipChanged(of partition: Partition, to epoch: Int32?) {
         onLoop { $0.leadershipChanged(of: partition, leads: epoch != nil) }
+    }
+
+    package nonisolated func renamed(_ partition: Partition, from old: TopicPartition) {
+        onLoop { $0.renamed(partition) }
     }
 
     package nonisolated func committed(_ partition: Partition) {

@@ -84,7 +84,7 @@ struct DecommissionCommand: Command {
             throw CommandError(
                 "without a majority, these cannot move: \(abridged(refused.map(\.id)))",
                 remedy:
-                    "start their nodes, delete their topics, or see `chronik cluster elect --dry-run`"
+                    "start their nodes, delete and purge their topics, or see `chronik cluster elect --dry-run`"
             )
         }
         return stuck
@@ -129,6 +129,12 @@ struct DecommissionCommand: Command {
         do {
             let path = "admin/cluster/remove-node/\(id)"
             try await admin.post(path, retryingFor: removalMilliseconds, context)
+        } catch let refusal as AdminClient.Refusal
+            where refusal.isTransient && refusal.message.contains("kept for undo")
+        {
+            // The metadata leader moves those replicas, which takes as long as their size needs.
+            context.output.note("Waiting: \(refusal.message).")
+            try await remove(id, admin, context)
         } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
             // An attempt that timed out has removed it.
             guard try await !ClusterMembership(admin).members.contains(where: { $0.id == id })

@@ -50,8 +50,8 @@ package struct PointContents: Sendable {
     }
 
     /// A topic that was created during the cut has no record yet, and so lacks none.
-    package func topics(of image: MetadataImage) -> [RecoveryPoint.Topic] {
-        image.sortedTopics.filter { !$0.isInternal }.map {
+    package func topics(of image: MetadataImage, kept: Bool = false) -> [RecoveryPoint.Topic] {
+        (kept ? image.keptTopics : image.sortedTopics).filter { !$0.isInternal }.map {
             RecoveryPoint.Topic(
                 name: $0.name,
                 id: $0.id,
@@ -63,7 +63,7 @@ package struct PointContents: Sendable {
     }
 
     package func highestEpoch(in image: MetadataImage) -> Int32 {
-        image.sortedTopics.lazy.flatMap(\.partitions).map(\.leadership.epoch)
+        image.storedTopics.lazy.flatMap(\.partitions).map(\.leadership.epoch)
             .reduce(max(highestEpoch, image.highestEpochFloor), max)
     }
 }

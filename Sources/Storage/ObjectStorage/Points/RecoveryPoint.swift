@@ -49,6 +49,10 @@ package struct RecoveryPoint: Sendable, Equatable {
     package var predecessors: [RecoveryPointID] = []
     /// Sorted by name, without the internal ones.
     package var topics: [Topic] = []
+    /// Those that are kept for undo: the parts name their objects, and a restore leaves them out.
+    ///
+    /// They are stored in the list of topics, where their names set them apart.
+    package var keptTopics: [Topic] = []
     package var metadata: PartReference
     /// A partition of the metadata that none of them has was created during the cut, and is empty.
     ///
@@ -149,7 +153,7 @@ package struct RecoveryPoint: Sendable, Equatable {
         out.write(UInt32(nodeCount))
         out.write(highestEpoch)
         out.write(list: predecessors) { $1.write(to: &$0) }
-        out.write(list: topics) { out, topic in
+        out.write(list: topics + keptTopics) { out, topic in
             out.write(text: topic.name)
             out.write(topic.id)
             out.write(UInt32(topic.partitions))
@@ -194,6 +198,8 @@ package struct RecoveryPoint: Sendable, Equatable {
                 byteCount: Int(try reader.readInt64())
             )
         }
+        keptTopics = topics.filter { MetadataImage.isKept($0.name) }
+        topics.removeAll { MetadataImage.isKept($0.name) }
         metadata = try PartReference(from: &reader)
         parts = try reader.readList(elementBytes: 36, PartReference.init(from:))
         let defaults = try reader.readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
