@@ -1,11 +1,15 @@
 import Bytes
 import ClusterMetadata
 import KafkaProtocol
+import LogStorage
 import NodeCore
 import Partitions
 import Platform
 
 /// Appends transaction markers to partitions that this node leads.
+///
+/// A kept partition gets the markers of every topic that had its name, and appends only those that
+/// end a transaction in it.
 package struct MarkerAppender: NodeCallHandler {
     package static let operations = [NodeOperation.writeMarkers]
     /// How long a marker may take to commit.
@@ -59,6 +63,7 @@ package struct MarkerAppender: NodeCallHandler {
     ) async -> [(index: Int, error: ErrorCode)] {
         var results: [(index: Int, error: ErrorCode)] = []
         var indexes: [Int] = []
+        var confirmations: [(index: Int, leads: Task<Bool, Never>)] = []
         let now = shard.loop.clock.wallMilliseconds
         let appended = await shard.append(
             appends.compactMap { entry in
@@ -66,8 +71,25 @@ package struct MarkerAppender: NodeCallHandler {
                     results.append((entry.index, error))
                     return nil
                 }
-                indexes.append(entry.index)
                 let reference = entry.target.partition
+                if let kept = shard.partition(ofGroup: reference.groupID), kept.isKept,
+                    case let producer = entry.request.marker.producer.id,
+                    !kept.log.producers.transactions.open.contains(where: {
+                        $0.producerID == producer
+                    })
+                {
+                    // An uncommitted batch, or one that a newer leader has, may yet open one.
+                    if kept.nextOffset == kept.log.logEndOffset.rawValue {
+                        let leads = Task(executorPreference: shard.loop) {
+                            await kept.confirmsLead()
+                        }
+                        confirmations.append((entry.index, leads))
+                    } else {
+                        results.append((entry.index, .concurrentTransactions))
+                    }
+                    return nil
+                }
+                indexes.append(entry.index)
                 return AppendItem(
                     partition: reference.id,
                     groupID: reference.groupID,
@@ -79,6 +101,9 @@ package struct MarkerAppender: NodeCallHandler {
             timeoutMilliseconds: timeoutMilliseconds
         )
         for (index, result) in zip(indexes, appended) { results.append((index, result.error)) }
+        for (index, leads) in confirmations {
+            results.append((index, await leads.value ? .none : .notLeaderOrFollower))
+        }
         return results
     }
 

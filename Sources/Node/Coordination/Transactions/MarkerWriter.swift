@@ -4,6 +4,7 @@ import KafkaProtocol
 import NodeCore
 import Partitions
 import Platform
+import Synchronization
 
 /// Carries a coordinator's markers to the leaders of partitions, on this node or others.
 ///
@@ -18,6 +19,9 @@ package final class MarkerWriter: Sendable {
     private let published: PublishedImage
     private let leaders: LeaderTable
     private let batcher: CallBatcher<MarkerRequest>
+    private let owed = OwedMarkers()
+    private let isRetryingOwed = Atomic(false)
+    private let log: Logger
 
     package init(shards: [PartitionShard], metadata: MetadataService, published: PublishedImage) {
         self.metadata = metadata
@@ -26,6 +30,7 @@ package final class MarkerWriter: Sendable {
         loop = shards[0].loop
         appender = MarkerAppender(shards: shards)
         leaders = shards[0].environment.leaders
+        log = shards[0].environment.log
         batcher = CallBatcher(
             loop: shards[0].loop,
             // The leader's own timeout comes first: it still reports the other partitions.
@@ -48,20 +53,109 @@ package final class MarkerWriter: Sendable {
         to partitions: [TopicPartition],
         bumpsEpoch: Bool = false
     ) async -> [TopicPartition: ErrorCode] {
+        let image = published.current
+        // First, so that retries for a kept partition do not repeat the marker in the live one.
+        let waiting = await writeToKept(marker, formerly: partitions, bumpsEpoch, in: image)
+        let due = partitions.filter { !waiting.contains($0) }
+        var results = await send(marker, to: due, bumpsEpoch, in: image)
+        for id in waiting { results[id] = .notLeaderOrFollower }
+        let missing = due.filter { image.group(of: $0.topic, $0.partition) == nil }
+        for id in await deleted(among: missing, in: image) {
+            results[id] = .unknownTopicOrPartition
+        }
+        return results
+    }
+
+    /// Writes to the kept topics that had the partitions' names, so that an undo finds the outcome.
+    ///
+    /// - Returns: The partitions for which that is to be retried.
+    private func writeToKept(
+        _ marker: TransactionMarker,
+        formerly partitions: [TopicPartition],
+        _ bumpsEpoch: Bool,
+        in image: MetadataImage
+    ) async -> Set<TopicPartition> {
+        var targets: [(former: TopicPartition, kept: OwedMarkers.Target)] = []
+        for id in partitions {
+            for topic in image.keptTopics(formerlyNamed: id.topic) {
+                guard topic.partitions[checked: id.partition] != nil,
+                    let act = image.act(keeping: topic)
+                else { continue }
+                let kept = TopicPartition(topic: topic.name, partition: id.partition)
+                targets.append((id, .init(act: act.id, partition: kept)))
+            }
+        }
+        guard !targets.isEmpty else { return [] }
+        let producer = marker.producer.id
+        targets.removeAll { owed.owes(producer, to: $0.kept) }
+        let errors = await send(marker, to: targets.map(\.kept.partition), bumpsEpoch, in: image)
+        let attempt = OwedMarkers.Marker(marker: marker, bumpsEpoch: bumpsEpoch)
+        var retried: Set<TopicPartition> = []
+        for (former, kept) in targets {
+            if Self.endsTransaction(errors[kept.partition]) {
+                owed.delivered(to: kept, of: producer)
+            } else if owed.failed(attempt, at: kept, now: loop.clock.monotonicNanoseconds) {
+                retryOwed(since: former)
+            } else {
+                retried.insert(former)
+            }
+        }
+        return retried
+    }
+
+    private static func endsTransaction(_ result: ErrorCode?) -> Bool {
+        result == ErrorCode.none || result == .invalidProducerEpoch
+    }
+
+    private func retryOwed(since former: TopicPartition) {
+        guard !isRetryingOwed.exchange(true, ordering: .sequentiallyConsistent) else { return }
+        log.warning(
+            "a deleted topic's partition is offline, and transactions end without it. If this node"
+                + " restarts before it is back, an undo may leave one for `chronik txn abort`",
+            ["partition": "\(former)"]
+        )
+        Task(executorPreference: loop) { [weak self, loop] in
+            repeat {
+                await loop.sleep(nanoseconds: .seconds(1))
+            } while await self?.sendOwed() == true
+        }
+    }
+
+    /// - Returns: Whether another round is needed.
+    private func sendOwed() async -> Bool {
+        for (target, markers) in owed.pending(in: published.current) {
+            for each in markers {
+                let id = target.partition
+                let errors = await send(
+                    each.marker,
+                    to: [id],
+                    each.bumpsEpoch,
+                    in: published.current
+                )
+                guard Self.endsTransaction(errors[id]) else { break }
+                owed.delivered(to: target, of: each.marker.producer.id)
+            }
+        }
+        // In this order, so that a marker that is added meanwhile finds or starts a round.
+        isRetryingOwed.store(false, ordering: .sequentiallyConsistent)
+        return !owed.pending(in: published.current).isEmpty
+            && !isRetryingOwed.exchange(true, ordering: .sequentiallyConsistent)
+    }
+
+    private func send(
+        _ marker: TransactionMarker,
+        to partitions: [TopicPartition],
+        _ bumpsEpoch: Bool,
+        in image: MetadataImage
+    ) async -> [TopicPartition: ErrorCode] {
         var results: [TopicPartition: ErrorCode] = [:]
         var byNode: [Int32: [MarkerRequest.Target]] = [:]
-        var missing: [TopicPartition] = []
-        let image = published.current
         for id in partitions where results.updateValue(.notLeaderOrFollower, forKey: id) == nil {
-            guard let group = image.group(of: id.topic, id.partition),
-                let partition = image.partition(ofGroup: group.id)
-            else {
-                missing.append(id)
-                continue
-            }
-            guard let leader = leader(of: partition, in: image) else { continue }
+            guard let partition = image.storedTopic(id.topic)?.partitions[checked: id.partition],
+                let leader = leader(of: partition, in: image)
+            else { continue }
             byNode[leader.node, default: []].append(
-                .init(partition: .init(id, groupID: group.id), leaderEpoch: leader.epoch)
+                .init(partition: .init(id, groupID: partition.groupID), leaderEpoch: leader.epoch)
             )
         }
         await withTaskGroup(of: [(TopicPartition, ErrorCode)].self) { group in
@@ -77,7 +171,6 @@ package final class MarkerWriter: Sendable {
                 for (id, error) in errors { results[id] = error }
             }
         }
-        for id in await deleted(among: missing) { results[id] = .unknownTopicOrPartition }
         return results
     }
 
@@ -110,10 +203,17 @@ package final class MarkerWriter: Sendable {
     }
 
     /// This node's image may lag behind the creation of a partition that has an open transaction.
-    private func deleted(among missing: [TopicPartition]) async -> [TopicPartition] {
+    private func deleted(
+        among missing: [TopicPartition],
+        in known: MetadataImage
+    ) async -> [TopicPartition] {
         guard !missing.isEmpty, let image = try? await metadata.linearizableImage() else {
             return []
         }
-        return missing.filter { image.group(of: $0.topic, $0.partition) == nil }
+        return missing.filter { id in
+            image.group(of: id.topic, id.partition) == nil
+                && image.keptTopics(formerlyNamed: id.topic).map(\.id)
+                    == known.keptTopics(formerlyNamed: id.topic).map(\.id)
+        }
     }
 }
