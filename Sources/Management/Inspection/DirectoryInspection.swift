@@ -221,9 +221,9 @@ package final class DirectoryInspection {
             defaults.generator = generator
         }
         partitions = [first]
-        for topic in metadata.image.sortedTopics {
+        for topic in metadata.image.storedTopics {
             for partition in topic.partitions where partition.assignment.isHosted(on: nodeID) {
-                let id = TopicPartition(topic: topic.name, partition: partition.index)
+                let id = topic.directory(of: partition.index)
                 let group = partition.groupID
                 let inspection = try PartitionInspection(
                     id,

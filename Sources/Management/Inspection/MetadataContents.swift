@@ -75,15 +75,20 @@ struct MetadataContents {
             let topicID = try PartitionInspection.storedTopicID(in: directory)
             guard id.topic != DirectoryLayout.metadataPartition.topic,
                 id.partition < Self.maxAdoptedPartitions,
-                (try? MetadataController.checkName(id.topic)) != nil,
+                (try? MetadataController.checkName(Self.firstName(of: id.topic))) != nil,
                 !image.removedTopics.contains(where: { $0 == topicID })
             else { continue }
             byTopic[id.topic, default: []].append((id.partition, topicID))
         }
-        for (name, found) in byTopic.sorted(by: { $0.key < $1.key }) {
-            let topicID = addTopicIfLost(name, ids: found.compactMap(\.topicID), &generator)
+        for (directory, found) in byTopic.sorted(by: { $0.key < $1.key }) {
+            let topicID = addTopicIfLost(
+                in: directory,
+                ids: found.compactMap(\.topicID),
+                &generator
+            )
+            guard let stored = image.storedTopic(topicID) else { continue }
             var count = (found.map(\.index).max() ?? 0) + 1
-            let known = Int32(image.topic(topicID)?.partitions.count ?? 0)
+            let (name, known) = (stored.name, Int32(stored.partitions.count))
             // The count decides which partition has a group or a transactional id.
             if let topic = InternalTopic(rawValue: name), known == 0 {
                 count = max(count, coordinatorPartitions[topic] ?? 0)
@@ -99,20 +104,35 @@ struct MetadataContents {
         }
     }
 
-    /// Returns the topic's id; a directory with another id is that of a later topic of the name.
+    /// The name under which the topic with these directories was created.
+    private static func firstName(of directory: String) -> String {
+        String(directory.prefix { $0 != "~" })
+    }
+
+    /// Returns the topic's id; a directory with another id is that of a later topic.
     private mutating func addTopicIfLost(
-        _ name: String,
+        in directory: String,
         ids: [KafkaUUID],
         _ generator: inout SeededGenerator
     ) -> KafkaUUID {
-        let known = image.topic(name)?.id
+        let known = image.storedTopic(inDirectory: directory)?.id
         let new = ids.first { id in
             let isKnown = known.map { PartitionInspection.isSameTopic(id, as: $0) } ?? false
-            return !isKnown && image.topic(id) == nil
+            return !isKnown && image.storedTopic(id) == nil
         }
         if let known, new == nil { return known }
         let id = new ?? KafkaUUID(from: &generator)
-        image.replay(.topic(id: id, name: name))
+        if let known { image.replay(.removeTopic(id: known)) }
+        var name = Self.firstName(of: directory)
+        // Either of two topics of a name may be the deleted one, so both stay.
+        if image.topic(name) != nil { name = "\(name.prefix(200))-\(id)" }
+        // Only a cluster at that level has made such directories.
+        if name != directory { image.replay(.featureLevel(.level4)) }
+        image.replay(
+            name == directory
+                ? .topic(id: id, name: name)
+                : .undo(.topic(id: id, name: name, directory: directory))
+        )
         // Its own limits are lost, and the defaults could delete what was meant to stay.
         for key in ["retention.bytes", "retention.ms"] {
             image.replay(.topicConfig(topicID: id, key: key, value: "-1"))

@@ -14,6 +14,7 @@ struct PartitionInspection {
         case foreign
     }
 
+    /// The name of its directory; the topic may have another by now.
     let id: TopicPartition
     let topicID: KafkaUUID
     let identity: Identity

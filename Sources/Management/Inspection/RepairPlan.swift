@@ -29,7 +29,7 @@ package struct RepairPlan {
         for partition in partitions {
             add(partition)
             if inspection.metadata.image.bucketClaim != nil { addRemoteWarning(partition) }
-            addWarnings(partition, topic: inspection.metadata.image.topic(partition.topicID))
+            addWarnings(partition, topic: inspection.metadata.image.storedTopic(partition.topicID))
         }
         if !inspection.metadata.isComplete { addMetadata(inspection) }
         if replacesWAL {
@@ -132,7 +132,7 @@ package struct RepairPlan {
 
     private mutating func addMetadata(_ inspection: DirectoryInspection) {
         let metadata = inspection.metadata
-        for topic in metadata.adoptedTopics.compactMap({ metadata.image.topic($0) }) {
+        for topic in metadata.adoptedTopics.compactMap({ metadata.image.storedTopic($0) }) {
             steps.append(
                 "metadata: add \(topic.name) with \(topic.partitions.count) partitions from its"
                     + " directories; a lost configuration becomes unlimited retention"

@@ -145,14 +145,14 @@ package final class DirectoryRecovery {
         let own = Dictionary(uniqueKeysWithValues: inspection.partitions.map { ($0.id, $0) })
         var kept = plan.metadataSource == properties.nodeID ? [inspection.partitions[0]] : []
         for partition in plan.partitions where partition.source == properties.nodeID {
-            if let found = own[partition.id], found.topicID == partition.topicID {
+            if let found = own[partition.directory], found.topicID == partition.topicID {
                 kept.append(found)
                 continue
             }
-            let path = "\(inspection.path)/topics/\(partition.id)"
+            let path = "\(inspection.path)/topics/\(partition.directory)"
             kept.append(
                 try PartitionInspection(
-                    partition.id,
+                    partition.directory,
                     topicID: partition.topicID,
                     directory: PartitionDirectory(path: path, files: files),
                     log: nil,

@@ -22,6 +22,7 @@ package struct RecoveryPlan {
 
     struct Partition {
         let id: TopicPartition
+        let directory: TopicPartition
         let topicID: KafkaUUID
         let groupID: UInt64
         let outcome: Outcome
@@ -87,7 +88,7 @@ package struct RecoveryPlan {
         self.image = image
         var term = states.map(\.highestTerm).max() ?? 0
         var partitions: [Partition] = []
-        for topic in image.sortedTopics {
+        for topic in image.storedTopics {
             for partition in topic.partitions {
                 term = max(term, UInt64(max(0, partition.leadership.epoch)))
                 let found = copies(.init(topicID: topic.id, index: partition.index))
@@ -105,6 +106,7 @@ package struct RecoveryPlan {
                 partitions.append(
                     Partition(
                         id: TopicPartition(topic: topic.name, partition: partition.index),
+                        directory: topic.directory(of: partition.index),
                         topicID: topic.id,
                         groupID: partition.groupID,
                         outcome: outcome,
@@ -168,7 +170,11 @@ package struct RecoveryPlan {
         for partition in partitions {
             let name = Logger.escapingControls("\(partition.id)")
             let padding = String(repeating: " ", count: max(0, width - name.count) + 2)
-            lines.append(name + padding + Self.describe(partition))
+            let kept = image.storedTopic(partition.topicID).flatMap { $0.isKept ? $0 : nil }
+            let remark = kept.map { "; of the \(image.description(ofKept: $0))" } ?? ""
+            lines.append(
+                name + padding + Self.describe(partition) + Logger.escapingControls(remark)
+            )
         }
         lines += [
             "",
