@@ -52,8 +52,8 @@ final class BrokerFetcher: @unchecked Sendable {
     var isEmpty: Bool { mirrors.isEmpty }
 
     func add(_ mirror: PartitionMirror) {
-        session?.refresh(mirror.partition.id)
-        (mirrors[mirror.partition.id], order) = (mirror, nil)
+        session?.refresh(mirror.id)
+        (mirrors[mirror.id], order) = (mirror, nil)
     }
 
     func remove(_ id: TopicPartition) { (mirrors[id], order) = (nil, nil) }
@@ -126,7 +126,7 @@ final class BrokerFetcher: @unchecked Sendable {
         }
         let hasAdvanced = await take(answers, fetchedAt: time)
         for mirror in asked where has(mirror) {
-            if session?.isUnchanged(mirror.partition.id) == true { mirror.heard(at: time) }
+            if session?.isUnchanged(mirror.id) == true { mirror.heard(at: time) }
             if response.throttleTimeMs > 0 { mirror.source.throttled(for: response.throttleTimeMs) }
         }
         // A source that does not wait for records must not keep the loop busy.
@@ -134,7 +134,7 @@ final class BrokerFetcher: @unchecked Sendable {
     }
 
     private func has(_ mirror: PartitionMirror) -> Bool {
-        mirrors[mirror.partition.id] === mirror && mirror.wantsRecords
+        mirrors[mirror.id] === mirror && mirror.wantsRecords
     }
 
     // MARK: Responses
@@ -239,7 +239,7 @@ final class BrokerFetcher: @unchecked Sendable {
         if !intake.batches.isEmpty, let reason = lackOfRoom(mirror.partition, isAdmitted, on: shard)
         {
             // That may free the space.
-            mirror.followStart()
+            if intake.failure == nil { mirror.followStart() }
             router?.postpone(mirror, because: reason)
             return
         }

@@ -17,6 +17,9 @@ final class LinkRouter: @unchecked Sendable {
     /// Also lets the partitions that are elected together share one lookup.
     private static let interval = Int64.milliseconds(50)
 
+    /// Lookups go to the source's brokers in turn; not all of them are outdated for so long.
+    private static let longestOutdated = Int64.seconds(120)
+
     let link: KafkaUUID
     let shard: PartitionShard
     let environment: MirrorEnvironment
@@ -44,8 +47,10 @@ final class LinkRouter: @unchecked Sendable {
     // MARK: Members
 
     func add(_ mirror: PartitionMirror) {
-        let id = mirror.partition.id
-        guard members[id] == nil else { return }
+        let id = mirror.id
+        guard members[id]?.mirror !== mirror else { return }
+        // That of a deleted topic of the same name.
+        if let old = members[id]?.mirror { remove(old) }
         members[id] = (mirror, nil)
         waiting.insert(id)
         guard !isRouting else { return }
@@ -53,7 +58,9 @@ final class LinkRouter: @unchecked Sendable {
         Task(executorPreference: shard.loop) { await self.run() }
     }
 
-    func remove(_ id: TopicPartition) {
+    func remove(_ mirror: PartitionMirror) {
+        let id = mirror.id
+        guard members[id]?.mirror === mirror else { return }
         waiting.remove(id)
         guard let address = members.removeValue(forKey: id)?.address else { return }
         fetchers[address]?.remove(id)
@@ -61,37 +68,38 @@ final class LinkRouter: @unchecked Sendable {
     }
 
     func postpone(_ mirror: PartitionMirror, because reason: String) {
-        guard members[mirror.partition.id]?.mirror === mirror else { return }
+        guard members[mirror.id]?.mirror === mirror else { return }
         // The first retry is at once, and usually follows a leader that has moved.
         if mirror.source.retryAt > now - .seconds(5) {
             limiter.limited { _ in
                 environment.log.warning(
                     "a link is delayed",
-                    ["partition": "\(mirror.partition.id)", "reason": reason]
+                    ["partition": "\(mirror.id)", "reason": reason]
                 )
             }
         }
         CoverageMark.mirrorPostponed.hit()
         mirror.source.postpone(reason, at: now)
-        remove(mirror.partition.id)
+        remove(mirror)
         add(mirror)
     }
 
     func suspect(_ mirror: PartitionMirror, of failure: MirrorFailure) {
-        guard members[mirror.partition.id]?.mirror === mirror else { return }
+        guard members[mirror.id]?.mirror === mirror else { return }
         mirror.source.suspect(failure, at: now)
-        remove(mirror.partition.id)
+        remove(mirror)
         guard mirror.source.failure != nil else { return add(mirror) }
         CoverageMark.mirrorFailed.hit()
+        if failure.kind == .truncated || failure.kind == .restored { mirror.start.sourceDiverged() }
         environment.log.error(
             "a mirrored partition has failed, and keeps what it has copied; fail the topic over, or"
                 + " delete it here to copy it anew",
-            ["partition": "\(mirror.partition.id)", "reason": failure.description]
+            ["partition": "\(mirror.id)", "reason": failure.description]
         )
     }
 
     private func isWaiting(_ mirror: PartitionMirror) -> Bool {
-        waiting.contains(mirror.partition.id) && members[mirror.partition.id]?.mirror === mirror
+        waiting.contains(mirror.id) && members[mirror.id]?.mirror === mirror
     }
 
     // MARK: Lookups
@@ -101,14 +109,17 @@ final class LinkRouter: @unchecked Sendable {
             await shard.loop.sleep(nanoseconds: Self.interval)
             let now = now
             let due = waiting.compactMap { members[$0]?.mirror }.filter { $0.source.retryAt <= now }
-                .sorted { $0.partition.id < $1.partition.id }
+                .sorted { $0.id < $1.id }
             guard !due.isEmpty else { continue }
             do {
                 let client = try await makeClient()
                 defer { client.close() }
                 try await route(due, with: client)
             } catch {
-                for mirror in due where isWaiting(mirror) { postpone(mirror, because: "\(error)") }
+                for mirror in due where isWaiting(mirror) {
+                    mirror.source.outdatedSince = nil
+                    postpone(mirror, because: "\(error)")
+                }
             }
         }
         isRouting = false
@@ -134,21 +145,21 @@ final class LinkRouter: @unchecked Sendable {
         _ mirrors: [PartitionMirror],
         with client: ClusterClient
     ) async throws(ClientError) {
-        let metadata = try await client.refresh(Set(mirrors.map(\.partition.id.topic)).sorted())
+        let metadata = try await client.refresh(Set(mirrors.map(\.id.topic)).sorted())
         let brokers = client.routes.brokers
         knownBrokers = brokers.sorted { $0.key < $1.key }.map(\.value)
         let topics = Dictionary(metadata.topics.map { ($0.name ?? "", SourceTopic($0)) }) { $1 }
         var led: [(mirror: PartitionMirror, leader: SocketAddress)] = []
         for mirror in mirrors where isWaiting(mirror) {
-            let topic = topics[mirror.partition.id.topic]
+            let topic = topics[mirror.id.topic]
             if let leader = leader(of: mirror, in: topic, brokers) { led.append((mirror, leader)) }
         }
         try await lookUpOffsets(of: led.map(\.mirror), with: client)
         for (mirror, address) in led where isWaiting(mirror) && isReady(mirror) {
             let fetcher = fetchers[address] ?? BrokerFetcher(address, client.settings, for: self)
             fetchers[address] = fetcher
-            waiting.remove(mirror.partition.id)
-            members[mirror.partition.id]?.address = address
+            waiting.remove(mirror.id)
+            members[mirror.id]?.address = address
             fetcher.add(mirror)
         }
     }
@@ -162,7 +173,7 @@ final class LinkRouter: @unchecked Sendable {
         in topic: SourceTopic?,
         _ brokers: [Int32: SocketAddress]
     ) -> SocketAddress? {
-        let (id, expected) = (mirror.partition.id, mirror.topic.sourceTopicID)
+        let (id, expected) = (mirror.id, mirror.topic.sourceTopicID)
         let code = topic?.errorCode ?? ErrorCode.unknownTopicOrPartition.rawValue
         guard let topic, code == 0 else {
             postpone(mirror, because: "the source's topic: \(ClientError.name(of: code))")
@@ -184,10 +195,16 @@ final class LinkRouter: @unchecked Sendable {
             let reason =
                 "the source's leader has epoch \(found.leaderEpoch), but records of epoch \(copied)"
                 + " were copied: its metadata is outdated, or it has lost data"
-            postpone(mirror, because: reason)
+            let since = mirror.source.outdatedSince ?? now
+            mirror.source.outdatedSince = since
+            if now - since < Self.longestOutdated {
+                postpone(mirror, because: reason)
+            } else {
+                suspect(mirror, of: MirrorFailure(.truncated, reason))
+            }
             return nil
         }
-        mirror.source.leaderEpoch = found.leaderEpoch
+        (mirror.source.leaderEpoch, mirror.source.outdatedSince) = (found.leaderEpoch, nil)
         return address
     }
 
@@ -202,7 +219,7 @@ final class LinkRouter: @unchecked Sendable {
             _ position: Lookup.Position,
             _ wanted: [PartitionMirror]
         ) async throws(ClientError) -> Lookup.Results {
-            try await Lookup(position, in: client).results(of: wanted.map(\.partition.id))
+            try await Lookup(position, in: client).results(of: wanted.map(\.id))
         }
         let starts = try await lookUp(.earliest, mirrors)
         // Before the search by time, so that no record is written between "none" and this end.
@@ -211,7 +228,7 @@ final class LinkRouter: @unchecked Sendable {
         var found: Lookup.Results = [:]
         if let time = timed.first?.topic.startTime { found = try await lookUp(.time(time), timed) }
         for mirror in mirrors where isWaiting(mirror) {
-            let id = mirror.partition.id
+            let id = mirror.id
             do {
                 guard let start = try starts[id]?.get(), let end = try ends[id]?.get(), start >= 0,
                     end >= 0

@@ -30,6 +30,8 @@ package struct MirrorIntake: Sendable {
     private let fetchOffset: Int64
     private let highWatermark: Int64
     private var expectsWholeBatch: Bool
+    /// False for a log of this cluster, whose batches are copied even if their records are unreadable.
+    package var checksRecords = true
 
     /// `fetchOffset` is beyond `logEnd` only at the beginning of a copy.
     ///
@@ -130,7 +132,7 @@ package struct MirrorIntake: Sendable {
                     + " the mirror, which ends at \(end)"
             )
         }
-        budget -= try checkRecords(of: batch, with: decoder)
+        if checksRecords { budget -= try checkRecords(of: batch, with: decoder) }
         if firstRemoved == nil, base > position || batch.recordCount <= batch.lastOffsetDelta {
             firstRemoved = position
         }

@@ -71,6 +71,8 @@ package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertibl
         case malformed
         /// Valid in Kafka, but an old format or beyond one of our limits.
         case unsupported
+        /// The source was restored, and has no record in common with us.
+        case restored
     }
 
     package let kind: Kind

@@ -10,36 +10,34 @@ import Platform
 import Raft
 import RaftRuntime
 
-/// Writes one mirrored partition during one term of its leader; confined to the partition's loop.
-///
-/// It is the partition's only writer, and the log's end is its only cursor: a new leader goes on
-/// wherever the entries of the last one end.
+/// Copies one mirrored partition during one term of its leader; confined to the partition's loop.
 final class PartitionMirror: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
-    let partition: Partition
+    /// As at the source; the partition itself gets another name when its topic is deleted.
+    let id: TopicPartition
+    let writer: MirrorWriter
+    let start: StartFollower
     private(set) var topic: MirrorConfiguration
-    private(set) var source: SourceView
-    private let epoch: Int32
+    private(set) var source = SourceView()
     private let clock: any Clock
-    /// These three include what is proposed and not yet committed.
-    private var proposed: MirrorCheckpoint?
-    private var proposedEnd: Int64 = 0
-    private var proposedStart: Int64 = 0
     private var meter: CopyMeter
 
-    init(_ partition: Partition, topic: MirrorConfiguration, epoch: Int32, clock: any Clock) {
-        self.partition = partition
+    init(_ partition: Partition, topic: MirrorConfiguration, epoch: Int32, on shard: PartitionShard)
+    {
+        id = partition.id
         self.topic = topic
-        self.epoch = epoch
-        self.clock = clock
-        source = SourceView()
-        proposed = partition.mirror
+        clock = shard.loop.clock
+        writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
+        start = StartFollower(writer, on: shard)
         meter = CopyMeter(at: clock.monotonicNanoseconds)
-        if proposed?.stage == .copying { CoverageMark.mirrorResumed.hit() }
+        if partition.mirror?.stage == .copying { CoverageMark.mirrorResumed.hit() }
     }
 
     func configure(_ new: MirrorConfiguration) {
-        if new.linkID != topic.linkID { source = SourceView() }
+        if new.linkID != topic.linkID {
+            (source, writer.linkID) = (SourceView(), new.linkID)
+            start.forgetSource()
+        }
         // A topic that is resumed is tried again.
         if topic.state == .stopped, new.state == .mirroring { source.forgetFailure() }
         topic = new
@@ -47,29 +45,27 @@ final class PartitionMirror: @unchecked Sendable {
 
     // MARK: Position
 
+    var partition: Partition { writer.partition }
+
+    var end: Int64 { writer.end }
+
+    var hasBegun: Bool { writer.hasBegun }
+
     private var log: PartitionLog { partition.log }
 
-    /// That of an earlier link says nothing about this one's source.
-    private var checkpoint: MirrorCheckpoint? { proposed?.linkID == topic.linkID ? proposed : nil }
-
-    var end: Int64 { max(proposedEnd, partition.nextOffset) }
-
-    private var awaitsFollow: Bool { checkpoint == nil && end > 0 }
+    private var checkpoint: MirrorCheckpoint? { writer.checkpoint }
 
     var wantsRecords: Bool {
         (topic.state == .mirroring || topic.state == .draining) && source.failure == nil
-            && !awaitsFollow && checkpoint?.promotion == nil
-            && partition.leaderEpoch == epoch
+            && !writer.awaitsFollow && checkpoint?.promotion == nil && writer.leads
     }
-
-    var hasBegun: Bool { checkpoint != nil }
 
     /// `nil` until the source has said where the copy begins.
     var position: SourcePosition? {
         let (checkpoint, end) = (checkpoint, end)
         guard let origin = checkpoint?.origin ?? source.origin else { return nil }
         return SourcePosition(
-            partition: partition.id,
+            partition: id,
             topicID: topic.sourceTopicID,
             offset: max(end, origin),
             lastEpoch: checkpoint?.sourceEpoch ?? -1,
@@ -81,20 +77,20 @@ final class PartitionMirror: @unchecked Sendable {
         let phase: MirrorStatus.Phase =
             if partition.mirror?.isPromoted == true && hasBegun {
                 .promoted
-            } else if awaitsFollow {
+            } else if writer.awaitsFollow {
                 topic.state == .promoted ? .promoted : .awaitingFollow
             } else if wantsRecords { hasBegun ? .copying : .starting } else { .stopped }
         var status = MirrorStatus(
-            partition: partition.id,
+            partition: id,
             topicID: partition.topicID,
             linkID: topic.linkID,
             phase: phase
         )
-        status.logStart = log.logStartOffset.rawValue
+        status.logStart = log.visibleStartOffset.rawValue
         status.logEnd = log.logEndOffset.rawValue
         status.lastStable = log.lastStableOffset.rawValue
         status.openTransactions = log.producers.transactions.open.count
-        status.highestProducerID = highestProducerID
+        status.highestProducerID = writer.highestProducerID
         status.promotedAt = checkpoint?.promotion?.offset
         source.report(to: &status)
         if !wantsRecords { status.delay = nil }
@@ -102,14 +98,20 @@ final class PartitionMirror: @unchecked Sendable {
         return status
     }
 
-    private var highestProducerID: Int64 {
-        log.producers.producers.keys.reduce(log.producers.forgottenThrough, max)
-    }
-
     // MARK: Copying
 
     /// Why the intake's batches must not be appended, although each is well-formed.
     func objection(to intake: MirrorIntake) -> MirrorFailure? {
+        // A restored source that has none of our records may still end exactly where we do.
+        if start.isRestored(leaderEpoch: source.leaderEpoch), writer.start < end,
+            source.fetchedStart >= end
+        {
+            return MirrorFailure(
+                .restored,
+                "the source was restored from a recovery point without offsets \(writer.start) to"
+                    + " \(end - 1), so this may be their only copy; a failover keeps them"
+            )
+        }
         let open = log.producers.transactions.open.count
         if open > TransactionState.maxOpen {
             return MirrorFailure(
@@ -152,7 +154,7 @@ final class PartitionMirror: @unchecked Sendable {
             ?? MirrorCheckpoint(linkID: topic.linkID, origin: first, start: first, completeAt: time)
         // Before the batches: if only some are committed, this epoch still covers the log's end.
         current.sourceEpoch = intake.lastEpoch ?? current.sourceEpoch
-        try save(current)
+        try writer.save(current)
         guard !intake.batches.isEmpty else { return done() }
         var bytes = 0
         defer {
@@ -167,7 +169,7 @@ final class PartitionMirror: @unchecked Sendable {
                 batch = .gap(batch.baseOffset..<batch.nextOffset, leaderEpoch: .none)
             }
             #endif
-            try propose(batch, done: index == intake.batches.count - 1 ? done : nil)
+            try writer.propose(batch, done: index == intake.batches.count - 1 ? done : nil)
             bytes += batch.bytes.count
             if !batch.isControl {
                 partition.traffic.produced(records: batch.recordCount, bytes: batch.bytes.count)
@@ -185,138 +187,11 @@ final class PartitionMirror: @unchecked Sendable {
         else { return }
         current.completeAt = source.completeAt
         // What is refused is proposed again after the next fetch.
-        try? save(current)
+        try? writer.save(current)
     }
 
+    /// After a fetch that has shown the source to continue the log.
     func followStart() {
-        guard let checkpoint else { return }
-        let start = min(max(source.start, checkpoint.start), end)
-        #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .logStartNotFollowed, start > checkpoint.start { return }
-        #endif
-        guard start > max(proposedStart, log.logStartOffset.rawValue),
-            (try? propose(.deleteRecords(before: start))) != nil
-        else { return }
-        proposedStart = start
-        CoverageMark.mirrorStartFollowed.hit()
-    }
-
-    // MARK: Proposals
-
-    private func checkLead() throws(RaftError) {
-        guard partition.leaderEpoch == epoch,
-            partition.replica.takesProposals(in: Term(UInt64(epoch)))
-        else { throw .stopped }
-    }
-
-    private func propose(_ command: PartitionCommand) throws(RaftError) {
-        try checkLead()
-        try partition.replica.propose(RaftPayload(command.encoded()))
-    }
-
-    private func save(_ checkpoint: MirrorCheckpoint) throws(RaftError) {
-        guard checkpoint != proposed else { return }
-        // Within a link, neither the copy's origin nor the offset of its promotion ever moves.
-        if let old = self.checkpoint {
-            let keepsPromotion = old.promotion.map { $0.offset == checkpoint.promotion?.offset }
-            precondition(
-                old.origin == checkpoint.origin && keepsPromotion ?? true,
-                "\(partition.id): \(checkpoint) after \(old)"
-            )
-        }
-        try propose(.mirror(checkpoint))
-        proposed = checkpoint
-    }
-
-    /// The batch gets our term as its epoch: a replica recognizes it in its segment by that.
-    private func propose(_ batch: RecordBatch, done: (() -> Void)? = nil) throws(RaftError) {
-        try checkLead()
-        precondition(batch.baseOffset.rawValue == end, "\(batch.baseOffset) after \(end)")
-        batch.assign(baseOffset: batch.baseOffset, leaderEpoch: LeaderEpoch(epoch))
-        if let done {
-            // A refusal is reported at once, and anything else later.
-            var (refusal, isAppended): (RaftError?, Bool) = (nil, false)
-            partition.replica.propose(RaftPayload(batch.bytes)) { result in
-                if isAppended { return done() }
-                if case .failure(let error) = result { refusal = error }
-            }
-            if let refusal { throw refusal }
-            isAppended = true
-        } else {
-            try partition.replica.propose(RaftPayload(batch.bytes))
-        }
-        proposedEnd = batch.nextOffset.rawValue
-    }
-
-    /// Returns once everything that this leader has proposed is applied.
-    private func settle() async throws(RaftError) {
-        try checkLead()
-        _ = try await partition.replica.proposeAndWait(RaftPayload(ByteSlice()))
-        try checkLead()
-    }
-
-    // MARK: Cut-over
-
-    /// Aborts the open transactions and forgets the source's producers.
-    ///
-    /// Each step is an entry, so any later leader can go on from wherever this one stops.
-    func promote() async throws(RaftError) -> MirrorPromotion {
-        while true {
-            let isSettled = end == log.logEndOffset.rawValue && proposed == partition.mirror
-            if isSettled, case .promoted(let promotion) = checkpoint?.stage { return promotion }
-            // Its producers and transactions are this cluster's own.
-            if isSettled, awaitsFollow, proposed?.isPromoted != false {
-                return MirrorPromotion(offset: end, highestProducerID: -1, aborted: [])
-            }
-            if isSettled { try proposePromotion() }
-            try await settle()
-        }
-    }
-
-    private func proposePromotion() throws(RaftError) {
-        let (open, now) = (log.producers.transactions.open, clock.wallMilliseconds)
-        var current =
-            checkpoint ?? MirrorCheckpoint(linkID: topic.linkID, origin: end, completeAt: now)
-        let promotion =
-            current.promotion
-            ?? MirrorPromotion(
-                offset: end,
-                highestProducerID: highestProducerID,
-                aborted: open.map {
-                    .init(producerID: $0.producerID, firstOffset: $0.firstOffset.rawValue)
-                }
-            )
-        current.stage = .aborting(promotion)
-        try save(current)
-        CoverageMark.mirrorPromotionProposed.hit()
-        for transaction in open {
-            #if CHRONIK_PLANT
-            if PlantedMistake.inForce == .openTransactionsKept { continue }
-            #endif
-            CoverageMark.mirrorTransactionAborted.hit()
-            let id = transaction.producerID
-            let marker = TransactionMarker(
-                producer: ProducerIdentity(id: id, epoch: log.producers.epoch(of: id) ?? 0),
-                outcome: .abort,
-                coordinatorEpoch: 0
-            ).batch(timestamp: now)
-            marker.assign(baseOffset: Offset(end), leaderEpoch: .none)
-            try propose(marker)
-        }
-        current.stage = .promoted(promotion)
-        try save(current)
-    }
-
-    /// Makes a log that was written here the beginning of the link's copy, if it ends at `offset`.
-    ///
-    /// - Returns: Where its own records end.
-    func follow(from offset: Int64, promotedAt time: Int64) async throws(RaftError) -> Int64 {
-        try await settle()
-        if !hasBegun, end == offset {
-            try save(MirrorCheckpoint(linkID: topic.linkID, origin: offset, completeAt: time))
-            CoverageMark.mirrorRejoined.hit()
-            try await settle()
-        }
-        return checkpoint?.origin ?? end
+        start.follow(source.fetchedStart, sourceEnd: source.end, leaderEpoch: source.leaderEpoch)
     }
 }

@@ -13,7 +13,9 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     private weak var shard: PartitionShard?
     /// `nil` before the start and after the stop.
     private var environment: MirrorEnvironment?
-    private var mirrors: [TopicPartition: PartitionMirror] = [:]
+    /// By Raft group, which a partition keeps when its topic is deleted.
+    private var mirrors: [UInt64: PartitionMirror] = [:]
+    private var named: [TopicPartition: PartitionMirror] = [:]
     private var routers: [KafkaUUID: LinkRouter] = [:]
 
     /// Before any partition starts.
@@ -23,7 +25,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         shard.features.add(self)
     }
 
-    private var ordered: [PartitionMirror] { mirrors.sorted { $0.key < $1.key }.map(\.value) }
+    private var ordered: [PartitionMirror] { named.sorted { $0.key < $1.key }.map(\.value) }
 
     func start(in environment: MirrorEnvironment) {
         self.environment = environment
@@ -36,29 +38,32 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     }
 
     package func leadershipChanged(of partition: Partition, to epoch: Int32?) {
-        if let old = mirrors[partition.id], old.partition === partition {
-            unroute(old)
-            mirrors[partition.id] = nil
-        }
+        if mirrors[partition.groupID]?.partition === partition { forget(partition) }
         configurationChanged(of: partition)
     }
 
     package func configurationChanged(of partition: Partition) {
-        guard let topic = partition.configuration.mirror, let epoch = partition.leaderEpoch else {
-            return
-        }
+        guard let topic = partition.configuration.mirror else { return forget(partition) }
+        guard let epoch = partition.leaderEpoch, let shard else { return }
+        if mirrors[partition.groupID]?.id != partition.id { forget(partition) }
         let mirror =
-            mirrors[partition.id]
-            ?? PartitionMirror(partition, topic: topic, epoch: epoch, clock: loop.clock)
-        mirrors[partition.id] = mirror
+            mirrors[partition.groupID]
+            ?? PartitionMirror(partition, topic: topic, epoch: epoch, on: shard)
+        (mirrors[partition.groupID], named[mirror.id]) = (mirror, mirror)
         if topic.linkID != mirror.topic.linkID { unroute(mirror) }
         mirror.configure(topic)
         route(mirror)
         promoteIfLeftBehind(mirror)
     }
 
+    private func forget(_ partition: Partition) {
+        guard let old = mirrors.removeValue(forKey: partition.groupID) else { return }
+        unroute(old)
+        if named[old.id] === old { named[old.id] = nil }
+    }
+
     package func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
-        guard partition.mirror?.isPromoted == false, let mirror = mirrors[partition.id] else {
+        guard partition.mirror?.isPromoted == false, let mirror = mirrors[partition.groupID] else {
             return
         }
         promoteIfLeftBehind(mirror)
@@ -69,7 +74,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         guard mirror.topic.state == .promoted, let log = mirror.partition.mirror, !log.isPromoted,
             log.linkID == mirror.topic.linkID
         else { return }
-        Task(executorPreference: loop) { _ = try? await mirror.promote() }
+        Task(executorPreference: loop) { _ = try? await mirror.writer.promote() }
     }
 
     private func route(_ mirror: PartitionMirror) {
@@ -82,24 +87,24 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
 
     private func unroute(_ mirror: PartitionMirror) {
         let link = mirror.topic.linkID
-        routers[link]?.remove(mirror.partition.id)
+        routers[link]?.remove(mirror)
         if routers[link]?.isEmpty == true { routers[link] = nil }
     }
 
     // MARK: Requests
 
     func statuses(of link: KafkaUUID?) -> [MirrorStatus] {
-        mirrors.values.filter { link == nil || $0.topic.linkID == link }.map(\.status)
+        named.values.filter { link == nil || $0.topic.linkID == link }.map(\.status)
     }
 
     func promote(_ id: TopicPartition) async -> Result<MirrorPromotion, MirrorRefusal> {
-        guard let mirror = mirrors[id] else { return .failure(.notLeader) }
+        guard let mirror = named[id] else { return .failure(.notLeader) }
         guard mirror.topic.state == .committing || mirror.topic.state == .promoted else {
             return .failure(.unavailable("the node has not yet learned of the promotion"))
         }
-        defer { if mirrors[id] === mirror { route(mirror) } }
+        defer { if named[id] === mirror { route(mirror) } }
         do {
-            return .success(try await mirror.promote())
+            return .success(try await mirror.writer.promote())
         } catch {
             return .failure(MirrorRefusal(error))
         }
@@ -110,15 +115,15 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         from offset: Int64,
         promotedAt time: Int64?
     ) async -> Result<Void, MirrorRefusal> {
-        guard let mirror = mirrors[id] else { return .failure(.notLeader) }
+        guard let mirror = named[id] else { return .failure(.notLeader) }
         guard mirror.topic.state == .stopped || mirror.topic.state == .mirroring else {
             return .failure(.notMirrored)
         }
         do {
             let now = loop.clock.wallMilliseconds
             let since = max(0, min(time ?? now, now))
-            let end = try await mirror.follow(from: offset, promotedAt: since)
-            if mirrors[id] === mirror { route(mirror) }
+            let end = try await mirror.writer.follow(from: offset, promotedAt: since)
+            if named[id] === mirror { route(mirror) }
             return end == offset ? .success(()) : .failure(.endsElsewhere(end))
         } catch {
             return .failure(MirrorRefusal(error))

@@ -10,10 +10,14 @@ final class SourceView {
     /// Where a copy that has not begun will begin.
     var origin: Int64?
     var leaderEpoch: Int32 = -1
+    /// By the monotonic clock, since when every lookup has found an epoch below that of our records.
+    var outdatedSince: Int64?
     /// A fetch was out of range, and the source's start and end must say why.
     var isOutOfRange = false
-    private(set) var start: Int64 = -1
-    private var end: Int64 = -1
+    private var start: Int64 = -1
+    /// Only a fetch has the source check ``leaderEpoch`` and the epoch of our last record.
+    private(set) var fetchedStart: Int64 = -1
+    private(set) var end: Int64 = -1
     private var lastStable: Int64 = -1
     private var lastContact: Int64?
     /// Milliseconds since 1970 at which the source had nothing that the log lacks now.
@@ -30,6 +34,7 @@ final class SourceView {
 
     func learn(_ data: FetchResponse.PartitionData) {
         (start, end, lastStable) = (data.logStartOffset, data.highWatermark, data.lastStableOffset)
+        fetchedStart = start
     }
 
     /// Takes what ListOffsets has said.
@@ -66,7 +71,7 @@ final class SourceView {
         postpone(found.description, at: now)
     }
 
-    func forgetFailure() { (failure, suspected, delay) = (nil, nil, nil) }
+    func forgetFailure() { (failure, suspected, delay, outdatedSince) = (nil, nil, nil, nil) }
 
     func report(to status: inout MirrorStatus) {
         (status.sourceStart, status.sourceEnd, status.sourceLastStable) = (start, end, lastStable)

@@ -9,7 +9,7 @@ import LogStorage
 /// A ``PartitionCommand`` carries the whole value, so applying one again changes nothing.
 ///
 ///     stage u8, link uuid, origin i64, start i64, source epoch i32, complete at i64,
-///     and from stage 1 on a ``MirrorPromotion``
+///     from stage 1 on a ``MirrorPromotion``, and a ``MirrorHistory`` unless that is empty
 package struct MirrorCheckpoint: Sendable, Equatable {
     package enum Stage: Sendable, Equatable {
         case copying
@@ -31,6 +31,8 @@ package struct MirrorCheckpoint: Sendable, Equatable {
     ///
     /// The log has every tombstone and marker that it needs of those that the source had then.
     package var completeAt: Int64
+    /// Empty below feature level 4.
+    package var history = MirrorHistory()
 
     package init(linkID: KafkaUUID, origin: Int64, start: Int64 = 0, completeAt: Int64) {
         self.linkID = linkID
@@ -65,6 +67,7 @@ package struct MirrorCheckpoint: Sendable, Equatable {
         writer.write(sourceEpoch)
         writer.write(completeAt)
         promotion?.write(to: &writer)
+        if history != MirrorHistory() { history.write(to: &writer) }
         return writer.finishContiguous()
     }
 
@@ -82,6 +85,7 @@ package struct MirrorCheckpoint: Sendable, Equatable {
         case 2: stage = .promoted(try MirrorPromotion(from: &reader))
         default: throw .unsupportedVersion(Int16(tag))
         }
+        if reader.remaining > 0 { history = try MirrorHistory(from: &reader) }
         guard origin >= 0, completeAt >= 0 else { throw .invalidLength(origin) }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
     }
@@ -91,6 +95,37 @@ package struct MirrorCheckpoint: Sendable, Equatable {
             return nil
         }
         self = stored
+    }
+}
+
+/// What decides whether a mirror may follow its source's log start.
+///
+///     leader epoch i32, diverged at i64, hidden before i64, undone at i64
+package struct MirrorHistory: Sendable, Equatable {
+    /// An epoch in which the source was found to continue the log; -1 if none is recorded.
+    package var leaderEpoch: Int32 = -1
+    /// The log's end when the source was last found not to continue it.
+    package var divergedAt: Int64 = 0
+    /// The start of the source up to which records were hidden under an act.
+    package var hiddenBefore: Int64 = 0
+    /// When a leader first saw those records visible again, in milliseconds since 1970; or 0.
+    package var undoneAt: Int64 = 0
+
+    package init() {}
+
+    fileprivate func write(to writer: inout ByteWriter) {
+        writer.write(leaderEpoch)
+        writer.write(divergedAt)
+        writer.write(hiddenBefore)
+        writer.write(undoneAt)
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
+        leaderEpoch = try reader.read()
+        divergedAt = try reader.read()
+        hiddenBefore = try reader.read()
+        undoneAt = try reader.read()
+        guard undoneAt >= 0 else { throw .invalidLength(undoneAt) }
     }
 }
 

@@ -1,0 +1,184 @@
+import Bytes
+import KafkaProtocol
+import KafkaWire
+import LogStorage
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+
+/// Proposes another log's batches at their own offsets, during one term of a partition's leader;
+/// confined to the partition's loop.
+///
+/// It is the partition's only writer, and the log's end is its only cursor: a new leader goes on
+/// wherever the entries of the last one end.
+package final class MirrorWriter: @unchecked Sendable {
+    // Unchecked: confined to the partition's loop.
+    package let partition: Partition
+    /// Names the source in the partition's ``MirrorCheckpoint``.
+    package internal(set) var linkID: KafkaUUID
+    private let epoch: Int32
+    private let clock: any Clock
+    /// These three include what is proposed and not yet committed.
+    private var proposed: MirrorCheckpoint?
+    private var proposedEnd: Int64 = 0
+    private var proposedStart: Int64 = 0
+
+    package init(_ partition: Partition, linkID: KafkaUUID, epoch: Int32, clock: any Clock) {
+        self.partition = partition
+        self.linkID = linkID
+        self.epoch = epoch
+        self.clock = clock
+        proposed = partition.mirror
+    }
+
+    // MARK: Position
+
+    private var log: PartitionLog { partition.log }
+
+    package var leads: Bool { partition.leaderEpoch == epoch }
+
+    /// That of an earlier link says nothing about this one's source.
+    package var checkpoint: MirrorCheckpoint? { proposed?.linkID == linkID ? proposed : nil }
+
+    /// The first offset that clients see.
+    var start: Int64 { max(proposedStart, log.visibleStartOffset.rawValue) }
+
+    package var end: Int64 { max(proposedEnd, partition.nextOffset) }
+
+    var hasBegun: Bool { checkpoint != nil }
+
+    var awaitsFollow: Bool { checkpoint == nil && end > 0 }
+
+    var highestProducerID: Int64 {
+        log.producers.producers.keys.reduce(log.producers.forgottenThrough, max)
+    }
+
+    // MARK: Proposals
+
+    func checkLead() throws(RaftError) {
+        guard leads, partition.replica.takesProposals(in: Term(UInt64(epoch)))
+        else { throw .stopped }
+    }
+
+    func propose(_ command: PartitionCommand) throws(RaftError) {
+        try checkLead()
+        try partition.replica.propose(RaftPayload(command.encoded()))
+    }
+
+    /// Deletes for good, also what is hidden; returns whether there was anything to delete.
+    @discardableResult
+    package func deleteRecords(before offset: Int64) throws(RaftError) -> Bool {
+        let start = min(offset, end)
+        guard start > max(proposedStart, log.logStartOffset.rawValue) else { return false }
+        try propose(.deleteRecords(before: start))
+        proposedStart = start
+        return true
+    }
+
+    package func save(_ checkpoint: MirrorCheckpoint) throws(RaftError) {
+        guard checkpoint != proposed else { return }
+        // Within a link, neither the copy's origin nor the offset of its promotion ever moves.
+        if let old = self.checkpoint {
+            let keepsPromotion = old.promotion.map { $0.offset == checkpoint.promotion?.offset }
+            precondition(
+                old.origin == checkpoint.origin && keepsPromotion ?? true,
+                "\(partition.id): \(checkpoint) after \(old)"
+            )
+        }
+        try propose(.mirror(checkpoint))
+        proposed = checkpoint
+    }
+
+    /// The batch gets our term as its epoch: a replica recognizes it in its segment by that.
+    package func propose(_ batch: RecordBatch, done: (() -> Void)? = nil) throws(RaftError) {
+        try checkLead()
+        precondition(batch.baseOffset.rawValue == end, "\(batch.baseOffset) after \(end)")
+        batch.assign(baseOffset: batch.baseOffset, leaderEpoch: LeaderEpoch(epoch))
+        if let done {
+            // A refusal is reported at once, and anything else later.
+            var (refusal, isAppended): (RaftError?, Bool) = (nil, false)
+            partition.replica.propose(RaftPayload(batch.bytes)) { result in
+                if isAppended { return done() }
+                if case .failure(let error) = result { refusal = error }
+            }
+            if let refusal { throw refusal }
+            isAppended = true
+        } else {
+            try partition.replica.propose(RaftPayload(batch.bytes))
+        }
+        proposedEnd = batch.nextOffset.rawValue
+    }
+
+    /// Returns once everything that this leader has proposed is applied.
+    package func settle() async throws(RaftError) {
+        try checkLead()
+        _ = try await partition.replica.proposeAndWait(RaftPayload(ByteSlice()))
+        try checkLead()
+    }
+
+    // MARK: Cut-over
+
+    /// Aborts the open transactions and forgets the source's producers.
+    ///
+    /// Each step is an entry, so any later leader can go on from wherever this one stops.
+    package func promote() async throws(RaftError) -> MirrorPromotion {
+        while true {
+            let isSettled = end == log.logEndOffset.rawValue && proposed == partition.mirror
+            if isSettled, case .promoted(let promotion) = checkpoint?.stage { return promotion }
+            // Its producers and transactions are this cluster's own.
+            if isSettled, awaitsFollow, proposed?.isPromoted != false {
+                return MirrorPromotion(offset: end, highestProducerID: -1, aborted: [])
+            }
+            if isSettled { try proposePromotion() }
+            try await settle()
+        }
+    }
+
+    private func proposePromotion() throws(RaftError) {
+        let (open, now) = (log.producers.transactions.open, clock.wallMilliseconds)
+        var current =
+            checkpoint ?? MirrorCheckpoint(linkID: linkID, origin: end, completeAt: now)
+        let promotion =
+            current.promotion
+            ?? MirrorPromotion(
+                offset: end,
+                highestProducerID: highestProducerID,
+                aborted: open.map {
+                    .init(producerID: $0.producerID, firstOffset: $0.firstOffset.rawValue)
+                }
+            )
+        current.stage = .aborting(promotion)
+        try save(current)
+        CoverageMark.mirrorPromotionProposed.hit()
+        for transaction in open {
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .openTransactionsKept { continue }
+            #endif
+            CoverageMark.mirrorTransactionAborted.hit()
+            let id = transaction.producerID
+            let marker = TransactionMarker(
+                producer: ProducerIdentity(id: id, epoch: log.producers.epoch(of: id) ?? 0),
+                outcome: .abort,
+                coordinatorEpoch: 0
+            ).batch(timestamp: now)
+            marker.assign(baseOffset: Offset(end), leaderEpoch: .none)
+            try propose(marker)
+        }
+        current.stage = .promoted(promotion)
+        try save(current)
+    }
+
+    /// Makes a log that was written here the beginning of the link's copy, if it ends at `offset`.
+    ///
+    /// - Returns: Where its own records end.
+    func follow(from offset: Int64, promotedAt time: Int64) async throws(RaftError) -> Int64 {
+        try await settle()
+        if !hasBegun, end == offset {
+            try save(MirrorCheckpoint(linkID: linkID, origin: offset, completeAt: time))
+            CoverageMark.mirrorRejoined.hit()
+            try await settle()
+        }
+        return checkpoint?.origin ?? end
+    }
+}

@@ -1,0 +1,188 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import RaftRuntime
+
+/// Moves a mirror's log start after its source's, during one term; confined to the partition's loop.
+///
+/// | the records below the source's start | are |
+/// |---|---|
+/// | those that the topic's retention explains | deleted |
+/// | any others | hidden under an act |
+/// | back by an undo, or from before a divergence | left to the topic's retention |
+final class StartFollower: @unchecked Sendable {
+    // Unchecked: confined to the partition's loop.
+
+    /// A restore raises a Chronik cluster's leader epochs by 100,000, less the elections since its
+    /// recovery point. No run of elections comes near that.
+    private static let restoreEpochRise: Int64 = 50_000
+    /// A smaller rise is not worth an entry.
+    private static let recordedEpochRise: Int64 = 1_000
+    private static let retryInterval = Int64.seconds(1)
+
+    private let writer: MirrorWriter
+    private weak var shard: PartitionShard?
+    private let loop: EventLoop
+    /// Below feature level 4 it is only here, and ends with the term.
+    private var history: MirrorHistory
+    private var isMoving = false
+    /// By the monotonic clock.
+    private var retryAt = Int64.min
+
+    init(_ writer: MirrorWriter, on shard: PartitionShard) {
+        self.writer = writer
+        self.shard = shard
+        loop = shard.loop
+        history = writer.checkpoint?.history ?? MirrorHistory()
+    }
+
+    private var partition: Partition { writer.partition }
+
+    private var log: PartitionLog { partition.log }
+
+    private var hasHidden: Bool { log.visibleStartOffset > log.logStartOffset }
+
+    // MARK: The source's history
+
+    func forgetSource() { history = MirrorHistory() }
+
+    private func rise(to leaderEpoch: Int32) -> Int64? {
+        let known = max(history.leaderEpoch, writer.checkpoint?.sourceEpoch ?? -1)
+        return known < 0 ? nil : Int64(leaderEpoch) - Int64(known)
+    }
+
+    /// Whether the source has been restored since it was last found to continue the log.
+    func isRestored(leaderEpoch: Int32) -> Bool {
+        rise(to: leaderEpoch) ?? 0 >= Self.restoreEpochRise
+    }
+
+    /// If the copying is ever resumed, the source's start says nothing about the records so far.
+    func sourceDiverged() {
+        history.divergedAt = writer.end
+        saveHistory()
+    }
+
+    /// What is refused is proposed again after the next fetch.
+    private func saveHistory() {
+        guard var checkpoint = writer.checkpoint, checkpoint.history != history,
+            checkpoint.promotion == nil,
+            shard?.environment.published.read({ $0.featureLevel >= .level4 }) == true
+        else { return }
+        checkpoint.history = history
+        try? writer.save(checkpoint)
+    }
+
+    // MARK: Following
+
+    /// Takes what a fetch has said that the source answered as a continuation of the log.
+    func follow(_ sourceStart: Int64, sourceEnd: Int64, leaderEpoch: Int32) {
+        guard let checkpoint = writer.checkpoint else { return }
+        if rise(to: leaderEpoch) ?? .max >= Self.recordedEpochRise {
+            history.leaderEpoch = leaderEpoch
+        }
+        defer { saveHistory() }
+        // Below it are only gap batches.
+        _ = try? writer.deleteRecords(before: checkpoint.start)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .logStartNotFollowed { return }
+        #endif
+        guard !isMoving, sourceStart >= 0 else { return }
+        observeUndo(sourceStart: sourceStart)
+        let target = min(sourceStart, log.logEndOffset.rawValue)
+        guard target > writer.start, loop.clock.monotonicNanoseconds >= retryAt, let shard
+        else { return }
+        let undoRetention = shard.environment.published.read { $0.undoRetention }
+        if mustKeep(before: target, undoRetention: undoRetention) {
+            retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
+            if !hasHidden { delete(before: min(target, retention(on: shard).segmentStart)) }
+        } else if undoRetention == 0 {
+            delete(before: target)
+        } else if mayMove(on: shard) {
+            isMoving = true
+            Task(executorPreference: loop) { [self] in
+                await move(to: target, sourceEnd: sourceEnd, on: shard)
+                isMoving = false
+                observeUndo(sourceStart: sourceStart)
+                saveHistory()
+            }
+        }
+    }
+
+    private func observeUndo(sourceStart: Int64) {
+        let hidden = hasHidden ? log.visibleStartOffset.rawValue : 0
+        // An undo at the source moves its start back.
+        history.hiddenBefore = min(sourceStart, max(history.hiddenBefore, hidden))
+        if writer.start >= history.hiddenBefore {
+            history.undoneAt = 0
+        } else if history.undoneAt == 0 {
+            history.undoneAt = max(1, loop.clock.wallMilliseconds)
+        }
+    }
+
+    /// After an undo the operator has as long to repair the source, or to fail over, as for the undo.
+    private func mustKeep(before target: Int64, undoRetention: Int64) -> Bool {
+        if writer.start < history.divergedAt { return true }
+        guard history.undoneAt > 0 else { return false }
+        return target <= history.hiddenBefore
+            || loop.clock.wallMilliseconds - history.undoneAt < undoRetention
+    }
+
+    /// The limits from before any act that has shortened them.
+    private func retention(on shard: PartitionShard) -> MirrorRetention {
+        var retention = MirrorRetention(of: partition, on: shard)
+        if let earlier = partition.configuration.undo.retention {
+            (retention.milliseconds, retention.bytes) = (earlier.milliseconds, earlier.bytes)
+        }
+        return retention
+    }
+
+    private func delete(before offset: Int64) {
+        if (try? writer.deleteRecords(before: offset)) == true {
+            CoverageMark.mirrorStartFollowed.hit()
+        }
+    }
+
+    private func move(to target: Int64, sourceEnd: Int64, on shard: PartitionShard) async {
+        let isExpired = await retention(on: shard).explains(target, sourceEnd: sourceEnd)
+        var isSteady = isExpired
+        if isExpired == false, partition.configuration.undo.retention != nil {
+            isSteady = await MirrorRetention(of: partition, on: shard)
+                .explains(target, sourceEnd: sourceEnd)
+        }
+        if isExpired == true, !hasHidden {
+            if mayMove(on: shard) { delete(before: target) }
+            return
+        }
+        // A deletion would take the hidden records along, so steady retention extends their act.
+        var act = isSteady == true ? latestAct(on: shard) : nil
+        if act == nil, isSteady != nil, mayMove(on: shard) {
+            act = try? await shard.environment.deletionActs
+                .act(for: partition.topicID, isMirror: true)
+        }
+        if let act, mayMove(on: shard), writer.start < target {
+            if act == 0 { return delete(before: target) }
+            let offsets = Offset(writer.start)..<Offset(target)
+            try? writer.propose(.hiding(.hide(act: act, offsets: offsets)))
+            try? await writer.settle()
+        }
+        guard writer.start < target else { return CoverageMark.mirrorStartFollowed.hit() }
+        retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
+    }
+
+    /// Checked again after each wait. During an undo, a new act would hide what is about to return.
+    private func mayMove(on shard: PartitionShard) -> Bool {
+        let acts = shard.environment.published.read { $0.undo.acts(of: partition.topicID) }
+        return writer.leads && writer.checkpoint?.stage == .copying
+            && writer.start >= history.divergedAt
+            && !acts.contains { $0.movesStart && $0.state != .kept && !$0.isPurging }
+    }
+
+    private func latestAct(on shard: PartitionShard) -> Int64? {
+        shard.environment.published.read {
+            $0.undo.acts(of: partition.topicID).last { $0.movesStart && $0.state == .kept }?.id
+        }
+    }
+}
