@@ -26,7 +26,7 @@ struct UndoLayer: Sendable {
                 shares: coordination.shares,
                 calls: calls
             ),
-            copies: CompactionCopies(
+            copies: await CompactionCopies(
                 cluster: cluster,
                 maintenance: partitions.maintenance,
                 calls: calls
@@ -46,6 +46,9 @@ struct UndoLayer: Sendable {
             worker: boot.platform.makeWorker(name: "free-space"),
             metrics: boot.metrics
         )
+        for shard in cluster.shards {
+            _ = await FormerMirrors(of: shard, metadata: cluster.metadata)
+        }
         await keeper.start()
         await monitor.start()
     }

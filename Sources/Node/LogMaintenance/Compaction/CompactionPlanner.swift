@@ -16,7 +16,8 @@ import RaftRuntime
 /// | `cleanEverywhere` | every live replica reports that it is clean further than before, and the bucket is too |
 /// | `dropBefore` | such a report is `delete.retention.ms` old |
 ///
-/// An absent replica holds nothing up: it gets a snapshot, or cleans before it serves.
+/// An absent replica holds nothing up: it gets a snapshot, or cleans before it serves. While turning
+/// compaction on can be undone, no decision removes a record that the topic's copy lacks.
 final class CompactionPlanner {
     private static let callTimeout = Int64.seconds(2)
 
@@ -32,15 +33,20 @@ final class CompactionPlanner {
     private let manager: RaftReplicaManager
     private let flusher: SegmentFlusher
     private let progress: CleanerProgressTable
+    private let configurations: CurrentConfigurations
     private var expiry = ExpiryClock()
+    /// Without one, a topic with a copy is not compacted.
+    weak var gate: (any CompactionGate)?
 
     init(
         clock: any Clock,
         environment: ShardEnvironment,
         manager: RaftReplicaManager,
         flusher: SegmentFlusher,
-        progress: CleanerProgressTable
+        progress: CleanerProgressTable,
+        configurations: CurrentConfigurations
     ) {
+        self.configurations = configurations
         self.clock = clock
         self.environment = environment
         self.manager = manager
@@ -54,26 +60,46 @@ final class CompactionPlanner {
         let reports = await reports(on: partitions.filter(needsReports))
         // A clock that jumped ahead must not end the tombstones' time.
         let mayDrop = expiry.mayExpire(by: clock, newest: nil) {}
+        let image = await currentImage(for: partitions, mayDrop: mayDrop)
         var isBusy = false
         for partition in partitions where partition.leaderEpoch != nil {
             let reported = reports[partition.groupID]
             if let reported { handOverIfStale(partition, reported) }
             guard let policy = CompactionPolicy(partition) else { continue }
-            if propose(for: partition, policy, reported, mayDrop: mayDrop) { isBusy = true }
+            if propose(for: partition, policy, reported, image, mayDrop: mayDrop) { isBusy = true }
             if closeActiveSegment(of: partition, policy) { isBusy = true }
         }
         return isBusy
     }
 
+    /// The metadata as of now, if a record is due to be removed: a node's own may lack a copy.
+    private func currentImage(for partitions: [Partition], mayDrop: Bool) async -> MetadataImage? {
+        let own = environment.published.current
+        guard own.featureLevel >= .level4 else { return own }
+        let isDue = partitions.contains { partition in
+            guard partition.leaderEpoch != nil, let policy = CompactionPolicy(partition) else {
+                return false
+            }
+            let state = partition.log.compactionState
+            return !partition.configuration.undo.copies.isEmpty
+                || upTo(of: partition, policy) > state.upTo
+                || mayDrop
+                    && policy.dropBefore(state: state, now: clock.wallMilliseconds)
+                        > state.dropBefore
+        }
+        return isDue ? await configurations.image() : nil
+    }
+
+    /// Without an `image`, nothing more is removed.
     private func propose(
         for partition: Partition,
         _ policy: CompactionPolicy,
         _ reports: Reports?,
+        _ image: MetadataImage?,
         mayDrop: Bool
     ) -> Bool {
-        let (log, state, now) = (
-            partition.log, partition.log.compactionState, clock.wallMilliseconds
-        )
+        let (log, now) = (partition.log, clock.wallMilliseconds)
+        let state = log.compactionState
         let current = CompactionCommand(
             upTo: state.upTo,
             dropBefore: state.dropBefore,
@@ -81,12 +107,9 @@ final class CompactionPlanner {
             time: now
         )
         var command = current
-        // Until the last decision is carried out, the segments' sizes say nothing of the next.
-        let bucket = partition.isUploading ? log.remote.cleanedThrough : Offset(.max)
-        if min(state.cleanedThrough, bucket) >= state.upTo, !log.lacksPrefix {
-            let limit = firstUncleanableOffset(of: partition)
-            command.upTo = policy.upTo(log.segments, state: state, limit: limit, now: now)
-        }
+        let wanted = upTo(of: partition, policy)
+        let copied = image.map { copiedEnd(of: partition, wanted: wanted, in: $0) } ?? .zero
+        command.upTo = copied >= wanted ? wanted : upTo(of: partition, policy, atMost: copied)
         if let reports, !reports.isIncomplete {
             let clean = reports.offsets.reduce(progress.reportedClean(partition)) {
                 min($0, $1.clean)
@@ -96,11 +119,49 @@ final class CompactionPlanner {
                 min(clean, log.remote.cleanedThrough)
             )
         }
-        if mayDrop { command.dropBefore = policy.dropBefore(state: state, now: now) }
-        guard command != current else { return false }
+        if mayDrop, copied >= state.upTo {
+            command.dropBefore = policy.dropBefore(state: state, now: now)
+        }
+        guard command != current else { return command.upTo < wanted }
         let payload = RaftPayload(PartitionCommand.compact(command).encoded())
         // What is refused or lost is decided again by the next check, of this leader or the next.
         return (try? partition.replica.propose(payload)) != nil
+    }
+
+    private func upTo(
+        of partition: Partition,
+        _ policy: CompactionPolicy,
+        atMost most: Offset = Offset(.max)
+    ) -> Offset {
+        let (log, state) = (partition.log, partition.log.compactionState)
+        // Until the last decision is carried out, the segments' sizes say nothing of the next.
+        let bucket = partition.isUploading ? log.remote.cleanedThrough : Offset(.max)
+        guard min(state.cleanedThrough, bucket) >= state.upTo, !log.lacksPrefix else {
+            return state.upTo
+        }
+        var limit = firstUncleanableOffset(of: partition)
+        if most < limit { limit = log.segments.last { $0.nextOffset <= most }?.nextOffset ?? .zero }
+        return policy.upTo(log.segments, state: state, limit: limit, now: clock.wallMilliseconds)
+    }
+
+    /// Below this offset, every copy that an undo needs has the partition's records.
+    private func copiedEnd(
+        of partition: Partition,
+        wanted: Offset,
+        in image: MetadataImage
+    ) -> Offset {
+        guard image.featureLevel >= .level4 else { return wanted }
+        // An undo has turned compaction off, and this replica is yet to be reconfigured.
+        guard let topic = image.storedTopic(partition.topicID),
+            image.clusterConfiguration(of: topic).compaction != nil
+        else { return .zero }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .compactionBeforeCopy { return wanted }
+        #endif
+        let copies = image.undo.acts(of: partition.topicID)
+            .filter { !$0.isPurging && $0.kind != .topicDeletion }.compactMap(\.keptTopicID)
+        guard !copies.isEmpty else { return wanted }
+        return gate?.copiedEnd(of: partition, in: copies, wanted: wanted) ?? .zero
     }
 
     /// Only what is known to be committed may displace an older value.

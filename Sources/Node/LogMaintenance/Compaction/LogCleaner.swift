@@ -56,7 +56,8 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
             environment: shard.environment,
             manager: shard.manager,
             flusher: shard.flusher,
-            progress: progress
+            progress: progress,
+            configurations: maintenance.configurations
         )
     }
 
@@ -72,6 +73,9 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         let most = max(settings.keyMapBytes, environment.budget.limit / 4)
         return min(environment.dynamicValue(of: .cleanerKeyMapBytes) ?? settings.keyMapBytes, most)
     }
+
+    /// The cleaner does not keep it alive.
+    package func use(_ gate: any CompactionGate) { planner.gate = gate }
 
     func start() { scheduleCheck(after: backoff) }
 

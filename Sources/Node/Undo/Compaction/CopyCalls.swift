@@ -1,0 +1,59 @@
+import Bytes
+import ClusterMetadata
+import KafkaWire
+import NodeCore
+import Partitions
+import Platform
+import RaftRuntime
+import Synchronization
+
+/// Takes a ``CopyCall`` to the leader of its partition, on this node or another.
+final class CopyCalls: NodeCallHandler {
+    static let operations: [NodeOperation] = [.compactionCopies]
+    private static let timeout = Int64.seconds(10)
+
+    /// The shards keep them alive.
+    private struct Member: Sendable {
+        weak var copies: ShardCopies?
+    }
+
+    private let environment: ShardEnvironment
+    private let members = Mutex<[Member]>([])
+
+    init(_ environment: ShardEnvironment) { self.environment = environment }
+
+    /// In the order of their loops.
+    func connect(_ shards: [ShardCopies]) { members.withLock { $0 = shards.map(Member.init) } }
+
+    /// `nil` if no leader responds now.
+    func send(
+        _ step: CopyCall.Step,
+        to topicID: KafkaUUID,
+        partition index: Int32,
+        offset: Int64 = 0
+    ) async -> CopyReport? {
+        let image = environment.published.current
+        guard let partitions = image.storedTopic(topicID)?.partitions,
+            partitions.indices.contains(Int(index)), case let partition = partitions[Int(index)],
+            let leader = environment.leaders.leader(of: partition, in: image)
+        else { return nil }
+        let call = CopyCall(step: step, group: partition.groupID, offset: offset)
+        guard leader != environment.leaders.nodeID else { return await perform(call) }
+        let response = try? await environment.calls()?
+            .call(leader, .compactionCopies, call.encoded(), within: Self.timeout)
+        return response.flatMap { try? CopyReport(decoding: $0) }
+    }
+
+    func serve(_ call: NodeCall) async -> ByteSlice? {
+        guard let request = try? CopyCall(decoding: call.payload) else { return nil }
+        return await perform(request)?.encoded()
+    }
+
+    private func perform(_ call: CopyCall) async -> CopyReport? {
+        let copies = members.withLock {
+            $0.isEmpty ? nil : $0[Placement.loop(of: call.group, of: $0.count)].copies
+        }
+        guard let copies else { return nil }
+        return await Task(executorPreference: copies.loop) { await copies.perform(call) }.value
+    }
+}
