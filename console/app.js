@@ -17,6 +17,7 @@ import { tieringPage } from "./pages/tiering.js";
 import { topicPage } from "./pages/topic.js";
 import { topicsPage } from "./pages/topics.js";
 import { transactionsPage } from "./pages/transactions.js";
+import { undoPage } from "./pages/undo.js";
 import { failed, heading, icon, name, notice, placeholder } from "./parts.js";
 import { Visit, address } from "./visit.js";
 
@@ -36,6 +37,7 @@ const SECTIONS = [
     { id: "nodes", title: "Nodes", page: nodesPage, item: nodePage, needs: "describe_cluster" },
     { id: "topics", title: "Topics", page: topicsPage, item: topicPage },
     { id: "groups", title: "Groups", page: groupsPage, item: groupPage },
+    { id: "undo", title: "Undo", page: undoPage },
     {
         id: "schemas", title: "Schemas", page: schemasPage, item: subjectPage,
         needs: "describe_schemas",

@@ -3,7 +3,7 @@
 import { asFailure, request } from "./api.js";
 import { closeDialog, openDialog, redrawDialog } from "./dialog.js";
 import { h } from "./dom.js";
-import { field, form, loading, notice, options } from "./parts.js";
+import { field, form, loading, notice, options, undoAdvice } from "./parts.js";
 import { address } from "./visit.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -22,7 +22,7 @@ import { address } from "./visit.js";
 
 /**
  * @typedef {{is: "editing"} | {is: "planning"} | {is: "applying"} | {is: "failed", message: string}
- *     | {is: "planned", body: object, plan: Api.Change} | {is: "done", outcome: string}} State
+ *     | {is: "planned", body: object, plan: Api.Change} | {is: "done", outcome: Api.Change}} State
  */
 
 /** @template {Operation} Name @param {Change<Name>} change */
@@ -64,8 +64,8 @@ export function openChange(change) {
     async function apply(body, planID) {
         enter({ is: "applying" });
         try {
-            const { summary } = await send({ ...body, dry_run: false, plan_id: planID });
-            enter({ is: "done", outcome: summary });
+            const outcome = await send({ ...body, dry_run: false, plan_id: planID });
+            enter({ is: "done", outcome });
         } catch (error) {
             const { status, message } = asFailure(error);
             const caution = status === 0 || status >= 500
@@ -89,7 +89,8 @@ export function openChange(change) {
         const now = state;
         if (now.is === "done") {
             return [
-                notice("good", now.outcome),
+                notice("good", now.outcome.summary),
+                undoAdvice(now.outcome.undo),
                 h("footer", {},
                     h("button.primary", { type: "button", onclick: closeDialog }, "Done")),
             ];
@@ -122,11 +123,12 @@ export function openChange(change) {
 }
 
 /** @param {Api.Change} plan */
-const planView = ({ summary, details, warnings }) =>
+const planView = ({ summary, details, warnings, missing = [] }) =>
     h("section.plan.stack", { "aria-label": "Plan" },
         h("h3", {}, summary),
         details.length > 0 && h("ul", {}, details.map((detail) => h("li", {}, detail))),
-        warnings.map((warning) => notice("warning", warning)));
+        warnings.map((warning) => notice("warning", warning)),
+        missing.map((one) => notice("bad", `Missing: ${one}`)));
 
 /** @typedef {import("./dom.js").Properties} Properties */
 

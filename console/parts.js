@@ -22,6 +22,7 @@ const ICONS = {
     acls: "M12 3l8 3v6c0 5-4 8-8 9c-4-1-8-4-8-9V6zM9 12l2 2 4-4",
     schemas: "M9 4c-4 0-1 8-5 8c4 0 1 8 5 8M15 4c4 0 1 8 5 8c-4 0-1 8-5 8",
     quotas: "M5 19a9 9 0 1 1 14 0M12 14l4-5",
+    undo: "M9 4L4 9l5 5M4 9h10a5.5 5.5 0 0 1 0 11h-4",
     good: "M12 3a9 9 0 1 0 0 18a9 9 0 0 0 0-18M8 12l3 3 5-6",
     warning: "M12 4l9.5 16h-19zM12 10v4M12 17h.01",
     forbidden: "M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4",
@@ -119,6 +120,11 @@ export function form(
 /** @param {Tone} tone @param {Child} text */
 export const notice = (tone, text) =>
     h(`p.notice.${tone}`, { role: tone === "bad" ? "alert" : "status" }, text);
+
+/** How to undo what a dialog has just done, if it can be. */
+export const undoAdvice = (/** @type {string | undefined} */ command) => command && h("p", {},
+    "To undo it, open ", h("a", { href: address("undo") }, "Undo"), ", or run ",
+    h("code", {}, command), ".");
 
 /** @param {Icon} symbol @param {string} title @param {Child} text @param {Child} [action] */
 export const placeholder = (symbol, title, text, action) =>

@@ -4,7 +4,7 @@ import { asFailure, request } from "../api.js";
 import { closeDialog, openDialog, redrawDialog } from "../dialog.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
-import { field, form, loading, name, notice, options } from "../parts.js";
+import { field, form, loading, name, notice, options, undoAdvice } from "../parts.js";
 import { position, positionField } from "../position.js";
 import { table } from "../table.js";
 
@@ -77,6 +77,7 @@ export function openReset({ group, offsets }, changed) {
             return [
                 notice("good", `Reset ${format.plural(now.plan.partitions.length, "partition")}.`),
                 changes(now.plan),
+                undoAdvice(now.plan.undo),
                 h("footer", {},
                     h("button.primary", { type: "button", onclick: closeDialog }, "Done")),
             ];

@@ -98,6 +98,9 @@ static const console_file files[] = {
     {"pages/transactions.js", (const unsigned char[]){
 #embed "../../../console/pages/transactions.js" suffix(, 0)
     }},
+    {"pages/undo.js", (const unsigned char[]){
+#embed "../../../console/pages/undo.js" suffix(, 0)
+    }},
     {"parts.css", (const unsigned char[]){
 #embed "../../../console/parts.css" suffix(, 0)
     }},

@@ -16,7 +16,7 @@ package struct AdminRequest: Sendable {
     /// The client's IP address.
     package var clientHost: String
     package var body: [UInt8] = []
-    /// The routes under `/admin` read none of these.
+    /// Under `/admin`, only the list of acts reads any of these: its query.
     package var query: [Argument] = []
     package var cookies: String?
     /// `Sec-Fetch-Site`: how the page that sends the request relates to this origin.

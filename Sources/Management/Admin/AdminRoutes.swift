@@ -18,6 +18,8 @@ import Synchronization
 /// | `/admin/cluster/take-over-bucket` | POST | Alter |
 /// | `/admin/links`, `/admin/links/{name}` | GET | Describe |
 /// | `/admin/links/{name}/{action}` | POST | Alter |
+/// | `/admin/undo` | GET | Describe |
+/// | `/admin/undo/restore`, `…/purge` | POST | Describe; the node checks the topic or group |
 package final class AdminRoutes: Sendable {
     private enum Route {
         case live, metrics, members, partitions, health
@@ -31,6 +33,7 @@ package final class AdminRoutes: Sendable {
         case remove(Int32)
         case drain(Int32, Bool)
         case link(LinkRoute)
+        case undo(UndoRoute)
 
         /// The operation on the cluster that a caller must be allowed; `nil` for a probe.
         var needs: AclOperation? {
@@ -40,16 +43,18 @@ package final class AdminRoutes: Sendable {
             case .metrics, .members, .partitions, .health, .survivors, .recoveryPoints: .describe
             case .transfer, .elect, .replace, .remove, .drain, .takeRecoveryPoint: .alter
             case .link(.change): .alter
-            case .link(.list), .link(.status): .describe
+            case .link(.list), .link(.status), .undo: .describe
             }
         }
 
-        var isChange: Bool { needs == .alter }
+        var isChange: Bool {
+            if case .undo(let route) = self { route != .list } else { needs == .alter }
+        }
 
         var waitsForStore: Bool {
             switch self {
             case .recoveryPoints, .takeRecoveryPoint, .verifyRecoveryPoint, .takeOverBucket: true
-            case .link(.change): true
+            case .link(.change), .undo: true
             default: false
             }
         }
@@ -70,17 +75,19 @@ package final class AdminRoutes: Sendable {
         let access: (any AdminAccess)?
         let console: ConsoleRoutes.Node?
         let links: (any LinkBackend)?
+        let undo: (any UndoBackend)?
     }
 
-    private static let fixed: [(path: String, route: Route)] = [
-        ("/livez", .live), ("/readyz", .ready(withReplicas: false)),
-        ("/readyz/replicas", .ready(withReplicas: true)), ("/metrics", .metrics),
-        ("/admin/cluster/members", .members), ("/admin/cluster/partitions", .partitions),
-        ("/admin/cluster/survivors", .survivors),
-        ("/admin/cluster/health", .health), ("/admin/cluster/recovery-points", .recoveryPoints),
-        ("/admin/cluster/recovery-point", .takeRecoveryPoint),
-        ("/admin/cluster/take-over-bucket", .takeOverBucket),
-    ]
+    private static let fixed: [(path: String, route: Route)] =
+        [
+            ("/livez", .live), ("/readyz", .ready(withReplicas: false)),
+            ("/readyz/replicas", .ready(withReplicas: true)), ("/metrics", .metrics),
+            ("/admin/cluster/members", .members), ("/admin/cluster/partitions", .partitions),
+            ("/admin/cluster/survivors", .survivors),
+            ("/admin/cluster/health", .health), ("/admin/cluster/recovery-points", .recoveryPoints),
+            ("/admin/cluster/recovery-point", .takeRecoveryPoint),
+            ("/admin/cluster/take-over-bucket", .takeOverBucket),
+        ] + UndoRoute.allCases.map { ($0.adminPath, .undo($0)) }
     private static let verifyPrefix = "/admin/cluster/verify-recovery-point/"
     private static let verifyPath = verifyPrefix + "{id}/{position}"
     private static let partitionSuffix = "/{topic}/{partition}/{to_node}"
@@ -125,14 +132,15 @@ package final class AdminRoutes: Sendable {
         _ node: any AdminView,
         access: (any AdminAccess)? = nil,
         console backend: (any ConsoleBackend)? = nil,
-        links: (any LinkBackend)? = nil
+        links: (any LinkBackend)? = nil,
+        undo: (any UndoBackend)? = nil
     ) {
         precondition(access != nil || authentication.users == .none, "users, and none to check")
         let console = access.flatMap { access in
             backend.map { ConsoleRoutes.Node(backend: $0, access: access) }
         }
         published.withLock {
-            $0 = Published(view: node, access: access, console: console, links: links)
+            $0 = Published(view: node, access: access, console: console, links: links, undo: undo)
         }
     }
 
@@ -251,12 +259,12 @@ package final class AdminRoutes: Sendable {
         if let operation = route.needs, !caller.may(operation) {
             let cluster = ResourceType.clusterName
             audit?.refused(caller.identity, request: name, operation, on: .cluster, cluster)
-            let needed = route.isChange ? "Alter" : "Describe"
+            let needed = operation == .alter ? "Alter" : "Describe"
             let message =
                 "\(caller.identity.principal) needs an ACL that allows \(needed) on the cluster"
             return .now(.error(403, message))
         }
-        return Self.ask(node, route, request.body, caller) { response in
+        return Self.ask(node, route, request, caller) { response in
             // Whatever the status: a change that timed out may still take effect.
             let detail = "status \(response.status)"
             audit?.changed(caller.identity, request: name, resource: route.resource, detail: detail)
@@ -268,11 +276,11 @@ package final class AdminRoutes: Sendable {
     private static func ask(
         _ published: Published,
         _ route: Route,
-        _ body: [UInt8],
+        _ request: AdminRequest,
         _ caller: AdminCaller,
         audited: @escaping @Sendable (AdminResponse) -> @Sendable () -> AdminResponse
     ) -> AdminAnswer {
-        let node = published.view
+        let (node, body) = (published.view, request.body)
         return switch route {
         case .live: .now(.plain("live\n"))
         case .link(let link):
@@ -283,6 +291,11 @@ package final class AdminRoutes: Sendable {
                     let response = await respond(published.links, link, body, caller)
                     return { response }
                 }
+            }
+        case .undo(let undo):
+            .askingStore {
+                let response = await respond(published.undo, undo, request, caller)
+                return { response }
             }
         case .ready(let withReplicas):
             .asking {
@@ -395,6 +408,25 @@ package final class AdminRoutes: Sendable {
         do {
             let request = try route.request(body: body)
             return .json(try await links.respond(to: request, for: caller.linkAudience))
+        } catch {
+            return error.response
+        }
+    }
+
+    private static func respond(
+        _ undo: (any UndoBackend)?,
+        _ route: UndoRoute,
+        _ request: AdminRequest,
+        _ caller: AdminCaller
+    ) async -> AdminResponse {
+        guard let undo else { return notServing }
+        let caller = UndoCaller(caller, request: "\(request.method) \(request.path)")
+        do {
+            let parameters = try ConsoleRoutes.parameters(
+                of: request,
+                allowed: route.parameterNames
+            )
+            return .json(try await undo.respond(to: route, parameters, from: caller))
         } catch {
             return error.response
         }

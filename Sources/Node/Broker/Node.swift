@@ -151,6 +151,7 @@ package final class Node: Sendable {
             ),
             admin: admin,
             links: links,
+            undo: UndoAPI(undoLayer.service, audit: clients.audit),
             registry: registry,
             cluster: control.cluster,
             metadata: control.cache,

@@ -28,6 +28,10 @@ package struct UndoService: Sendable {
         of subject: ActSummary.Subject? = nil,
         withSizes: Bool = true
     ) async -> (acts: [ActSummary], isComplete: Bool) {
+        if case .group(let id) = subject {
+            let (acts, isComplete) = await parts.positions.acts(of: id)
+            return (acts.map { ActSummary($0, in: cluster.image) }, isComplete)
+        }
         let current = try? await cluster.metadata.linearizableImage()
         let image = current ?? cluster.image
         let acts = image.undo.all.filter { subject == nil || subject == .topic(image.name(of: $0)) }
@@ -41,16 +45,25 @@ package struct UndoService: Sendable {
             if !act.isPurging { summary.measure(act, in: sizes[act.keptTopicID ?? act.topicID]) }
             return summary
         }
-        var group: String?
-        switch subject {
-        case .topic: return (summaries, current != nil)
-        case .group(let id): group = id
-        case nil: break
-        }
-        let ofGroups = await parts.positions.acts(of: group)
+        guard subject == nil else { return (summaries, current != nil) }
+        let ofGroups = await parts.positions.acts(of: nil)
         summaries += ofGroups.acts.map { ActSummary($0, in: image) }
         let sorted = summaries.enumerated().sorted { ($0.1.time, $0.0) < ($1.1.time, $1.0) }
         return (sorted.map(\.element), current != nil && ofGroups.isComplete)
+    }
+
+    /// Without its size, and by this node's metadata, which has the changes that were made through it.
+    package func latestAct(of subject: ActSummary.Subject) async -> ActSummary? {
+        guard case .topic(let name) = subject else { return await list(of: subject).acts.last }
+        let image = cluster.image
+        return image.undo.all.last { image.name(of: $0) == name }.map { ActSummary($0, in: image) }
+    }
+
+    /// What the purges among these acts wait for.
+    package func awaited(by acts: [ActSummary]) async -> [String] {
+        let undo = cluster.image.undo
+        let purging = acts.compactMap { Int64($0.id).flatMap { undo[$0] } }.filter(\.isPurging)
+        return purging.isEmpty ? [] : await parts.eraser.erase(purging.sorted { $0.id < $1.id })
     }
 
     // MARK: Plans
@@ -174,18 +187,31 @@ package struct UndoService: Sendable {
         return .pending(["a partition's leader, a group coordinator, or an open transaction"])
     }
 
+    /// Begins the purges of all these plans, and then waits for them together.
     package func purge(
         _ plan: UndoPlan,
+        and others: [UndoPlan] = [],
         within timeout: Int64 = .seconds(20)
     ) async throws(MetadataProblem) -> UndoProgress {
-        guard let id = Int64(plan.act.id) else {
-            try await parts.positions.purge(try await groupAct(of: plan))
-            return .done
+        var begun: [(plan: UndoPlan, id: Int64)] = []
+        for plan in [plan] + others {
+            guard let id = Int64(plan.act.id) else {
+                try await parts.positions.purge(try await groupAct(of: plan))
+                continue
+            }
+            try await cluster.metadata.write(MetadataCommand(.undo(.purge(act: id)))).requireDone()
+            begun.append((plan, id))
         }
-        try await cluster.metadata.write(MetadataCommand(.undo(.purge(act: id)))).requireDone()
-        if await hasEnded(plan, from: id, within: timeout) { return .done }
-        let awaited = await parts.eraser.erase(cluster.image.undo.all.filter(\.isPurging))
-        return .pending(awaited.isEmpty ? ["the metadata's leader"] : awaited)
+        let clock = cluster.loop.clock
+        let deadline = clock.monotonicNanoseconds + timeout
+        for (plan, id) in begun
+        where await !hasEnded(plan, from: id, within: deadline - clock.monotonicNanoseconds) {
+            let ids = Set(begun.flatMap(\.plan.acts))
+            let purging = cluster.image.undo.all.filter { $0.isPurging && ids.contains("\($0.id)") }
+            let awaited = await parts.eraser.erase(purging)
+            return .pending(awaited.isEmpty ? ["the metadata's leader"] : awaited)
+        }
+        return .done
     }
 
     private func groupAct(of plan: UndoPlan) async throws(MetadataProblem) -> GroupAct {

@@ -102,7 +102,13 @@ struct AdminDoor: Sendable {
             loop: loop
         )
         let console = consoleWorker.map { NodeConsole(node.console, consoleOptions, worker: $0) }
-        routes.publish(node.admin, access: access, console: console, links: node.links)
+        routes.publish(
+            node.admin,
+            access: access,
+            console: console,
+            links: node.links,
+            undo: node.console.undo
+        )
     }
 
     private static func registerExpiry(of tls: any TLSAcceptor, in metrics: MetricsRegistry) {

@@ -110,6 +110,9 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case registerSchema = "subject/register"
     case configureSubject = "subject/configure"
     case deleteSubject = "subject/delete"
+    case acts = "undo"
+    case undo = "undo/restore"
+    case purge = "undo/purge"
 
     /// Of a body that holds a record or a schema.
     package static let maxDocumentBytes = 1 << 20
@@ -122,6 +125,8 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         return hasDocument ? maxDocumentBytes : nil
     }
 
+    var mayTakeLong: Bool { [.recoveryPoints, .acts, .undo, .purge].contains(self) }
+
     var method: String { parameterNames.contains("dry_run") ? "POST" : "GET" }
 
     /// Of the query, or of the body of a POST.
@@ -129,6 +134,9 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         let page = ["search", "skip", "limit"]
         let change = ["dry_run", "plan_id"]
         return switch self {
+        case .acts: UndoRoute.list.parameterNames
+        case .undo: UndoRoute.restore.parameterNames
+        case .purge: UndoRoute.purge.parameterNames
         case .node: ["id"]
         case .quotas: page
         case .subjects: page + ["deleted"]

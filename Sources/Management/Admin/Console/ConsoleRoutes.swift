@@ -86,7 +86,7 @@ final class ConsoleRoutes: Sendable {
                     return { Self.finish(error.response) }
                 }
             }
-            return found?.operation == .recoveryPoints ? .askingStore(ask) : .asking(ask)
+            return found?.operation.mayTakeLong == true ? .askingStore(ask) : .asking(ask)
         } catch {
             return .now(Self.finish(error.response))
         }
@@ -143,7 +143,7 @@ final class ConsoleRoutes: Sendable {
         return try await node.backend.respond(to: operation, parameters, from: caller)
     }
 
-    private static func parameters(
+    static func parameters(
         of request: AdminRequest,
         allowed: [String]
     ) throws(ConsoleError) -> ConsoleParameters {

@@ -12,6 +12,7 @@ package struct ConsoleSources: Sendable {
     package let service: ConsoleService
     let admin: any AdminView
     let links: any LinkBackend
+    package let undo: UndoAPI
     let registry: RegistryService
     let cluster: ClusterState
     let metadata: MetadataCache
@@ -27,6 +28,7 @@ package struct ConsoleSources: Sendable {
         service: ConsoleService,
         admin: any AdminView,
         links: any LinkBackend,
+        undo: UndoAPI,
         registry: RegistryService,
         cluster: ClusterState,
         metadata: MetadataCache,
@@ -41,6 +43,7 @@ package struct ConsoleSources: Sendable {
         self.service = service
         self.admin = admin
         self.links = links
+        self.undo = undo
         self.registry = registry
         self.cluster = cluster
         self.metadata = metadata

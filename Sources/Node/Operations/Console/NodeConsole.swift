@@ -82,7 +82,15 @@ package final class NodeConsole: ConsoleBackend {
         func run(_ change: (some ConsoleChange).Type) async throws(ConsoleError) -> JSONValue {
             try await change.run(operation, parameters, client: client)
         }
+        func undo(_ route: UndoRoute) async throws(ConsoleError) -> JSONValue {
+            let request = "\(route == .list ? "GET" : "POST") /api/v1/\(route.rawValue)"
+            let caller = UndoCaller(caller, request: request, readOnlyReason: client.readOnlyReason)
+            return try await sources.undo.respond(to: route, parameters, from: caller)
+        }
         switch operation {
+        case .acts: return try await undo(.list)
+        case .undo: return try await undo(.restore)
+        case .purge: return try await undo(.purge)
         case .createTopic: return try await run(TopicCreation.self)
         case .configureTopic: return try await run(TopicReconfiguration.self)
         case .addPartitions: return try await run(PartitionAddition.self)

@@ -1,9 +1,12 @@
 import Admin
 import Bytes
+import ClusterMetadata
 import Cryptography
+import KafkaClient
 import KafkaWire
 import Platform
 import Security
+import Undo
 
 /// What a change would do, in sentences for its user.
 struct ChangePlan: Sendable {
@@ -22,6 +25,34 @@ struct ChangePlan: Sendable {
             return Base64.url.encode(Array(digest.prefix(15)))
         }
     }
+
+    /// The one way to a change: after its plan, and into the audit log.
+    func carryOut<Outcome>(
+        confirmedBy parameters: ConsoleParameters,
+        for client: ClientIdentity,
+        request: String,
+        audit: AuditLog,
+        _ apply: () async throws(ConsoleError) -> Outcome
+    ) async throws(ConsoleError) -> Outcome {
+        if let id, try parameters.text("plan_id", default: "") != id {
+            throw ConsoleError(
+                409,
+                "nothing was changed: the plan is missing or out of date; preview the change "
+                    + "(dry_run), and confirm that plan (plan_id)"
+            )
+        }
+        func record(_ prefix: String) {
+            audit.changed(client, request: request, resource: resource, detail: prefix + summary)
+        }
+        do throws(ConsoleError) {
+            let outcome = try await apply()
+            record("")
+            return outcome
+        } catch  where error.status >= 500 {
+            record("failed, and may have taken effect: ")
+            throw ConsoleError(error.status, "it may have taken effect: \(error.message)")
+        }
+    }
 }
 
 /// One action of the console.
@@ -34,6 +65,9 @@ protocol ConsoleChange: Sendable {
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError)
 
     var plan: ChangePlan { get }
+
+    /// What the change may delete something of, so that it can be undone.
+    var undoSubject: ActSummary.Subject? { get }
 
     /// Returns what happened, as a sentence.
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String
@@ -55,7 +89,8 @@ extension ConsoleChange {
         ])
     }
 
-    /// The one way to a change: past the node's setting, after its plan, and into the audit log.
+    var undoSubject: ActSummary.Subject? { nil }
+
     static func run(
         _ operation: ConsoleOperation,
         _ parameters: ConsoleParameters,
@@ -64,31 +99,31 @@ extension ConsoleChange {
         try requireAccess(of: client)
         let isDryRun = try parameters.flag("dry_run")
         let change = try await Self(parameters, client: client)
-        let plan = change.plan
-        func audit(_ prefix: String) {
-            client.sources.audit.changed(
-                client.caller.identity,
-                request: "POST /api/v1/\(operation.rawValue)",
-                resource: plan.resource,
-                detail: prefix + plan.summary
-            )
+        if isDryRun { return change.response(summary: change.plan.summary, isDryRun: true) }
+        func latestAct() async -> ActSummary? {
+            guard let subject = change.undoSubject else { return nil }
+            return await client.sources.undo.service.latestAct(of: subject)
         }
-        if isDryRun { return change.response(summary: plan.summary, isDryRun: true) }
-        if let id = plan.id, try parameters.text("plan_id", default: "") != id {
-            throw ConsoleError(
-                409,
-                "nothing was changed: the plan is missing or out of date; preview the change "
-                    + "(dry_run), and confirm that plan (plan_id)"
-            )
-        }
-        do throws(ConsoleError) {
-            let outcome = try await change.apply(as: client)
-            audit("")
-            return change.response(summary: outcome, isDryRun: false)
-        } catch  where error.status >= 500 {
-            audit("failed, and may have taken effect: ")
-            throw ConsoleError(error.status, "it may have taken effect: \(error.message)")
-        }
+        let earlier = await latestAct()
+        let outcome = try await change.plan.carryOut(
+            confirmedBy: parameters,
+            for: client.caller.identity,
+            request: "POST /api/v1/\(operation.rawValue)",
+            audit: client.sources.audit
+        ) { () throws(ConsoleError) in try await change.apply(as: client) }
+        let response = change.response(summary: outcome, isDryRun: false)
+        guard let act = await latestAct(), act != earlier, case .object(let members) = response
+        else { return response }
+        return .object(members + [(name: "undo", value: .string(act.command))])
+    }
+}
+
+extension ConsoleClient {
+    /// For the plan of a change that makes an act.
+    var undoSentence: String {
+        image.undoRetention == 0
+            ? "This cannot be undone."
+            : "It can be undone for \(ConfigUnits.spoken(milliseconds: image.undoRetention))."
     }
 }
 

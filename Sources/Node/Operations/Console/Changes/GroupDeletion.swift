@@ -5,11 +5,14 @@ import KafkaProtocol
 import NodeCore
 import Platform
 import Security
+import Undo
 
 /// Deletes a group of any type that has no members.
 struct GroupDeletion: ConsoleChange {
     private let id: String
     let plan: ChangePlan
+
+    var undoSubject: ActSummary.Subject? { .group(id) }
 
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
         let text = try parameters.text("group")
@@ -28,7 +31,8 @@ struct GroupDeletion: ConsoleChange {
             details: details,
             warnings: [
                 "A consumer that joins later starts as in a new group, and may skip or repeat "
-                    + "records. Offsets in topics that you may not describe are deleted too."
+                    + "records. Offsets in topics that you may not describe are deleted too.",
+                client.undoSentence,
             ],
             basis: "\(details)"
         )

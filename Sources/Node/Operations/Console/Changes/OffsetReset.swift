@@ -7,6 +7,7 @@ import KafkaWire
 import NodeCore
 import Platform
 import Security
+import Undo
 
 /// Sets the offsets of a group without members in one topic, by a request of the caller's.
 struct OffsetReset: ConsoleChange {
@@ -22,6 +23,8 @@ struct OffsetReset: ConsoleChange {
     private let topic: MetadataImage.Topic
     private let changes: [Change]
     let plan: ChangePlan
+
+    var undoSubject: ActSummary.Subject? { .group(group.summary.id) }
 
     /// Consumer groups could be reset before the console had writers, so only `none` forbids it.
     static func requireAccess(of client: ConsoleClient) throws(ConsoleError) {

@@ -1,5 +1,6 @@
 import Admin
 import ClusterMetadata
+import ControlPlane
 import Coordinators
 import KafkaClient
 import KafkaMessages
@@ -8,6 +9,7 @@ import NodeCore
 import Partitions
 import Platform
 import Security
+import Undo
 
 /// A key of a topic's configuration; without a value, the topic inherits it.
 private struct ConfigurationEdit {
@@ -23,10 +25,12 @@ private struct ConfigurationEdit {
 
     var description: String { value.map { "\(name)=\($0)" } ?? "\(name) unset" }
 
-    var decidesWhatIsKept: Bool {
-        ["retention.", "cleanup.policy", "compaction.", "remote."].contains {
-            name.utf8.firstRange(of: $0.utf8) != nil
-        }
+    /// Whether it decides what is kept, although its change is no act.
+    var deletesForGood: Bool {
+        !RetentionChange.keys.contains(name)
+            && ["retention.", "compaction.", "remote."].contains {
+                name.utf8.firstRange(of: $0.utf8) != nil
+            }
     }
 }
 
@@ -81,6 +85,7 @@ struct TopicCreation: ConsoleChange {
 struct TopicReconfiguration: ConsoleChange {
     private var request = IncrementalAlterConfigsRequest()
     let plan: ChangePlan
+    let undoSubject: ActSummary.Subject?
 
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
         let topic = try client.topic(
@@ -104,21 +109,61 @@ struct TopicReconfiguration: ConsoleChange {
         trial.validateOnly = true
         try await Self.send(trial, as: client)
         let current = try await ConfigurationPages(client: client).entries(ofTopic: topic.name)
-        let steps = edits.map { edit in
-            let old = current.first { $0.name == edit.name }?.value?.wireText
-            return "\(edit.name): from \(old ?? "unset") to \(edit.value ?? "the inherited value")"
+        let old = Dictionary(
+            current.compactMap { entry in entry.value.map { (entry.name, $0.wireText) } }
+        ) { $1 }
+        let inherited = ConfigurationLookup(
+            topic: [:],
+            on: client.cluster.nodeID,
+            in: client.image,
+            staticBroker: client.sources.staticConfigs
+        )
+        var new: [String: String] = [:]
+        for edit in edits {
+            new[edit.name] =
+                edit.value
+                ?? TopicConfigurationKey.named(edit.name).flatMap {
+                    inherited.layers(of: $0).first?.value
+                }
         }
-        plan = ChangePlan(
+        let steps = edits.map {
+            ConfigUnits.change(of: $0.name, from: old[$0.name], to: new[$0.name])
+        }
+        var plan = ChangePlan(
             resource: "topic:\(topic.name)",
             summary: "Configure \(topic.name): "
                 + edits.map(\.description).joined(separator: ", ") + ".",
             details: steps,
-            warnings: edits.filter(\.decidesWhatIsKept).map {
+            warnings: edits.filter(\.deletesForGood).map {
                 "\($0.name) decides which records are kept. Those that the new value does not keep "
                     + "are deleted, and changing it back does not restore them."
             },
             basis: "\(topic.id) \(steps)"
         )
+        if try parameters.flag("dry_run"), let change = RetentionChange(from: old, applying: new) {
+            let loss = await Self.loss(of: topic, under: change, client)
+            plan.warnings.append(
+                (loss.sentences + [client.undoSentence(for: topic)]).joined(separator: " ")
+            )
+        }
+        (self.plan, undoSubject) = (plan, .topic(topic.name))
+    }
+
+    private static func loss(
+        of topic: MetadataImage.Topic,
+        under change: RetentionChange,
+        _ client: ConsoleClient
+    ) async -> RecordLoss {
+        let indexes = topic.partitions.map(\.index)
+        let time = change.cutoff(now: client.cluster.loop.clock.wallMilliseconds)
+        let bounds = await client.bounds(of: indexes, in: topic, time: time)
+        let statistics =
+            change.maxBytes == nil ? [:] : await client.statistics.partitions(of: [topic.name])
+        return indexes.reduce(into: RecordLoss()) { loss, index in
+            let leader = statistics[TopicPartition(topic: topic.name, partition: index)]?.leader
+            let bytes = leader.map { max($0.localBytes, $0.remoteBytes &+ $0.pendingBytes) }
+            loss.add(try? bounds[index]?.get(), bytes: bytes, under: change)
+        }
     }
 
     private static func send(
@@ -180,6 +225,8 @@ struct TopicDeletion: ConsoleChange {
     private let topic: MetadataImage.Topic
     let plan: ChangePlan
 
+    var undoSubject: ActSummary.Subject? { .topic(topic.name) }
+
     init(_ parameters: ConsoleParameters, client: ConsoleClient) async throws(ConsoleError) {
         let name = try parameters.text("topic")
         if !client.mayDelete(topic: name) {
@@ -198,7 +245,7 @@ struct TopicDeletion: ConsoleChange {
                 "\(String.counted(topic.partitions.count, "partition")) with "
                     + (unknown > 0 ? "at least " : "") + .counted(records, "record")
             ],
-            warnings: ["This cannot be undone."],
+            warnings: [client.undoSentence(for: topic)],
             basis: "\(topic.id)"
         )
         let readers = groups.filter { $0.partitions.contains { $0.id.topic == name } }
@@ -226,5 +273,11 @@ struct TopicDeletion: ConsoleChange {
         let result = try await client.send(request, version: 6).responses.only()
         try ConsoleError.check(result.errorCode, result.errorMessage)
         return "Deleted the topic \(topic.name)."
+    }
+}
+
+extension ConsoleClient {
+    fileprivate func undoSentence(for topic: MetadataImage.Topic) -> String {
+        topic.isInternal ? "This cannot be undone." : undoSentence
     }
 }

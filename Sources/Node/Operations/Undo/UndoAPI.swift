@@ -1,0 +1,119 @@
+import Admin
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import NodeCore
+import Platform
+import Security
+import Undo
+
+/// Serves the routes of undo, for the command and the console alike.
+package struct UndoAPI: UndoBackend {
+    let service: UndoService
+    private let audit: AuditLog
+
+    package init(_ service: UndoService, audit: AuditLog) {
+        self.service = service
+        self.audit = audit
+    }
+
+    package func respond(
+        to route: UndoRoute,
+        _ parameters: ConsoleParameters,
+        from caller: UndoCaller
+    ) async throws(ConsoleError) -> JSONValue {
+        let rights = UndoRights(caller: caller, audit: audit)
+        guard route != .list else { return try await list(parameters, rights) }
+        if let reason = caller.readOnlyReason { throw ConsoleError(403, reason) }
+        let isDryRun = try parameters.flag("dry_run")
+        let change =
+            route == .restore
+            ? try await UndoChange(undoing: parameters, service, rights)
+            : try await UndoChange(purging: parameters, service, rights)
+        if isDryRun { return change.response(nil) }
+        let progress = try await change.plan.carryOut(
+            confirmedBy: parameters,
+            for: caller.identity,
+            request: caller.request,
+            audit: audit
+        ) { () throws(ConsoleError) in
+            try await change.apply(with: service, by: caller.identity.principal)
+        }
+        return change.response(progress)
+    }
+
+    private func list(
+        _ parameters: ConsoleParameters,
+        _ rights: UndoRights
+    ) async throws(ConsoleError) -> JSONValue {
+        let (page, isBrief) = (
+            try ConsolePage(parameters), try parameters.flag("brief", default: false)
+        )
+        let (all, isComplete) = await service.list(
+            of: try parameters.subject(),
+            withSizes: !isBrief
+        )
+        let visible = all.reversed().filter {
+            rights.may(.describe, on: $0.subject.resource) && page.matches($0.subject.resource.name)
+        }
+        // The command waits for acts to leave the list, so it is whole unless a page is asked for.
+        let isPaged = parameters.has("skip") || parameters.has("limit")
+        let shown = isPaged ? page.select(visible) { _ in 0 } : visible
+        let awaited = isBrief ? [] : await service.awaited(by: shown)
+        return .object([
+            "retention_ms": .integer(service.retention), "complete": .bool(isComplete),
+            "total": .integer(visible.count), "acts": .array(shown.map { $0.json(for: rights) }),
+            "waiting_for": .array(awaited.map { .wire($0) }),
+        ])
+    }
+}
+
+extension ConsoleParameters {
+    /// `nil` if neither a topic nor a group is given.
+    func subject() throws(ConsoleError) -> ActSummary.Subject? {
+        switch (has("topic"), has("group")) {
+        case (true, true): throw ConsoleError(400, "give a topic or a group, not both")
+        case (true, false): return .topic(try text("topic"))
+        case (false, true): return .group(try text("group").asWireString)
+        case (false, false): return nil
+        }
+    }
+}
+
+extension ActSummary {
+    /// What undoes it, as a shell takes it.
+    var command: String {
+        func word(_ text: String) -> String {
+            let isPlain = text.allSatisfy {
+                $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
+            }
+            return isPlain && !text.isEmpty
+                ? text
+                : "'\(text.split(separator: "'", omittingEmptySubsequences: false).joined(separator: "'\\''"))'"
+        }
+        let name = subject.resource.name.wireText
+        var options = "--act \(word(id))"
+        if kind == .enableCompaction { options += " --as=\(name.prefix(240))-restored" }
+        let arguments =
+            name.hasPrefix("-") ? "\(options) -- \(word(name))" : "\(word(name)) \(options)"
+        return "chronik undo \(subject.resource.type == .topic ? "topic" : "group") \(arguments)"
+    }
+
+    fileprivate func json(for rights: UndoRights) -> JSONValue {
+        let resource = subject.resource
+        let isTopic = resource.type == .topic
+        let mayPurge =
+            state == .kept && rights.caller.readOnlyReason == nil
+            && destroying.allSatisfy { rights.may($0.operation, on: $0.resource, for: kind) }
+        let mayUndo = mayPurge && rights.may(isTopic ? .create : .read, on: resource)
+        return .object([
+            "id": .string(id), "kind": .string(kind.rawValue),
+            "topic": .wire(isTopic ? resource.name : nil),
+            "group": .wire(isTopic ? nil : resource.name), "principal": .wire(principal),
+            "time_ms": .integer(time), "expires_ms": .integer(expiry),
+            "state": .string(state.rawValue), "records": .optional(records),
+            "bytes": .optional(bytes), "positions": .optional(positions),
+            "command": .string(command), "may_undo": .bool(mayUndo), "may_purge": .bool(mayPurge),
+        ])
+    }
+}

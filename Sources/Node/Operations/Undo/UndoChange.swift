@@ -1,0 +1,177 @@
+import Admin
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import NodeCore
+import Platform
+import Security
+import Undo
+
+/// An undo or a purge whose ACLs and input are checked; making it changes nothing.
+struct UndoChange: Sendable {
+    private enum Kind: Sendable {
+        case undo(acceptsMissing: Bool)
+        case purge
+    }
+
+    /// After that the response says what is awaited, and the cluster goes on by itself.
+    private static let wait = Int64.seconds(3)
+
+    private let kind: Kind
+    /// Never empty, and all of one topic or group; an undo has one.
+    private let plans: [UndoPlan]
+
+    init(
+        undoing parameters: ConsoleParameters,
+        _ service: UndoService,
+        _ rights: UndoRights
+    ) async throws(ConsoleError) {
+        guard let subject = try parameters.subject() else {
+            throw ConsoleError(400, "topic or group is missing")
+        }
+        let id = try parameters.has("act") ? parameters.text("act") : nil
+        let name = try parameters.has("as") ? parameters.text("as", maxBytes: 256) : nil
+        kind = .undo(acceptsMissing: try parameters.flag("accept_missing", default: false))
+        // Before the plan, whose errors say which acts and topics exist.
+        try rights.require(.describe, on: subject.resource)
+        if let name { try rights.require(.create, on: .topic(name)) }
+        do {
+            plans = [try await service.planUndo(of: subject, act: id, as: name)]
+        } catch {
+            throw ConsoleError(error)
+        }
+        try rights.require(plans[0])
+    }
+
+    init(
+        purging parameters: ConsoleParameters,
+        _ service: UndoService,
+        _ rights: UndoRights
+    ) async throws(ConsoleError) {
+        var plans: [UndoPlan] = []
+        var covered: Set<String> = []
+        // Newest first: a purge takes earlier acts along.
+        for id in try await Self.acts(named: parameters, service, rights).reversed()
+        where !covered.contains(id) {
+            let plan: UndoPlan
+            do {
+                plan = try await service.planPurge(act: id)
+            } catch {
+                throw ConsoleError(error)
+            }
+            try rights.require(plan)
+            plans.append(plan)
+            covered.formUnion(plan.acts)
+        }
+        (kind, self.plans) = (.purge, plans)
+    }
+
+    /// The ids of one or more acts that the caller may see, oldest first.
+    private static func acts(
+        named parameters: ConsoleParameters,
+        _ service: UndoService,
+        _ rights: UndoRights
+    ) async throws(ConsoleError) -> [String] {
+        let subject = try parameters.subject()
+        let id = try parameters.has("act") ? parameters.text("act") : nil
+        guard subject != nil || id != nil else {
+            throw ConsoleError(400, "act, topic or group is missing")
+        }
+        if let subject { try rights.require(.describe, on: subject.resource) }
+        let (all, isComplete) = await service.list(of: subject, withSizes: false)
+        let acts = all.filter {
+            (id == nil || $0.id == id) && rights.may(.describe, on: $0.subject.resource)
+        }
+        guard isComplete || id != nil && !acts.isEmpty else {
+            throw ConsoleError(
+                503,
+                "the metadata's leader or a group coordinator does not respond; retry"
+            )
+        }
+        guard !acts.isEmpty else {
+            throw ConsoleError(404, "there is no such act to purge; see chronik undo list")
+        }
+        return acts.map(\.id)
+    }
+
+    private var acts: [String] { plans.flatMap(\.acts) }
+
+    /// For the audit log and the plan's id, so without the figures that grow while it is shown.
+    var plan: ChangePlan {
+        let resource = plans[0].act.subject.resource
+        var summary = "act\(acts.count == 1 ? "" : "s") " + acts.joined(separator: ", ")
+        var basis = plans.map(\.basis)
+        if case .undo = kind {
+            summary = "Undo \(summary)" + (plans[0].name.map { " as topic \($0)" } ?? "")
+            if !plans[0].missing.isEmpty { summary += ", accepting what is missing" }
+            if resource.type == .group { basis += plans[0].details }
+        } else {
+            summary = "Purge \(summary)"
+        }
+        return ChangePlan(
+            resource: "\(resource.type == .topic ? "topic" : "group"):\(resource.name)",
+            summary: summary + ".",
+            basis: "\(basis)"
+        )
+    }
+
+    func apply(
+        with service: UndoService,
+        by principal: Principal
+    ) async throws(ConsoleError) -> UndoProgress {
+        do {
+            switch kind {
+            case .purge:
+                return try await service.purge(
+                    plans[0],
+                    and: Array(plans.dropFirst()),
+                    within: Self.wait
+                )
+            case .undo(let acceptsMissing):
+                return try await service.undo(
+                    plans[0],
+                    acceptingMissing: acceptsMissing,
+                    by: principal.description,
+                    within: Self.wait
+                )
+            }
+        } catch {
+            // The acts before the one that failed are purged.
+            let refusal = ConsoleError(error)
+            throw plans.count > 1
+                ? ConsoleError(max(refusal.status, 500), refusal.message) : refusal
+        }
+    }
+
+    /// `progress` is `nil` for a dry run.
+    func response(_ progress: UndoProgress?) -> JSONValue {
+        func lines(_ lines: [String]) -> JSONValue { .array(lines.map { .wire($0) }) }
+        let noun = if case .undo = kind { "undo" } else { "purge" }
+        let summary =
+            switch progress {
+            case nil where plans.count == 1: plans[0].summary
+            case nil: "Erase what \(acts.count) acts keep; this is final."
+            case .done: "The \(noun) is done."
+            case .pending(let awaited):
+                "The \(noun) has begun, and waits for: \(awaited.joined(separator: "; "))."
+            }
+        let details = plans.flatMap { plans.count == 1 ? $0.details : [$0.summary] + $0.details }
+        return .object([
+            "dry_run": .bool(progress == nil), "summary": .wire(summary), "details": lines(details),
+            "warnings": lines(plans.flatMap(\.warnings)),
+            "missing": lines(plans.flatMap(\.missing)),
+            "acts": lines(acts), "finished": .bool(progress == .done),
+            "plan_id": .optional(plan.id),
+        ])
+    }
+}
+
+extension ConsoleError {
+    fileprivate init(_ problem: MetadataProblem) {
+        // A topic that was deleted after the act does not return by a retry.
+        let code = problem.code == .unknownTopicOrPartition ? .policyViolation : problem.code
+        self =
+            ConsoleError(code: code.rawValue, message: problem.message)
+            ?? ConsoleError(500, problem.message)
+    }
+}
