@@ -33,9 +33,15 @@ struct AdminClient {
     private let transport: AdminTransport
 
     /// Contacts nothing yet; the nodes in `avoiding` are asked only if no other responds.
-    init(_ context: CommandContext, avoiding: [Int32] = []) throws {
+    init(_ context: CommandContext, avoiding: [Int32] = [], probeMilliseconds: Int = 10_000) throws
+    {
         let options = try ConnectionOptions(context)
-        locator = try AdminLocator(options, context, avoiding: avoiding)
+        locator = try AdminLocator(
+            options,
+            context,
+            avoiding: avoiding,
+            probeMilliseconds: probeMilliseconds
+        )
         transport = try AdminTransport(
             timeoutMilliseconds: Self.timeoutMilliseconds,
             options

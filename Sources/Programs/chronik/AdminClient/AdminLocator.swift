@@ -21,8 +21,6 @@ final class AdminLocator {
         }
     }
 
-    private static let probeMilliseconds = 10_000
-
     /// The last one that was found.
     private(set) var current: AdminEndpoint?
     private let given: AdminEndpoint?
@@ -34,14 +32,19 @@ final class AdminLocator {
 
     private var target: TargetCluster { context.target }
 
-    init(_ options: ConnectionOptions, _ context: CommandContext, avoiding: [Int32]) throws {
+    init(
+        _ options: ConnectionOptions,
+        _ context: CommandContext,
+        avoiding: [Int32],
+        probeMilliseconds: Int
+    ) throws {
         self.options = options
         self.context = context
         avoided = avoiding
         given = try options[.admin].map { try AdminEndpoint($0, options) }
         brokers = try options.brokers()
         transport = try AdminTransport(
-            timeoutMilliseconds: Self.probeMilliseconds,
+            timeoutMilliseconds: probeMilliseconds,
             options
         )
     }

@@ -104,10 +104,8 @@ enum ConfigUpdate {
     static func run(_ changes: [ConfigResource.Change], _ context: CommandContext) async throws {
         let resource = try ConfigResource(context.arguments)
         let cluster = try await context.connect()
-        func values() async throws -> [String: String?] {
-            Dictionary(try await resource.read(from: cluster).map { ($0.key, $0.value) }) { $1 }
-        }
-        let old = try await values()
+        let entries = try await resource.read(from: cluster)
+        let old = Dictionary(entries.map { ($0.key, $0.value) }) { $1 }
         // A broker accepts the removal of any key, so a misspelt one would look removed.
         if let unknown = changes.first(where: { $0.value == nil && !old.keys.contains($0.key) }) {
             throw resource.lacks(unknown.key, among: old.keys.sorted())
@@ -119,10 +117,18 @@ enum ConfigUpdate {
             )
         }
         let isRisky = changes.contains { canDeleteRecords($0.key) }
+        var undo: UndoHint?
         if isRisky || context.arguments[Plan.dryRun] {
             try await resource.alter(changes, validateOnly: true, in: cluster)
+            let effect = await ConfigEffect(
+                of: changes,
+                to: resource,
+                entries,
+                BatchClient(context, cluster)
+            )
+            undo = effect.undo
             let plan = Plan(
-                "Change \(resource)" + (isRisky ? "; this can delete records." : "."),
+                "Change \(resource)" + (isRisky ? "; this can delete records." : ".") + effect.text,
                 steps: table {
                     guard let value = $0.value else { return Cell(text: "(default)", json: .null) }
                     return .text(
@@ -148,5 +154,6 @@ enum ConfigUpdate {
                     + abridged(pending(in: new))
             )
         }
+        await undo?.print()
     }
 }

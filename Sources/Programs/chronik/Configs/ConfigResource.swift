@@ -14,10 +14,14 @@ struct ConfigEntry {
     let key: String
     let value: String?
     let source: String
+    /// The value of the next layer, if the broker gives that in the same unit.
+    let fallback: String?
 
     init(_ entry: DescribeConfigsResponse.DescribeConfigsResourceResult) {
         (key, value) = (entry.name, entry.value)
         source = Self.sources[entry.configSource] ?? "unknown"
+        let next = entry.synonyms.first { $0.source != entry.configSource }
+        fallback = next?.name.hasSuffix(entry.name) == true ? next?.value : nil
     }
 
     var isChanged: Bool { source != "default" }
@@ -108,6 +112,13 @@ enum ConfigResource: CustomStringConvertible {
             || Double(shown).map { $0 == Double(spelling(wanted)) } == true
     }
 
+    /// The value that a change leaves; `nil` if it is a default that is not known.
+    func value(after change: Change, in entries: [ConfigEntry]) -> String? {
+        if let value = change.value { return value }
+        let entry = entries.first { $0.key == change.key }
+        return shows(change, in: entries) ? entry?.value : entry?.fallback
+    }
+
     /// Reads and changes go to the same broker, so that on Chronik a read sees the change before it.
     private var address: (type: Int8, name: String, destination: Destination) {
         switch self {
@@ -126,7 +137,7 @@ enum ConfigResource: CustomStringConvertible {
         (resource.resourceType, resource.resourceName) = (address.type, address.name)
         resource.configurationKeys = nil
         var request = DescribeConfigsRequest()
-        request.resources = [resource]
+        (request.resources, request.includeSynonyms) = ([resource], true)
         let response = try await cluster.send(request, to: address.destination, versions: 1...4) {
             $0.results.map(\.errorCode)
         }

@@ -16,7 +16,10 @@ enum GroupDelete: Command {
             let (idle, steps) = try await idleGroups(context.arguments.all(ids).distinct, client)
             guard !idle.isEmpty else { return context.output.print(changes: Table([])) }
             let summary = "Delete \(counted(idle.count, "group")) with all committed offsets."
-            guard try await Plan(summary, steps: steps).confirm(context) else { return }
+            let undo = await UndoHint(for: idle.map { .group($0.wireText) }, context)
+            guard try await Plan(summary + undo.sentence, steps: steps).confirm(context) else {
+                return
+            }
             let results = try await client.ask(about: idle, .coordinator(.group, \.self)) {
                 var request = DeleteGroupsRequest()
                 request.groupsNames = $0
@@ -30,6 +33,7 @@ enum GroupDelete: Command {
                 [Cell.name($0.key), "deleted"]
             }
             context.output.print(changes: Table(["group", "status"], rows: rows))
+            if !rows.isEmpty { await undo.print() }
         }
     }
 

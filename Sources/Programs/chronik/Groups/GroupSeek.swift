@@ -68,6 +68,7 @@ enum GroupSeek: Command {
             let summary =
                 "Set \(counted(logs.count, "offset")) of \(isNew ? "the new " : "")"
                 + "\(isShare ? "share " : "")group \(id.wireText)."
+            let undo = committed.isEmpty ? nil : await UndoHint(for: [.group(id.wireText)], context)
             let plan = Plan(summary + target.dateSentence, steps: seek.table)
             guard try await plan.confirm(context) else { return }
             let done = try await apply(seek, to: id, isShare: isShare, with: client)
@@ -79,6 +80,7 @@ enum GroupSeek: Command {
             }
             let columns = ["topic", "partition", "offset", "lag", "status"]
             context.output.print(changes: Table(columns, rows: rows))
+            if !rows.isEmpty { await undo?.print() }
         }
     }
 

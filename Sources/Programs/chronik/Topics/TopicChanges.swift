@@ -117,8 +117,11 @@ enum TopicDelete: Command {
                     .size(topic.size(in: sizes)),
                 ]
             }
+            let loss = await LossQueries(client: client).ofDeleting(topics)
+            let undo = await UndoHint(for: topics.map { .topic($0.name) }, context)
             let plan = Plan(
-                "Delete \(counted(topics.count, "topic")) with all records.",
+                "Delete \(counted(topics.count, "topic")) with all records." + loss.text
+                    + undo.sentence,
                 steps: Table(["topic", "partitions", "size"], rows: steps)
             )
             guard try await plan.confirm(context) else { return }
@@ -156,6 +159,7 @@ enum TopicDelete: Command {
                 [Cell.name($1), "deleted"]
             }
             context.output.print(changes: Table(["topic", "status"], rows: rows))
+            if !rows.isEmpty { await undo.print() }
         }
     }
 }

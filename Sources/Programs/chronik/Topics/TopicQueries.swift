@@ -39,6 +39,19 @@ struct TopicInfo {
     }
 }
 
+extension TopicInfo {
+    /// `nil` for a topic with an error.
+    init?(_ topic: MetadataResponse.MetadataResponseTopic) {
+        guard topic.errorCode == 0, let name = topic.name else { return nil }
+        self.init(
+            name: name,
+            id: topic.topicId,
+            isInternal: topic.isInternal,
+            replicaSets: topic.partitions.sorted { $0.partitionIndex < $1.partitionIndex }
+        )
+    }
+}
+
 extension [Int64?] {
     /// The sum; `nil` if a term is unknown or the sum overflows.
     var total: Int64? {
@@ -61,17 +74,12 @@ struct TopicQueries {
     func topics(_ names: [String]?) async throws(ClientError) -> [TopicInfo] {
         let response = try await client.cluster.metadata(of: names?.distinct)
         return response.topics.compactMap { topic in
-            guard topic.errorCode == 0, let name = topic.name else {
+            guard let info = TopicInfo(topic) else {
                 let subject = "topic \(topic.name ?? "\(topic.topicId)")"
                 client.failures.add(ClientError.errorCode(topic.errorCode, subject))
                 return nil
             }
-            return TopicInfo(
-                name: name,
-                id: topic.topicId,
-                isInternal: topic.isInternal,
-                replicaSets: topic.partitions.sorted { $0.partitionIndex < $1.partitionIndex }
-            )
+            return info
         }.sorted { $0.name < $1.name }
     }
 

@@ -42,15 +42,19 @@ enum TopicTruncate: Command {
             let chosen = try topic.partitions(numbered: numbers.isEmpty ? nil : numbers)
             let logs = try await queries.bounds(of: chosen, for: target)
             let truncation = try Truncation(logs, before: target)
-            guard try await truncation.plan.confirm(context) else { return }
-            try await delete(before: truncation.newStarts, with: client)
+            let undo = await UndoHint(for: [.topic(topic.name)], context)
+            let plan = Plan(truncation.plan.summary + undo.sentence, steps: truncation.plan.steps)
+            guard try await plan.confirm(context) else { return }
+            let rows = try await delete(before: truncation.newStarts, with: client)
+            context.output.print(changes: Table(["topic", "partition", "start"], rows: rows))
+            if !rows.isEmpty { await undo.print() }
         }
     }
 
     private static func delete(
         before starts: [TopicPartition: Int64],
         with client: BatchClient
-    ) async throws {
+    ) async throws -> [[Cell]] {
         let partitions = starts.keys.sorted()
         let results = try await client.ask(about: partitions, .leader(\.self)) { batch in
             var request = DeleteRecordsRequest()
@@ -84,10 +88,9 @@ enum TopicTruncate: Command {
                 }
             }
         }
-        let rows = client.failures.values(of: partitions, in: results).map { id, start -> [Cell] in
+        return client.failures.values(of: partitions, in: results).map { id, start -> [Cell] in
             [.name(id.topic), .integer(id.partition), .integer(start)]
         }
-        client.context.output.print(changes: Table(["topic", "partition", "start"], rows: rows))
     }
 }
 
@@ -102,6 +105,7 @@ struct Truncation {
         before target: OffsetTarget
     ) throws(CommandError) {
         var steps = Table(["topic", "partition", "start", "new_start", "end", "deleted"])
+        var loss = RecordLoss()
         for (partition, bounds) in logs {
             if case .offset(let offset) = target, offset > bounds.end {
                 throw CommandError(
@@ -111,13 +115,13 @@ struct Truncation {
             }
             let start = target.offset(in: bounds) ?? bounds.start
             newStarts[partition] = start
+            loss.add(OffsetBounds(start: bounds.start, end: start))
             steps.append([
                 .name(partition.topic), .integer(partition.partition), .integer(bounds.start),
                 .integer(start), .integer(bounds.end), .integer(start - bounds.start),
             ])
         }
-        let summary =
-            "Delete the oldest records of \(counted(logs.count, "partition")). This cannot be undone."
-        plan = Plan(summary + target.dateSentence, steps: steps)
+        let summary = "Delete the oldest records of \(counted(logs.count, "partition"))."
+        plan = Plan(summary + loss.text + target.dateSentence, steps: steps)
     }
 }

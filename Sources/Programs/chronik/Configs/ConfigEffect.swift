@@ -1,0 +1,44 @@
+import KafkaClient
+
+/// What a plan says of new values: their units, the records that would go, and the undo.
+struct ConfigEffect {
+    /// What the plan appends to its summary.
+    private(set) var text = ""
+    /// `nil` if the changes delete nothing.
+    private(set) var undo: UndoHint?
+
+    init(
+        of changes: [ConfigResource.Change],
+        to resource: ConfigResource,
+        _ entries: [ConfigEntry],
+        _ client: BatchClient
+    ) async {
+        var topicValues: [String: String?] = [:]
+        for change in changes {
+            let (key, new) = (change.key, resource.value(after: change, in: entries))
+            if key.hasSuffix(".ms") || key.hasSuffix(".bytes") {
+                let old = entries.first { $0.key == key }?.value
+                text += " \(ConfigUnits.change(of: key, from: old, to: new))."
+            }
+            // A broker's default of each has the prefix.
+            if let name = RetentionChange.keys.first(where: { [$0, "log." + $0].contains(key) }) {
+                topicValues.updateValue(new, forKey: name)
+            }
+        }
+        guard !topicValues.isEmpty else { return }
+        let topic: String? = if case .topic(let name) = resource { name } else { nil }
+        do {
+            let known = topicValues.compactMapValues(\.self)
+            let loss = try await LossQueries(client: client).ofSetting(known, in: topic)
+            guard loss != nil || known.count < topicValues.count else { return }
+            text += loss?.text ?? " How many records would go is unknown."
+        } catch {
+            text += " How many records would go is unknown."
+        }
+        let hint = await UndoHint(for: topic.map { [.topic($0)] } ?? [], client.context)
+        undo = hint
+        // What one broker of several trims is no act of the cluster.
+        if case .broker = resource { return }
+        text += hint.sentence
+    }
+}

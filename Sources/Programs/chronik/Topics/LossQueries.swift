@@ -1,0 +1,81 @@
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// Counts the records that a plan would delete; what cannot be looked up never fails the command.
+struct LossQueries {
+    /// Retention is often shortened during an outage, so a plan must not wait long for a leader.
+    private static let retryTimeout = Int64.seconds(2)
+
+    let client: BatchClient
+
+    func ofDeleting(_ topics: [TopicInfo]) async -> RecordLoss {
+        let partitions = topics.flatMap(\.partitions)
+        let bounds = await bounds(of: partitions, time: nil)
+        return partitions.reduce(into: RecordLoss()) { $0.add(bounds[$1]) }
+    }
+
+    /// Of giving topic keys new values: in one topic, or as defaults for `nil`.
+    ///
+    /// - Returns: `nil` if no topic would lose a record that it keeps now.
+    func ofSetting(_ values: [String: String], in name: String?) async throws -> RecordLoss? {
+        let topics = try await client.cluster.metadata(of: name.map { [$0] }).topics
+            .compactMap(TopicInfo.init).filter { !$0.isInternal }
+        if topics.isEmpty, let name { throw CommandError("topic \(name) cannot be described") }
+        func key(_ key: String, _ topic: TopicInfo) -> ConfigValues.Key {
+            .init(resource: .topic, name: topic.name, key: key)
+        }
+        let current = try await ConfigValues(client: client.cluster)
+            .read(topics.flatMap { topic in RetentionChange.keys.map { key($0, topic) } })
+        let changes = topics.compactMap { topic in
+            let old = RetentionChange.keys.reduce(into: [String: String]()) {
+                $0[$1] = current[key($1, topic)]?.text
+            }
+            let new = values.filter { name != nil || current[key($0.key, topic)]?.ownText == nil }
+            return RetentionChange(from: old, applying: new).map { (topic: topic, change: $0) }
+        }
+        guard !changes.isEmpty else { return nil }
+        let sized = changes.filter { $0.change.maxBytes != nil }.map(\.topic)
+        let sizes = sized.isEmpty ? [:] : await TopicQueries(client: client).sizes(of: sized)
+        let now = client.context.loop.clock.wallMilliseconds
+        var loss = RecordLoss()
+        for (time, changes) in Dictionary(grouping: changes, by: { $0.change.cutoff(now: now) }) {
+            let bounds = await bounds(of: changes.flatMap(\.topic.partitions), time: time)
+            for (topic, change) in changes {
+                for id in topic.partitions { loss.add(bounds[id], bytes: sizes[id], under: change) }
+            }
+        }
+        return loss
+    }
+
+    /// Of the partitions whose leaders respond.
+    private func bounds(
+        of partitions: [TopicPartition],
+        time: Int64?
+    ) async -> [TopicPartition: OffsetBounds] {
+        func offsets(
+            _ position: OffsetLookup.Position,
+            of partitions: some Sequence<TopicPartition>
+        ) async -> [TopicPartition: Int64] {
+            let timeout = min(client.cluster.settings.retryTimeout, Self.retryTimeout)
+            let results = try? await OffsetLookup(position, in: client.cluster)
+                .results(of: Array(partitions), retryTimeout: timeout)
+            return results?.compactMapValues { try? $0.get() } ?? [:]
+        }
+        let starts = await offsets(.earliest, of: partitions)
+        let ends = await offsets(.latest, of: starts.keys)
+        var atTime = ends
+        if let time { atTime = await offsets(.time(time), of: ends.keys) }
+        return atTime.reduce(into: [:]) { bounds, found in
+            guard let start = starts[found.key], let end = ends[found.key] else { return }
+            let first = found.value < 0 ? nil : found.value
+            bounds[found.key] = OffsetBounds(start: start, end: end, atTime: first)
+        }
+    }
+}
+
+extension RecordLoss {
+    /// What a plan appends to its summary.
+    var text: String { sentences.map { " " + $0 }.joined() }
+}

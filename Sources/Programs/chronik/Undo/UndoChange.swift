@@ -1,0 +1,76 @@
+import Arguments
+import Platform
+
+/// An undo or a purge: the node's plan, its confirmation, and the wait for the end.
+struct UndoChange {
+    enum Kind: String { case restore, purge }
+
+    private static let defaultWaitMilliseconds = 600_000
+
+    private let kind: Kind
+    private let subject: UndoSubject?
+    private let context: CommandContext
+    private let admin: AdminClient
+
+    init(_ kind: Kind, of subject: UndoSubject?, _ context: CommandContext) throws {
+        (self.kind, self.subject, self.context) = (kind, subject, context)
+        admin = try AdminClient(context)
+    }
+
+    func run(act: String?, as newName: String? = nil) async throws {
+        var body: [(name: String, value: JSONValue)] = []
+        if let (kind, name) = subject?.parameter { body.append((kind, .string(name))) }
+        if let act { body.append(("act", .string(act))) }
+        if let newName { body.append(("as", .string(newName))) }
+        let acceptsMissing = kind == .restore && context.arguments[UndoCommands.acceptMissing]
+        if acceptsMissing { body.append(("accept_missing", .bool(true))) }
+        let path = "admin/undo/\(kind)"
+        let planned = try await admin.post(path, body: .object(body + [("dry_run", .bool(true))]))
+        let plan = try Self.plan(planned)
+        if try !planned.list("missing").isEmpty, !acceptsMissing, !context.arguments[Plan.dryRun] {
+            context.output.writeError(plan.text)
+            throw CommandError(
+                "nothing was changed: the undo cannot be complete",
+                remedy: "add --accept-missing to bring back the rest"
+            )
+        }
+        guard try await plan.confirm(context) else { return }
+        body += [("dry_run", .bool(false)), ("plan_id", .string(try planned.text("plan_id")))]
+        let begun = try await admin.post(path, body: .object(body))
+        let ids = try begun.list("acts").compactMap(\.json.stringValue)
+        if try !begun.flag("finished") {
+            context.output.note(try begun.text("summary"))
+            try await waitForEnd(of: ids)
+        }
+        let status: Cell = kind == .restore ? "undone" : "purged"
+        context.output.print(Table(["act", "status"], rows: ids.map { [.text($0), status] }))
+    }
+
+    private static func plan(_ response: AdminDocument) throws -> Plan {
+        var steps = Table(["kind", "detail"])
+        for (list, kind) in [("details", "step"), ("warnings", "warning"), ("missing", "missing")] {
+            for line in try response.list(list) {
+                steps.append([.text(kind), .text(line.json.stringValue)])
+            }
+        }
+        return Plan(try response.text("summary"), steps: steps)
+    }
+
+    /// An act that is being undone or purged leaves the list only when that is done.
+    private func waitForEnd(of ids: [String]) async throws {
+        let wait = context.arguments[UndoCommands.wait] ?? Self.defaultWaitMilliseconds
+        let left = try await context.poll(milliseconds: wait) {
+            try await UndoListing(of: subject, isBrief: true, from: admin).acts.map(\.id)
+                .filter(ids.contains)
+        } until: {
+            $0.isEmpty
+        }
+        guard !left.isEmpty else { return }
+        let awaited = kind == .purge ? try await UndoListing(of: subject, from: admin).awaited : []
+        throw CommandError(
+            "the \(kind == .restore ? "undo" : "purge") of act \(abridged(left)) has not finished"
+                + (awaited.isEmpty ? "" : "; it waits for: " + awaited.joined(separator: "; ")),
+            remedy: "the cluster goes on by itself; `chronik undo list` shows the act until then"
+        )
+    }
+}

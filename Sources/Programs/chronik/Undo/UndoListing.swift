@@ -1,0 +1,63 @@
+import Arguments
+import Platform
+
+/// What acts are done to, by its name as text.
+enum UndoSubject: Hashable {
+    case topic(String)
+    case group(String)
+
+    /// `nil` if neither option is given.
+    init?(_ arguments: ParsedArguments) throws(CommandError) {
+        let named =
+            arguments.all(UndoCommands.topic).map(Self.topic)
+            + arguments.all(UndoCommands.group).map(Self.group)
+        guard named.count <= 1 else { throw .usage("give one --topic or one --group") }
+        guard let first = named.first else { return nil }
+        self = first
+    }
+
+    /// As the routes and the commands name it.
+    var parameter: (kind: String, name: String) {
+        switch self {
+        case .topic(let name): ("topic", name)
+        case .group(let name): ("group", name)
+        }
+    }
+}
+
+/// The acts that an admin port lists, newest first.
+struct UndoListing {
+    struct Act {
+        let id: String
+        let subject: UndoSubject
+        let state: String
+        let json: JSONValue
+    }
+
+    /// In milliseconds; 0 if undo is off.
+    let retention: Int64
+    let isComplete: Bool
+    let acts: [Act]
+    /// What the purges among them wait for.
+    let awaited: [String]
+
+    /// A brief listing has no sizes and no ``awaited``, which take requests to other nodes.
+    init(of subject: UndoSubject?, isBrief: Bool = false, from admin: AdminClient) async throws {
+        var query = ["brief": "\(isBrief)"]
+        if let (kind, name) = subject?.parameter { query[kind] = name }
+        let listing = try await admin.get("admin/undo", query: query)
+        retention = try listing.integer("retention_ms")
+        isComplete = try listing.flag("complete")
+        awaited = try listing.list("waiting_for").compactMap(\.json.stringValue)
+        acts = try listing.list("acts").map {
+            let subject: UndoSubject =
+                try $0.json["group"]?.stringValue.map { .group($0) } ?? .topic($0.text("topic"))
+            return Act(
+                id: try $0.text("id"),
+                subject: subject,
+                state: try $0.text("state"),
+                json: $0.json
+            )
+        }
+    }
+}
