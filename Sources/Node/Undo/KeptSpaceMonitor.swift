@@ -146,7 +146,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         return true
     }
 
-    /// How far the free space is below the reserve; the WAL and the topics may have a disk each.
+    /// How far the free space is below the reserve, on the disk that has the segments.
     private func shortage() async -> Int {
         let environment = cluster.shards[0].environment
         let (files, directory) = (environment.files, environment.dataDirectory)

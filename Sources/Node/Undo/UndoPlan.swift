@@ -11,7 +11,7 @@ package struct UndoPlan: Sendable {
     package var warnings: [String] = []
     /// What would not come back, or cannot be checked; the undo needs the operator's acceptance.
     package var missing: [String] = []
-    /// What the caller must be allowed. As in Kafka, Create on the cluster counts for every topic.
+    /// What the caller must be allowed; as in Kafka, Create on the cluster counts for every topic.
     package var needs: [(operation: AclOperation, resource: AclResource)] = []
     /// The ids of the act and of those that go with it.
     package var acts: [String]

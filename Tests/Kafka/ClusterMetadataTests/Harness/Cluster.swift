@@ -10,6 +10,7 @@ struct Cluster {
 
     var controller: MetadataController
     var log: [MetadataRecord] = []
+    var now: Int64 = 0
 
     init(
         brokers: ClosedRange<Int32>? = 1...3,
@@ -59,7 +60,7 @@ struct Cluster {
 
     @discardableResult
     mutating func run(_ request: MetadataCommand.Request, isRetry: Bool = false) -> MetadataAnswer {
-        let decision = controller.handle(MetadataCommand(request, isRetry: isRetry))
+        let decision = controller.handle(MetadataCommand(request, isRetry: isRetry), at: now)
         log += decision.records
         return decision.answer
     }
@@ -146,7 +147,7 @@ extension MetadataAnswer {
         case .outcomes(let outcomes): outcomes.count == 1 ? outcomes[0] : nil
         case .topics(let topics): topics.count == 1 ? topics[0].outcome : nil
         case .refused(let outcome): outcome
-        case .brokerEpoch, .producerIDs: .done
+        case .brokerEpoch, .producerIDs, .act: .done
         }
     }
 

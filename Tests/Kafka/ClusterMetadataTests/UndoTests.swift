@@ -1,0 +1,225 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+import Testing
+
+@testable import ClusterMetadata
+
+@Suite struct UndoTests {
+    private static let day: Int64 = 86_400_000
+
+    private var cluster = Cluster(maxPartitions: 10)
+
+    init() {
+        cluster.log += cluster.controller.decide([.featureLevel(.level4)], ()).records
+        cluster.create("t", partitions: 3)
+    }
+
+    private var acts: [Int64] { cluster.image.undo.all.map(\.id) }
+
+    private var configuration: UndoConfiguration? {
+        cluster.image.storedTopic(Cluster.id(1)).map(cluster.image.undoConfiguration)
+    }
+
+    private mutating func set(_ key: String, _ value: String) {
+        cluster.run(.alterTopicConfigs(topic: "t", [.init(key, .set(value))], validateOnly: false))
+    }
+
+    private mutating func setDefault(_ key: String, _ value: String) {
+        cluster.run(.alterBrokerConfigs([.init(key, .set(value))], validateOnly: false))
+    }
+
+    @discardableResult
+    private mutating func deleteRecords(on node: Int32 = 1) -> MetadataAnswer {
+        cluster.run(.undo(.deleteRecords(topicID: Cluster.id(1), node: node, isMirror: false)))
+    }
+
+    private mutating func undo(_ act: Int64, as name: String? = nil) {
+        #expect(cluster.run(.undo(.begin(act: act, name: name))).outcome == .done)
+        for each in acts where each >= act { cluster.run(.undo(.finish(act: each))) }
+    }
+
+    /// The log, its bytes and a snapshot all make the image that was decided.
+    private func checkReplay() throws {
+        let decoded = try cluster.log.map { try MetadataRecord(decoding: $0.encoded()) }
+        #expect(try MetadataImage(log: decoded).fingerprint == cluster.image.fingerprint)
+        let restored = try MetadataImage(
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        )
+        #expect(restored.fingerprint == cluster.image.fingerprint)
+        #expect(restored.undo.all == cluster.image.undo.all)
+        #expect(
+            restored.storedTopics.map(\.directoryName)
+                == cluster.image.storedTopics.map(\.directoryName)
+        )
+    }
+
+    @Test mutating func `a deleted topic keeps its replicas, and clients find it in no way`() throws
+    {
+        let before = cluster.image
+        cluster.run(.deleteTopics([Cluster.id(1)]))
+        let (image, name) = (cluster.image, MetadataImage.keptName(of: Cluster.id(1)))
+        #expect(image.topic("t") == nil && image.topic(name) == nil)
+        #expect(image.topic(Cluster.id(1)) == nil && image.group(of: name, 0) == nil)
+        #expect(image.allTopics.isEmpty && image.topicCount == 0 && image.topicNames.isEmpty)
+        #expect(image.allGroups == before.allGroups)
+        let delta = MetadataDelta(from: before, to: image)
+        #expect(delta.deletedTopics.map(\.name) == ["t"] && delta.renamedTopics.count == 1)
+        #expect(delta.removedTopics.isEmpty && delta.removed(from: 1).isEmpty)
+        #expect(cluster.run(.deleteTopics([Cluster.id(1)]), isRetry: true).outcome == .done)
+        try checkReplay()
+    }
+
+    @Test mutating func `a name that was used again is refused, and another is reserved`() throws {
+        cluster.run(.deleteTopics([Cluster.id(1)]))
+        cluster.create("t", number: 2)
+        #expect(cluster.image.topic("t")?.directoryName == "t~\(Cluster.id(2))")
+        #expect(cluster.run(.undo(.begin(act: 1, name: "t"))).code == .topicAlreadyExists)
+        cluster.run(.undo(.begin(act: 1, name: "old")))
+        #expect(cluster.create("old", number: 3)?.code == .topicAlreadyExists)
+        try checkReplay()
+        cluster.run(.undo(.finish(act: 1)))
+        let back = try #require(cluster.image.topic("old"))
+        #expect(back.id == Cluster.id(1) && back.directoryName == "t" && acts.isEmpty)
+        #expect(cluster.image.groups[back.partitions[2].groupID]?.topic == "old")
+        try checkReplay()
+    }
+
+    @Test mutating func `an act is final after its time, unless it is being undone`() {
+        cluster.create("u", number: 2)
+        cluster.run(.deleteTopics([Cluster.id(1), Cluster.id(2)]))
+        cluster.run(.undo(.begin(act: 2, name: "u")))
+        cluster.now = Self.day - 1
+        cluster.run(.undo(.expire))
+        #expect(acts == [1, 2] && !cluster.image.undo.isFinal(1))
+        cluster.now = Self.day
+        cluster.run(.undo(.expire))
+        #expect(acts == [2] && cluster.image.removedTopics == [Cluster.id(1)])
+        #expect(cluster.image.undo.isFinal(1) && !cluster.image.undo.isFinal(3))
+    }
+
+    @Test mutating func `with undo off, or below its level, nothing is kept`() {
+        deleteRecords()
+        setDefault("undo.retention.ms", "0")
+        #expect(deleteRecords() == .act(0))
+        cluster.run(.deleteTopics([Cluster.id(1)]))
+        #expect(acts.isEmpty && cluster.image.partitionCount == 0)
+
+        var old = Cluster()
+        old.log += old.controller.decide([.featureLevel(.level3)], ()).records
+        old.create("t")
+        let off = MetadataCommand.ConfigAlteration("undo.retention.ms", .set("0"))
+        #expect(old.run(.alterBrokerConfigs([off], validateOnly: false)).code != ErrorCode.none)
+        old.run(.deleteTopics([Cluster.id(1)]))
+        #expect(!old.log.contains { if case .undo = $0 { true } else { false } })
+    }
+
+    @Test mutating func `kept topics yield to a creation, oldest first, and only if it then fits`()
+    {
+        cluster.create("u", number: 2, partitions: 3)
+        cluster.create("stays", number: 3, partitions: 3)
+        cluster.run(.deleteTopics([Cluster.id(1), Cluster.id(2)]))
+        #expect(cluster.create("huge", number: 4, partitions: 8)?.code == .invalidPartitions)
+        #expect(acts == [1, 2])
+        #expect(cluster.create("new", number: 5, partitions: 4) == .done)
+        #expect(acts == [2] && cluster.image.undo.recentlyEnded.last?.ending == .partitionLimit)
+        let growth = MetadataCommand.PartitionGrowth(topic: "new", count: 7)
+        #expect(cluster.run(.createPartitions([growth], validateOnly: true)).outcome == .done)
+        #expect(acts == [2])
+        #expect(cluster.run(.createPartitions([growth], validateOnly: false)).outcome == .done)
+        #expect(acts.isEmpty && cluster.image.partitionCount == 10)
+    }
+
+    @Test mutating func `one request's deletions are one act, and a day of them a bounded number`()
+    {
+        #expect(
+            [1, 2, 3, 1].map { deleteRecords(on: $0) } == [.act(1), .act(1), .act(1), .act(2)]
+        )
+        for _ in 0..<2_880 {
+            cluster.now += 30_000
+            deleteRecords()
+        }
+        #expect((24...33).contains(acts.count))
+    }
+
+    @Test mutating func `shortening retention is an act, and its undo takes later ones along`()
+        throws
+    {
+        set("retention.ms", "\(30 * Self.day)")
+        #expect(acts.isEmpty)
+        set("retention.ms", "\(Self.day)")
+        deleteRecords()
+        set("retention.bytes", "7")
+        #expect(configuration?.retention == .init(act: 3, milliseconds: 30 * Self.day, bytes: -1))
+        try checkReplay()
+        undo(2)
+        #expect(acts == [1])
+        #expect(cluster.image.topic("t")?.configs == ["retention.ms": "\(Self.day)"])
+        undo(1)
+        #expect(cluster.image.topic("t")?.configs == ["retention.ms": "\(30 * Self.day)"])
+        #expect(acts.isEmpty && configuration?.retention == nil)
+    }
+
+    @Test mutating func `a shorter default is an act on each topic that it reaches`() {
+        cluster.create("u", number: 2)
+        set("retention.ms", "\(30 * Self.day)")
+        setDefault("log.retention.ms", "7")
+        #expect(cluster.image.undo.all.map(\.topic) == ["u"])
+        undo(1)
+        #expect(cluster.image.topic("u")?.configs == ["retention.ms": "\(7 * Self.day)"])
+    }
+
+    @Test mutating func `a majority's shorter setting is an act, and one node's is not`() {
+        var policy = NodePolicy()
+        policy.wanted.retention[.milliseconds] = "7"
+        for node: Int32 in [1, 2] {
+            #expect(acts.isEmpty)
+            let epoch = cluster.image.broker(node)?.epoch ?? 0
+            cluster.run(.security(.declare(policy, node: node, epoch: epoch, members: 3)))
+        }
+        #expect(configuration?.retention?.milliseconds == 7 * Self.day)
+    }
+
+    @Test mutating func `turning compaction on makes a copy, which the undo names`() throws {
+        set("cleanup.policy", "compact")
+        let copy = try #require(
+            configuration?.copies.first.flatMap { cluster.image.storedTopic($0) }
+        )
+        #expect(copy.isKept && copy.partitions.count == 3)
+        #expect(cluster.image.undoConfiguration(of: copy).copyOf == Cluster.id(1))
+        setDefault("log.cleanup.policy", "compact")
+        #expect(acts == [1])
+        try checkReplay()
+        undo(1, as: "before")
+        for name in ["t", "before"] {
+            let topic = try #require(cluster.image.topic(name))
+            #expect(cluster.image.clusterConfiguration(of: topic).compaction == nil)
+        }
+    }
+
+    @Test mutating func `a purge of records takes earlier acts and the copy that has them too`() {
+        deleteRecords()
+        set("cleanup.policy", "compact,delete")
+        deleteRecords()
+        deleteRecords()
+        cluster.run(.undo(.purge(act: 3)))
+        #expect(cluster.image.undo.all.map(\.isPurging) == [true, true, true, false])
+        #expect(cluster.image.partitionCount == 3 && cluster.image.undo.isFinal(3))
+        #expect(cluster.run(.undo(.begin(act: 3, name: nil))).code == .invalidRequest)
+    }
+
+    @Test func `commands keep their principal, and those without one their old bytes`() throws {
+        let commands: [UndoCommand] = [
+            .deleteRecords(topicID: Cluster.id(1), node: 2, isMirror: true), .expire,
+            .begin(act: 1, name: "t"), .begin(act: 1, name: nil), .purge(act: 2), .finish(act: 3),
+            .yield(act: 4),
+        ]
+        for undo in commands {
+            var command = MetadataCommand(.undo(undo))
+            #expect(command.encoded().array.first == 0)
+            command.principal = "User:alice"
+            #expect(try MetadataCommand(decoding: command.encoded()) == command)
+        }
+        #expect(try MetadataAnswer(decoding: MetadataAnswer.act(7).encoded()) == .act(7))
+    }
+}
