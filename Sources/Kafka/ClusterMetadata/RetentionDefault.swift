@@ -47,9 +47,21 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
         }
     }
 
+    /// The value of ``offsets``: minutes, or milliseconds with their unit if those are not whole.
+    package static func offsetsValue(milliseconds: Int64) -> String {
+        milliseconds % 60_000 == 0 ? "\(milliseconds / 60_000)" : "\(milliseconds)ms"
+    }
+
+    /// A numeric value, in milliseconds if it is a time; `.max` stands for no limit.
+    func limit(_ text: String) -> Int64 {
+        let isMinutes = self == .offsets && !text.hasSuffix("ms")
+        let digits = self == .offsets && !isMinutes ? text.dropLast(2) : text[...]
+        guard let number = Int64(digits), number >= 0 else { return .max }
+        return isMinutes ? min(number, .max / 60_000) * 60_000 : number
+    }
+
     /// Whether `value` deletes nothing that `other` keeps.
     func keepsAll(with value: String, as other: String) -> Bool {
-        func limit(_ text: String) -> Int64 { Int64(text).flatMap { $0 < 0 ? nil : $0 } ?? .max }
         guard self == .cleanupPolicy else { return limit(value) >= limit(other) }
         return Set(value.split(separator: ",")).isSubset(of: other.split(separator: ","))
     }
@@ -60,5 +72,13 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
             values.count { keepsAll(with: $0, as: value) } > nodeCount / 2
         }
         return reached.first { value in reached.allSatisfy { keepsAll(with: value, as: $0) } }
+    }
+}
+
+extension MetadataImage {
+    /// Milliseconds for which the offsets of an empty group are kept; `nil` while each node goes by
+    /// its own setting.
+    package var offsetsRetention: Int64? {
+        clusterValue(of: .offsets).map(RetentionDefault.offsets.limit)
     }
 }

@@ -42,5 +42,7 @@ extension PlantedMistake {
     package static let pendingOffsetsIgnored = Self()
     /// Coordinators write commit markers while a recovery point is cut.
     package static let commitMarkersNotHeld = Self()
+    /// An undo finds none of the positions that a reset or a deletion has replaced.
+    package static let positionsNotSaved = Self()
 }
 #endif

@@ -28,6 +28,13 @@ struct CoordinationLayer: Sendable {
         var groupSettings = environment.stateMemory.limiting(settings.groups)
         groupSettings.consumer.nodeID = boot.nodeID
         groupSettings.brokerConfigs = settings.broker.brokerConfigs
+        let saved = MemoryShare()
+        groupSettings.savedShare = saved
+        boot.metrics.sampled(
+            "chronik_undo_saved_position_bytes",
+            "Memory of the groups' positions that this node keeps only for an undo.",
+            kind: .gauge
+        ) { Double(saved.bytes) }
         groups = GroupService(
             GroupDriver(
                 settings: groupSettings,

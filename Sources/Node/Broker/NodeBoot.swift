@@ -31,6 +31,7 @@ struct NodeBoot {
 
     /// Locks the data directory and reads the WAL; this blocks.
     init(_ settings: Node.Settings, _ platform: any HostPlatform) async throws {
+        let settings = settings.declaringOffsetsRetention
         self.settings = settings
         self.platform = platform
         var generator = platform.makeGenerator()
@@ -84,5 +85,19 @@ struct NodeBoot {
                 metrics: metrics
             )
         }
+    }
+}
+
+extension Node.Settings {
+    /// With the retention of offsets among the values that the node declares to the cluster, if it is set.
+    fileprivate var declaringOffsetsRetention: Self {
+        let key = RetentionDefault.offsets
+        let value = RetentionDefault.offsetsValue(milliseconds: groups.offsetsRetention)
+        guard value != key.builtIn || broker.brokerConfigs[key.brokerKey] != nil else {
+            return self
+        }
+        var settings = self
+        settings.broker.brokerConfigs[key.brokerKey] = value
+        return settings
     }
 }

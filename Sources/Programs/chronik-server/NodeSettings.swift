@@ -195,7 +195,11 @@ enum NodeSettings {
 
     /// The settings of topics, groups and undo that were given, by the names that brokers report.
     private static func givenDefaults(_ configuration: ServerConfiguration) -> [String: String] {
-        let keys = Set(TopicConfigurationKey.all.compactMap(\.brokerKey) + ["undo.retention.ms"])
+        let keys = Set(
+            TopicConfigurationKey.all.compactMap(\.brokerKey) + [
+                "undo.retention.ms", "offsets.retention.minutes",
+            ]
+        )
         let prefixes = BoundedGroupSetting.Family.allCases.map { "group.\($0)." }
         return configuration.given.filter { key, _ in
             keys.contains(key) || prefixes.contains { key.hasPrefix($0) }

@@ -11,15 +11,16 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     package typealias Reply = GroupReply
     package typealias Action = GroupAction
 
-    private let context: GroupContext
+    let context: GroupContext
     let offsets: OffsetStore
+    let history: PositionHistory
     private let classicGroups: ClassicGroups
     private let classic: ClassicMembership
     private let consumerGroups: ConsumerGroups
     private let streamsGroups: StreamsGroups
     /// The groups of every kind that revokes before it assigns; an id belongs to at most one.
     private let reconciled: [any ReconciledGroups]
-    private let shareGroups: ShareGroups
+    let shareGroups: ShareGroups
     package private(set) var unknownRecords = 0
 
     /// Makes a coordinator without groups.
@@ -45,10 +46,11 @@ package final class GroupCoordinatorShard: CoordinatorShard {
             observer: observer
         )
         offsets = OffsetStore(context)
+        history = offsets.history
         classicGroups = ClassicGroups(context)
         classic = ClassicMembership(context, classicGroups)
         consumerGroups = ConsumerGroups(context, classicGroups: classicGroups)
-        shareGroups = ShareGroups(context)
+        shareGroups = ShareGroups(context, history: history)
         streamsGroups = StreamsGroups(context, classicGroups: classicGroups)
         reconciled = [consumerGroups, streamsGroups]
     }
@@ -71,8 +73,10 @@ package final class GroupCoordinatorShard: CoordinatorShard {
             case _ where isLoading: nil
             case .offset(let id, _, _, let offset): offset == nil ? id : nil
             case .group(let id, _), .consumer(let id, _), .share(let id, _), .streams(let id, _): id
-            case .unknown, nil: nil
+            case .kept(let change): change.group
+            case .act, .unknown, nil: nil
             }
+        history.acts.noteReplay(of: origin.offset)
         let before = observed.flatMap(epoch)
         defer { if let observed { reportChange(of: observed, since: before) } }
         switch decoded {
@@ -83,6 +87,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         case .consumer(let id, let change): consumerGroups.table.replay(change, of: id)
         case .share(let id, let change): shareGroups.replay(change, of: id)
         case .streams(let id, let change): streamsGroups.table.replay(change, of: id)
+        case .act(let id, let number, let act): history.replay(act, number: number, of: id)
+        case .kept(let change): history.kept.replay(change)
         case .unknown, nil: unknownRecords += 1
         }
     }
@@ -103,7 +109,10 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         observer.observe(.rebalanced(group.type, epoch: epoch, members: group.members), of: id)
     }
 
-    package func replay(_ marker: TransactionMarker) { offsets.replay(marker) }
+    package func replay(_ marker: TransactionMarker) {
+        offsets.replay(marker)
+        history.kept.replay(marker)
+    }
 
     package func appendFinished(_ id: UInt64, _ code: ErrorCode, now: Int64) -> GroupEffects {
         context.writes.finish(id, Self.translated(code), now: now)
@@ -123,19 +132,22 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     }
 
     package var recordCount: Int {
-        reconciled.reduce(offsets.recordCount + classicGroups.recordCount + shareGroups.recordCount)
-        { $0 + $1.recordCount }
+        offsets.recordCount + classicGroups.recordCount + shareGroups.recordCount
+            + reconciled.reduce(history.recordCount) { $0 + $1.recordCount }
     }
 
     package var newestTimestamp: Int64? { offsets.newestCommit }
 
-    package var snapshotKeys: [String] { context.names.sorted }
+    package var snapshotKeys: [String] {
+        Set(history.snapshotKeys).union(context.names.sorted).sorted()
+    }
 
     package func records(of id: String) -> [CoordinatorRecord] {
         let membership =
             reconciledGroup(id)?.records ?? shareGroups[id]?.snapshot.map { $0.record(group: id) }
             ?? []
         return classicGroups.records(of: id) + membership + offsets.records(of: id)
+            + history.records(of: id)
     }
 
     // MARK: Leadership and time
@@ -145,6 +157,9 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         classicGroups.lead(now: now, &effects)
         for groups in reconciled { groups.lead(now: now, &effects) }
         shareGroups.lead(epoch: epoch, now: now, &effects)
+        // Topics may have been deleted while nobody led.
+        let kept = history.kept.keepAll()
+        if !kept.isEmpty { context.write(kept, &effects) }
         return effects
     }
 
@@ -157,6 +172,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         context.writes.failAll(with: .notCoordinator, into: &effects)
         for groups in reconciled { groups.unload() }
         shareGroups.unload(&effects)
+        history.unload()
         context.earliest.reset()
         return effects
     }
@@ -385,6 +401,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         as kind: CoordinatorWrite.Kind = .timed,
         topicIDs: [String: KafkaUUID] = [:],
         refused: [TopicPartition: ErrorCode] = [:],
+        by requester: Requester? = nil,
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
@@ -408,7 +425,9 @@ package final class GroupCoordinatorShard: CoordinatorShard {
             failure: checkCommit(of: committer, now: now),
             topicIDs: topicIDs,
             refused: refused,
-            token: token
+            by: kind == .timed && committer.epoch < 0 ? requester : nil,
+            token: token,
+            now: now
         )
     }
 
@@ -440,14 +459,19 @@ package final class GroupCoordinatorShard: CoordinatorShard {
 
     package func deleteOffsets(
         _ request: OffsetDeleteRequest,
+        by requester: Requester? = nil,
         token: ReplyToken,
         now: Int64,
         exists: (_ topic: String, _ partition: Int32) -> Bool = { _, _ in true }
     ) -> GroupEffects {
-        offsets.delete(request, usage: usage(of: request.groupId), token: token, exists: exists)
+        let usage = usage(of: request.groupId)
+        return offsets.delete(request, usage: usage, by: requester, token: token, exists: exists)
     }
 
     package func topicDeleted(_ topic: String, id: KafkaUUID, now: Int64) -> GroupEffects {
+        guard context.image().storedTopic(id) == nil else {
+            return history.topicKept(topic, id: id)
+        }
         var effects = offsets.topicDeleted(topic, id: id)
         shareGroups.forgetDeletedTopics(now: now, &effects)
         return effects
@@ -456,22 +480,25 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     // MARK: Removal of groups
 
     /// Deletes an empty group with its offsets.
-    package func delete(_ id: String, token: ReplyToken, now: Int64) -> GroupEffects {
+    package func delete(
+        _ id: String,
+        by requester: Requester? = nil,
+        token: ReplyToken,
+        now: Int64
+    ) -> GroupEffects {
         let caller = Caller(token: token) { .delete($0.rawValue) }
         return decide(on: id, for: caller, now: now) {
             [unowned self] (effects, now) throws(GroupRefusal) in
             if shareGroups[id] != nil {
-                return try ShareAdministration(token: token, groups: shareGroups).deleteGroup(
-                    id,
-                    now: now,
-                    &effects
-                )
+                return try ShareAdministration(token: token, groups: shareGroups, by: requester)
+                    .deleteGroup(id, now: now, &effects)
             }
             guard let usage = usage(of: id) else { throw GroupRefusal(.groupIdNotFound) }
             guard case .idle = usage, !offsets.hasCommitsUnderWay(of: id) else {
                 throw GroupRefusal(.nonEmptyGroup)
             }
-            remove(id, with: offsets.tombstones(of: id), &effects) { code, effects, _ in
+            let saved = history.records(beforeDeletionOf: id, by: requester)
+            remove(id, with: saved + offsets.tombstones(of: id), &effects) { code, effects, _ in
                 effects.replies.append((token, .delete(code.rawValue)))
             }
         }
@@ -491,7 +518,11 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     }
 
     package func removeExpired(image: MetadataImage, now: Int64) -> GroupEffects {
-        var effects = expireOffsets { topic, id in image.topic(topic)?.id == id }
+        var effects = expireOffsets { topic, id in
+            // Offsets return to a kept topic before its name does.
+            image.storedTopic(id).map { $0.isKept || $0.name == topic } ?? false
+        }
+        history.removeExpired(now: now, &effects)
         shareGroups.forgetDeletedTopics(now: now, &effects)
         return effects
     }
@@ -501,13 +532,20 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         isKnown: (_ topic: String, _ id: KafkaUUID) -> Bool = { _, _ in true }
     ) -> GroupEffects {
         var effects = GroupEffects()
+        let retention = context.image().offsetsRetention ?? context.settings.offsetsRetention
         for id in context.names.sorted where !offsets.hasCommitsUnderWay(of: id) {
             guard !context.decisions.isWriting(id), let usage = usage(of: id) else { continue }
-            let records = offsets.expired(of: id, usage: usage, isKnown: isKnown)
+            let records = offsets.expired(
+                of: id,
+                usage: usage,
+                retention: retention,
+                isKnown: isKnown
+            )
+            let kept = records.isEmpty ? [] : history.kept.keepRecords(of: id)
             if case .idle = usage, records.count == offsets.count(of: id) {
-                remove(id, with: records, &effects)
+                remove(id, with: kept + records, &effects)
             } else if !records.isEmpty {
-                context.write(records, &effects)
+                context.write(kept + records, &effects)
             }
         }
         return effects

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaMessages
 
 package typealias GroupEffects = CoordinatorEffects<GroupReply, GroupAction>
@@ -28,6 +29,8 @@ package enum GroupReply: Sendable, Equatable {
     case offsetDelete(OffsetDeleteResponse)
     /// The error code of one group's deletion.
     case delete(Int16)
+    /// Why a request about saved positions has failed, if it has.
+    case undo(MetadataProblem?)
     /// The commits that came before have their outcome.
     case commitsEnded
     /// There is nobody to be answered.

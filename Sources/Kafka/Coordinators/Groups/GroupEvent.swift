@@ -6,6 +6,8 @@ package enum GroupEvent: Sendable, Equatable {
     case timedOut(member: String)
     /// It was deleted, or has expired.
     case removed
+    /// Of no group: the positions that so many acts had saved were dropped to free memory.
+    case yielded(acts: Int)
 }
 
 /// Hears of the events of groups; only their coordinator's leader reports them.

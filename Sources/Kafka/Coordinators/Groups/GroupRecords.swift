@@ -10,6 +10,8 @@ enum GroupRecords {
         case consumer(group: String, ConsumerChange)
         case share(group: String, ShareChange)
         case streams(group: String, StreamsChange)
+        case act(group: String, number: Int64, PositionAct?)
+        case kept(KeptOffsetChange)
         /// Of a kind this version does not know.
         case unknown
     }
@@ -101,6 +103,11 @@ enum GroupRecords {
         case 2:
             let key = try GroupMetadataKey(from: &reader, version: 2)
             return .group(id: key.group, try record.value.map(decodeGroup))
+        case PositionAct.keyType:
+            let (group, number, act) = try PositionAct.decode(key: &reader, value: record.value)
+            return .act(group: group, number: number, act)
+        case KeptOffsetChange.keyType:
+            return .kept(try KeptOffsetChange(key: &reader, value: record.value))
         case let number:
             if let type = ShareChange.KeyType(rawValue: number) {
                 let (group, change) = try ShareChange.decode(

@@ -7,6 +7,7 @@ package struct GroupSettings: Sendable {
     package var maxSessionTimeout = Int64(Defaults.groupMaxSessionTimeoutMs)
     package var maxGroupSize = Int(Int32.max)
     package var offsetMetadataMaxBytes = Defaults.offsetMetadataMaxBytes
+    /// From feature level 4 on, the value of a majority of the nodes counts instead.
     package var offsetsRetention = Int64(Defaults.offsetsRetentionMs)
     package var retentionCheckInterval = Int64(Defaults.offsetsRetentionCheckMs)
     package var maxGroups = 100_000
@@ -15,6 +16,8 @@ package struct GroupSettings: Sendable {
     /// The node's memory for groups with their offsets, and for their members.
     package var groupShare = MemoryShare()
     package var memberShare = MemoryShare()
+    /// Counts the positions that the node has saved for undo; they yield to ``groupShare``.
+    package var savedShare = MemoryShare()
     /// The node's settings as given, which are the defaults of share and streams groups.
     package var brokerConfigs: [String: String] = [:]
     package var consumer = ConsumerGroupSettings()

@@ -60,19 +60,45 @@ package struct GroupDriver: CoordinatorDriver {
     package func perform(_ action: GroupAction, for leader: CoordinatorLeader<Self>) async {
         switch action {
         case .resolvePatterns(let query): await resolve(query, for: leader)
-        case .changeShareState(let group, let intents):
-            let changes = intents.map { intent in
-                ShareStateChange(
-                    topicID: intent.topicID,
-                    partition: intent.partition,
-                    stateEpoch: intent.stateEpoch,
-                    action: intent.start.map { .start($0) } ?? .delete
-                )
-            }
-            guard let codes = await shareState?.change(group: group, changes, on: leader.loop)
-            else { return }
-            await leader.run { $0.shares.stateChanged(intents, codes, of: group, now: $1) }
+        case .changeShareState(let group, let intents): await send(intents, of: group, for: leader)
         }
+    }
+
+    /// An intent is held back until its partition's state is saved, if an act awaits that.
+    private func send(
+        _ intents: [ShareIntent],
+        of group: String,
+        for leader: CoordinatorLeader<Self>
+    ) async {
+        guard let unsaved = await saveStates(of: group, for: leader) else { return }
+        let places = intents.indices.filter {
+            !unsaved.contains(.init(topicID: intents[$0].topicID, partition: intents[$0].partition))
+        }
+        let changes = places.map { ShareStateChange(intents[$0]) }
+        guard let sent = await shareState?.change(group: group, changes, on: leader.loop) else {
+            return
+        }
+        var codes = intents.map { _ in ErrorCode.leaderNotAvailable }
+        for (place, code) in zip(places, sent) { codes[place] = code }
+        await leader.run { [codes] in $0.shares.stateChanged(intents, codes, of: group, now: $1) }
+    }
+
+    /// - Returns: The partitions that are still unsaved; `nil` once the leadership has ended.
+    private func saveStates(
+        of group: String,
+        for leader: CoordinatorLeader<Self>
+    ) async -> Set<SharePartitionID>? {
+        func unsaved() async -> [SharePartitionID]? {
+            await leader.read { $0.shares.unsavedPartitions(of: group) }?
+                .map { SharePartitionID(topicID: $0.topic, partition: $0.index) }
+        }
+        guard let partitions = await unsaved() else { return nil }
+        guard !partitions.isEmpty else { return [] }
+        let results = await shareState?.read(group: group, partitions, on: leader.loop) ?? []
+        let states = zip(partitions, results).filter { $1.error == .none }
+            .map { (topic: $0.topicID, index: $0.partition, state: $1.state) }
+        _ = await leader.request { $0.shares.save(states, of: group, token: $1, now: $2) }
+        return await unsaved().map(Set.init)
     }
 
     private func resolve(_ query: PatternQuery, for leader: CoordinatorLeader<Self>) async {
@@ -120,5 +146,17 @@ package struct GroupDriver: CoordinatorDriver {
             text.append(digit)
         }
         return text
+    }
+}
+
+extension ShareStateChange {
+    fileprivate init(_ intent: ShareIntent) {
+        let start: Action? = intent.start.map { .start($0) }
+        self.init(
+            topicID: intent.topicID,
+            partition: intent.partition,
+            stateEpoch: intent.stateEpoch,
+            action: intent.progress.map { .restore($0) } ?? start ?? .delete
+        )
     }
 }

@@ -25,6 +25,11 @@ struct GroupLog: GroupObserver {
                 ["group": group, "member": EventLog.value(member)]
             )
         case .removed: log.info("a group was deleted, or has expired", ["group": group])
+        case .yielded(let acts):
+            log.info(
+                "positions that were saved for undo were dropped to free memory; raise memory.bytes",
+                ["acts": "\(acts)"]
+            )
         }
     }
 }

@@ -101,7 +101,7 @@ struct DeleteGroupsHandler: RequestHandler {
         var response = DeleteGroupsResponse()
         for id in request.groupsNames.distinct(by: \.self) {
             let reply = await groups.request(key: id) { coordinator, token, now in
-                coordinator.delete(id, token: token, now: now)
+                coordinator.delete(id, by: context.requester, token: token, now: now)
             }
             var result = DeleteGroupsResponse.DeletableGroupResult()
             result.groupId = id

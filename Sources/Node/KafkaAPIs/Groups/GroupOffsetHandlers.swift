@@ -21,14 +21,16 @@ struct OffsetCommitHandler: RequestHandler {
         _ request: OffsetCommitRequest,
         _ context: RequestContext
     ) async -> OffsetCommitResponse? {
-        await commit(request, version: context.apiVersion, as: .timed)
+        let requester = request.generationIdOrMemberEpoch < 0 ? context.requester : nil
+        return await commit(request, version: context.apiVersion, as: .timed, by: requester)
     }
 
     /// Also for TxnOffsetCommit, whose `version` is always one that names topics.
     func commit(
         _ original: OffsetCommitRequest,
         version: Int16,
-        as kind: CoordinatorWrite.Kind
+        as kind: CoordinatorWrite.Kind,
+        by requester: Requester? = nil
     ) async -> OffsetCommitResponse {
         let image = cache.image
         let level = GroupRecordLevel(image.featureLevel)
@@ -63,6 +65,7 @@ struct OffsetCommitHandler: RequestHandler {
                 as: kind,
                 topicIDs: topicIDs,
                 refused: refused,
+                by: requester,
                 token: token,
                 now: now
             )
@@ -90,13 +93,25 @@ struct OffsetDeleteHandler: RequestHandler {
         }
         let image = cache.image
         let reply = await groups.request(key: request.groupId) { coordinator, token, now in
-            coordinator.deleteOffsets(request, token: token, now: now) { topic, partition in
+            coordinator.deleteOffsets(request, by: context.requester, token: token, now: now) {
+                topic,
+                partition in
                 image.topic(topic)?.hasPartition(partition) == true
             }
         }
         if case .offsetDelete(let response) = reply { return response }
         response.errorCode = await groups.refusal(key: request.groupId).rawValue
         return response
+    }
+}
+
+extension RequestContext {
+    /// The console's requests have no port: they come over no connection that a consumer could use.
+    var requester: Requester {
+        Requester(
+            principal: identity.principal.description,
+            connection: client.peer.hasSuffix(":0") ? nil : client.peer
+        )
     }
 }
 

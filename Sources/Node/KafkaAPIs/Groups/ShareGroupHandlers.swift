@@ -133,7 +133,7 @@ struct AlterShareGroupOffsetsHandler: RequestHandler {
             )
         }
         let reply = await groups.request(key: request.groupId) { coordinator, token, now in
-            coordinator.shares.alterOffsets(request, token: token, now: now)
+            coordinator.shares.alterOffsets(request, by: context.requester, token: token, now: now)
         }
         if case .shareOffsetsAltered(let response) = reply { return response }
         return AlterShareGroupOffsetsResponse(await groups.refusal(key: request.groupId))
@@ -151,7 +151,7 @@ struct DeleteShareGroupOffsetsHandler: RequestHandler {
     ) async -> DeleteShareGroupOffsetsResponse? {
         guard !request.groupId.isEmpty else { return .init(.invalidGroupId) }
         let reply = await groups.request(key: request.groupId) { coordinator, token, now in
-            coordinator.shares.deleteOffsets(request, token: token, now: now)
+            coordinator.shares.deleteOffsets(request, by: context.requester, token: token, now: now)
         }
         if case .shareOffsetsDeleted(let response) = reply { return response }
         return DeleteShareGroupOffsetsResponse(await groups.refusal(key: request.groupId))

@@ -1,5 +1,6 @@
 import Bytes
 import ClusterMetadata
+import Coordinators
 import KafkaProtocol
 import LogStorage
 import NodeCore
@@ -9,11 +10,12 @@ import RaftRuntime
 
 /// Changes and describes a share group's state at the leaders of its partitions.
 ///
-/// Each call makes one attempt per partition, and has one result for each, in their order.
+/// Kept topics are included: their partitions run on. Each call makes one attempt per partition, and has one result for each, in their order.
 ///
 ///     call      group as u32 length and bytes, then per partition its Raft group u64,
 ///               and for a change a state epoch i64 and the action
-///     response  per partition an error i16, or a ``SharePartitionSummary``
+///     response  per partition an error i16, or a ``SharePartitionSummary``, or for a read an
+///               error i16, a flag, and if that is set a ``SavedDelivery``
 package final class ShareStateClient: Sendable {
     /// Keeps a call and its response far below the limit of payloads.
     static let maxPartitionsPerCall = 4_096
@@ -58,6 +60,18 @@ package final class ShareStateClient: Sendable {
         }
     }
 
+    /// The whole state, or `nil` where the group has none; from feature level 4 on.
+    package func read(
+        group: String,
+        _ partitions: [SharePartitionID],
+        on loop: EventLoop
+    ) async -> [(error: ErrorCode, state: SavedDelivery?)] {
+        await call(.readShareState, group, partitions, on: loop, failure: { ($0, nil) }) { _, _ in
+        } decode: {
+            (try ErrorCode(from: &$0), try $0.readFlag() ? try SavedDelivery(from: &$0) : nil)
+        }
+    }
+
     private func call<Value>(
         _ operation: NodeOperation,
         _ group: String,
@@ -72,7 +86,7 @@ package final class ShareStateClient: Sendable {
         let image = environment.published.current
         for (place, id) in partitions.enumerated() {
             do throws(ShareError) {
-                let partition = try image.partition(id)
+                let partition = try image.partition(id, in: image.storedTopic(id.topicID))
                 guard let node = environment.leaders.leader(of: partition, in: image) else {
                     throw ShareError(.leaderNotAvailable)
                 }
@@ -123,7 +137,14 @@ package final class ShareStateClient: Sendable {
 
 extension MetadataImage {
     package func partition(_ id: SharePartitionID) throws(ShareError) -> Partition {
-        guard let topic = topic(id.topicID) else { throw ShareError(.unknownTopicId) }
+        try partition(id, in: topic(id.topicID))
+    }
+
+    fileprivate func partition(
+        _ id: SharePartitionID,
+        in topic: Topic?
+    ) throws(ShareError) -> Partition {
+        guard let topic else { throw ShareError(.unknownTopicId) }
         guard topic.partitions.indices.contains(Int(id.partition)) else {
             throw ShareError(.unknownTopicOrPartition)
         }

@@ -8,6 +8,8 @@ package struct ShareStateChange: Sendable, Equatable {
     package enum Action: Sendable, Equatable {
         case start(ShareStart)
         case delete
+        /// An encoded ``ShareProgress``; from feature level 4 on.
+        case restore(ByteSlice)
     }
 
     package let topicID: KafkaUUID
@@ -24,7 +26,8 @@ package struct ShareStateChange: Sendable, Equatable {
     }
 }
 
-/// Layout: kind u8, then an i64, which is an offset for 3 and milliseconds for 4.
+/// Layout: kind u8, then an i64, which is an offset for 3, milliseconds for 4, and for 5 the
+/// length of the bytes that follow.
 extension ShareStateChange.Action {
     func write(to out: inout ByteWriter) {
         let (kind, number): (UInt8, Int64) =
@@ -34,9 +37,11 @@ extension ShareStateChange.Action {
             case .start(.earliest): (2, 0)
             case .start(.offset(let offset)): (3, offset)
             case .start(.duration(let milliseconds)): (4, milliseconds)
+            case .restore(let progress): (5, Int64(progress.count))
             }
         out.write(kind)
         out.write(number)
+        if case .restore(let progress) = self { out.write(progress) }
     }
 
     init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -47,6 +52,7 @@ extension ShareStateChange.Action {
         case 2: self = .start(.earliest)
         case 3: self = .start(.offset(number))
         case 4 where number >= 0: self = .start(.duration(milliseconds: number))
+        case 5 where number >= 0: self = .restore(try reader.readSlice(Int(number)))
         default: throw .unsupportedVersion(Int16(kind))
         }
     }

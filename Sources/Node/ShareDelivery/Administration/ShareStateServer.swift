@@ -32,7 +32,11 @@ struct ShareStateServer: NodeCallHandler {
         }
     }
 
-    static let operations: [NodeOperation] = [.changeShareState, .describeShareState]
+    static let operations: [NodeOperation] = [
+        .changeShareState, .describeShareState, .readShareState,
+    ]
+    /// Of the states in one response; the others are reported by their start offsets alone.
+    private static let maxProgressBytes = 4 << 20
     private static let searchTimeout = Int64.seconds(4)
 
     let shards: [ShareShard]
@@ -42,6 +46,7 @@ struct ShareStateServer: NodeCallHandler {
         guard let request = try? Request(call) else { return nil }
         let places = Array(request.groupIDs.indices)
         var out = ByteWriter(capacity: 64)
+        guard call.operation != .readShareState else { return await readStates(request) }
         guard call.operation == .changeShareState else {
             let summaries = await shards[0].concurrently(places) {
                 await Self.describe(
@@ -67,6 +72,36 @@ struct ShareStateServer: NodeCallHandler {
         shards[Placement.loop(of: groupID, of: shards.count)]
     }
 
+    private func readStates(_ request: Request) async -> ByteSlice {
+        let results = await shards[0].concurrently(request.groupIDs) {
+            await Self.progress(of: request.group, in: $0, on: shard(of: $0))
+        }
+        var out = ByteWriter(capacity: 256)
+        var budget = Self.maxProgressBytes
+        for (error, progress) in results {
+            out.write(error.rawValue)
+            out.write(flag: progress != nil)
+            guard let progress else { continue }
+            var encoded = ByteWriter(capacity: 64)
+            progress.write(to: &encoded)
+            let bytes = encoded.finishContiguous()
+            let fits = bytes.count <= budget
+            if fits { budget -= bytes.count }
+            SavedDelivery(start: progress.start, progress: fits ? bytes : nil).write(to: &out)
+        }
+        return out.finishContiguous()
+    }
+
+    private static func progress(
+        of group: String,
+        in groupID: UInt64,
+        on shard: isolated ShareShard
+    ) async -> (ErrorCode, ShareProgress?) {
+        guard let led = try? shard.partition(ofGroup: groupID), await led.partition.confirmsLead()
+        else { return (.notLeaderOrFollower, nil) }
+        return (.none, led.partition.log.shares.groups[group])
+    }
+
     private static func describe(
         _ group: String,
         in groupID: UInt64,
@@ -89,10 +124,19 @@ struct ShareStateServer: NodeCallHandler {
         let (stateEpoch, action) = request.changes[place]
         if stateEpoch > partition.log.shares.stateEpoch(of: group) ?? .min {
             do throws(ShareError) {
-                var decided = ShareCommand.Action.delete
-                if case .start(let start) = action {
-                    try led.checkRoom(for: group)
+                if action != .delete { try led.checkRoom(for: group) }
+                let decided: ShareCommand.Action
+                switch action {
+                case .delete: decided = .delete
+                case .start(let start):
                     decided = .start(at: try await offset(for: start, in: partition, shard.context))
+                case .restore(let bytes):
+                    var reader = ByteReader(bytes)
+                    guard let saved = try? ShareProgress(from: &reader) else {
+                        throw ShareError(.corruptMessage)
+                    }
+                    let end = partition.log.logEndOffset.rawValue
+                    decided = .restore(saved.restarted(in: stateEpoch, end: end))
                 }
                 try await commit(
                     ShareCommand(group: group, stateEpoch: stateEpoch, decided),

@@ -23,7 +23,7 @@ package struct ShareProgress: Sendable, Equatable {
 
     private static let undelivered = ShareUpdate.Outcome.released(deliveries: 0, due: 0)
 
-    package let stateEpoch: Int64
+    package private(set) var stateEpoch: Int64
     /// No update has reached this offset or a later one.
     private var frontier: Int64
     /// What is unsettled below the frontier, ascending; each is `released` or `archiving`.
@@ -112,7 +112,15 @@ package struct ShareProgress: Sendable, Equatable {
         frontier = end
     }
 
-    func write(to out: inout ByteWriter) {
+    /// This state as a group's start in a new epoch, in a log that ends at `end`.
+    package func restarted(in stateEpoch: Int64, end: Int64) -> ShareProgress {
+        var progress = self
+        progress.stateEpoch = stateEpoch
+        progress.truncate(at: end)
+        return progress
+    }
+
+    package func write(to out: inout ByteWriter) {
         for number in [
             stateEpoch, frontier, totals.redeliveries, totals.deadLetters, totals.discarded,
             totals.expired,
@@ -125,7 +133,7 @@ package struct ShareProgress: Sendable, Equatable {
         out.write(ranges)
     }
 
-    init(from reader: inout ByteReader) throws(MalformedBytes) {
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
         stateEpoch = try reader.read()
         frontier = try reader.readShareOffset()
         totals.redeliveries = try reader.read()

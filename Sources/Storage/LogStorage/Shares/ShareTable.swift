@@ -3,13 +3,15 @@ import Bytes
 /// A change of one share group's state in a partition; from feature level 3 on.
 ///
 ///     group as u32 length and bytes, state epoch i64, kind u8, then for 1 (start) an offset i64,
-///     for 2 (delete) nothing, for 3 the ``ShareUpdate``s
+///     for 2 (delete) nothing, for 3 the ``ShareUpdate``s, for 4 a ``ShareProgress``
 package struct ShareCommand: Sendable, Equatable {
     package enum Action: Sendable, Equatable {
         case start(at: Int64)
         case delete
         /// They ascend and do not overlap.
         case update([ShareUpdate])
+        /// A start with a saved state of the command's epoch; from feature level 4 on.
+        case restore(ShareProgress)
     }
 
     package let group: String
@@ -33,6 +35,9 @@ package struct ShareCommand: Sendable, Equatable {
         case .update(let updates):
             out.write(UInt8(3))
             out.write(updates)
+        case .restore(let progress):
+            out.write(UInt8(4))
+            progress.write(to: &out)
         }
     }
 
@@ -43,6 +48,7 @@ package struct ShareCommand: Sendable, Equatable {
         case 1: action = .start(at: try reader.readShareOffset())
         case 2: action = .delete
         case 3: action = .update(try reader.readShareUpdates())
+        case 4: action = .restore(try ShareProgress(from: &reader))
         case let kind: throw .unsupportedVersion(Int16(kind))
         }
     }
@@ -89,6 +95,7 @@ package struct ShareTable: Sendable, Equatable {
         if case .start(let offset) = command.action {
             return set(group, to: ShareProgress(stateEpoch: command.stateEpoch, start: offset))
         }
+        if case .restore(let progress) = command.action { return set(group, to: progress) }
         set(group, to: nil)
         deletions = deletions.suffix(Self.keptDeletions - 1)
         deletions.append(Deletion(group: group, stateEpoch: command.stateEpoch))

@@ -12,6 +12,8 @@ struct CommitsUnderWay {
 
     func hasAny(of group: String) -> Bool { groups[group] != nil }
 
+    var sortedGroups: [String] { groups.keys.sorted() }
+
     /// - Returns: What names the commit when it ends.
     mutating func begin(of group: String) -> UInt64 {
         count += 1

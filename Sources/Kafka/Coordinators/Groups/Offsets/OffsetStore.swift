@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 
@@ -8,6 +9,15 @@ import Platform
 
 /// The committed offsets of a shard's groups, of whatever kind; they change only by replay.
 final class OffsetStore {
+    /// The accepted offsets of one request.
+    struct Commit {
+        var records: [CoordinatorRecord] = []
+        /// Only if they were asked for.
+        var moves: [OutsideCommits.Move] = []
+        /// The names under which it overwrites offsets of another topic.
+        var displacedTopics: [String] = []
+    }
+
     /// Of the records that one request becomes: the group's name is in each.
     private static let maxCommitBytes = 16 << 20
 
@@ -18,9 +28,10 @@ final class OffsetStore {
     private static let unknownTopicPatience: Int64 = 3_600_000
 
     private unowned let context: GroupContext
-    private var table = OffsetTable()
+    private(set) var table = OffsetTable()
     private var commitsUnderWay = CommitsUnderWay()
     private let charge: MemoryCharge
+    private(set) lazy var history = PositionHistory(context, self)
 
     init(_ context: GroupContext) {
         self.context = context
@@ -51,6 +62,12 @@ final class OffsetStore {
 
     func replay(_ marker: TransactionMarker) {
         for group in table.end(marker) { offsetsChanged(of: group) }
+    }
+
+    /// For the replay of a record that moves a group's offsets.
+    func change<Result>(_ group: String, _ body: (inout OffsetTable) -> Result) -> Result {
+        defer { offsetsChanged(of: group) }
+        return body(&table)
     }
 
     private func offsetsChanged(of group: String) {
@@ -84,7 +101,7 @@ final class OffsetStore {
         }
     }
 
-    private static func record(
+    static func record(
         _ offset: CommittedOffset?,
         at key: OffsetTable.Key
     ) -> CoordinatorRecord {
@@ -96,19 +113,46 @@ final class OffsetStore {
     /// Whether a commit could still land behind tombstones that are written now.
     func hasCommitsUnderWay(of group: String) -> Bool { commitsUnderWay.hasAny(of: group) }
 
+    var groupsWithCommitsUnderWay: [String] { commitsUnderWay.sortedGroups }
+
+    /// Writes records that give the groups offsets; their readers wait for it, as for any commit.
+    func write(
+        _ records: [CoordinatorRecord],
+        of groups: [String],
+        kind: CoordinatorWrite.Kind = .timed,
+        _ effects: inout GroupEffects,
+        then completion: @escaping GroupContext.Writes.Completion
+    ) {
+        let commits = groups.map { commitsUnderWay.begin(of: $0) }
+        context.write(records, kind: kind, &effects) { [unowned self] code, effects, now in
+            completion(code, &effects, now)
+            for (group, commit) in zip(groups, commits) {
+                for reader in commitsUnderWay.end(commit, of: group) {
+                    effects.replies.append((reader, .commitsEnded))
+                }
+            }
+            history.yieldMemory(&effects)
+        }
+    }
+
     /// Commits offsets, but for those in `refused`, for the reason given there.
     ///
-    /// `failure` is why the committer may not commit at all.
+    /// `failure` is why the committer may not commit at all; `requester` is set if the commit comes
+    /// from outside an empty group.
     func commit(
         _ request: OffsetCommitRequest,
         as kind: CoordinatorWrite.Kind,
         failure: ErrorCode?,
         topicIDs: [String: KafkaUUID],
         refused: [TopicPartition: ErrorCode],
-        token: ReplyToken
+        by requester: Requester?,
+        token: ReplyToken,
+        now: Int64
     ) -> GroupEffects {
         var effects = GroupEffects()
-        guard failure == nil, let records = commitRecords(request, topicIDs, refused) else {
+        guard failure == nil,
+            let commit = accept(request, topicIDs, refused, listsMoves: requester != nil)
+        else {
             let code = failure ?? .invalidCommitOffsetSize
             effects.replies.append(
                 (token, .offsetCommit(OffsetCommitResponse(request, refused, else: code)))
@@ -123,32 +167,31 @@ final class OffsetStore {
                 }
             )
         }
-        guard !records.isEmpty else {
+        guard !commit.records.isEmpty else {
             effects.replies.append((token, respond(.none)))
             return effects
         }
         let group = request.groupId
-        let commit = commitsUnderWay.begin(of: group)
-        context.write(records, kind: kind, &effects) { [unowned self] code, effects, _ in
+        let saved = history.records(before: commit, of: group, by: requester, now: now)
+        let records = saved.isEmpty ? commit.records : saved + commit.records
+        write(records, of: [group], kind: kind, &effects) { code, effects, _ in
             effects.replies.append((token, respond(code)))
-            for reader in commitsUnderWay.end(commit, of: group) {
-                effects.replies.append((reader, .commitsEnded))
-            }
         }
         return effects
     }
 
-    /// The records of the offsets that are accepted; `nil` when they are beyond a limit.
-    private func commitRecords(
+    /// `nil` when the offsets are beyond a limit.
+    private func accept(
         _ request: OffsetCommitRequest,
         _ topicIDs: [String: KafkaUUID],
-        _ refused: [TopicPartition: ErrorCode]
-    ) -> [CoordinatorRecord]? {
+        _ refused: [TopicPartition: ErrorCode],
+        listsMoves: Bool
+    ) -> Commit? {
         let now = context.wallMilliseconds()
         let (end, overflows) = now.addingReportingOverflow(request.retentionTimeMs)
         let expiry: Int64? = request.retentionTimeMs == -1 ? nil : overflows ? .max : max(0, end)
         let stored = table.groups[request.groupId] ?? [:]
-        var records: [CoordinatorRecord] = []
+        var commit = Commit()
         var (bytes, added, growth) = (0, 0, 0)
         for topic in request.topics {
             for partition in topic.partitions {
@@ -173,17 +216,18 @@ final class OffsetStore {
                 )
                 bytes += record.byteCount
                 guard bytes <= Self.maxCommitBytes else { return nil }
-                records.append(record)
+                commit.records.append(record)
                 let slot = stored[topic.name]?[partition.partitionIndex]
+                commit.note(offset, in: id, replacing: slot, listsMove: listsMoves)
                 if slot == nil { added += 1 }
                 let size = OffsetTable.byteCount(of: offset, in: topic.name)
                 growth += max(0, size - (slot?.byteCount(in: topic.name) ?? 0))
             }
         }
         guard charge.share.admits(growth) else { return nil }
-        guard added > 0 else { return records }
+        guard added > 0 else { return commit }
         let count = stored.values.reduce(added) { $0 + $1.count }
-        return count * request.groupId.wireByteCount <= Self.maxRepeatedNameBytes ? records : nil
+        return count * request.groupId.wireByteCount <= Self.maxRepeatedNameBytes ? commit : nil
     }
 
     // MARK: OffsetFetch
@@ -201,6 +245,12 @@ final class OffsetStore {
     /// A committed offset; `nil` when there is none.
     func committedOffset(group: String, topic: String, partition: Int32) -> CommittedOffset? {
         table[.init(group: group, topic: topic, partition: partition)]?.committed?.offset
+    }
+
+    /// `nil` also if the offset is in another topic of that name.
+    func committedOffset(of group: String, at place: PositionAct.Place) -> CommittedOffset? {
+        table[.init(group: group, topic: place.topic, partition: place.id.index)]?.committed
+            .flatMap { $0.belongs(to: place.id.topic) ? $0.offset : nil }
     }
 
     /// All committed offsets of a group, sorted.
@@ -231,6 +281,7 @@ final class OffsetStore {
     func delete(
         _ request: OffsetDeleteRequest,
         usage: GroupUsage?,
+        by requester: Requester?,
         token: ReplyToken,
         exists: (_ topic: String, _ partition: Int32) -> Bool
     ) -> GroupEffects {
@@ -284,7 +335,13 @@ final class OffsetStore {
             return effects
         }
         let success = response
-        context.write(records, &effects) { code, effects, _ in
+        let saved = history.records(
+            before: .offsetDeletion,
+            of: request.groupId,
+            in: Array(deleted),
+            by: requester
+        )
+        context.write(saved + records, &effects) { code, effects, _ in
             var answer = success
             if code != .none {
                 answer.errorCode = code.rawValue
@@ -309,26 +366,34 @@ final class OffsetStore {
     /// Removes the offsets of a deleted topic, but not those of another topic of the same name.
     func topicDeleted(_ topic: String, id: KafkaUUID) -> GroupEffects {
         var effects = GroupEffects()
-        // A commit under way may be for the next topic of the name; expiry finds what is skipped.
-        for group in table.groups.filter({ $0.value[topic] != nil }).keys.sorted()
-        where !hasCommitsUnderWay(of: group) {
-            let records = tombstones(of: group) { name, slot in
-                let entries = [slot.committed].compactMap { $0 } + slot.pending.values
-                return name == topic
-                    && entries.allSatisfy { $0.offset.topicID == id || $0.offset.topicID == .zero }
-            }
-            if !records.isEmpty { context.write(records, &effects) }
+        for group in table.groups.filter({ $0.value[topic] != nil }).keys.sorted() {
+            let records = tombstones(of: group, inDeleted: topic, id: id)
+            guard !records.isEmpty else { continue }
+            context.write(history.kept.keepRecords(of: group) + records, &effects)
         }
         return effects
+    }
+
+    func tombstones(
+        of group: String,
+        inDeleted topic: String,
+        id: KafkaUUID
+    ) -> [CoordinatorRecord] {
+        // A commit under way may be for the next topic of the name; expiry finds what is skipped.
+        guard !hasCommitsUnderWay(of: group) else { return [] }
+        return tombstones(of: group) { name, slot in
+            name == topic && slot.entries.allSatisfy { $0.belongs(to: id) }
+        }
     }
 
     /// Tombstones for the offsets in deleted topics, and for those that outlived their retention.
     func expired(
         of group: String,
         usage: GroupUsage,
+        retention: Int64,
         isKnown: (_ topic: String, _ id: KafkaUUID) -> Bool
     ) -> [CoordinatorRecord] {
-        let (now, retention) = (context.wallMilliseconds(), context.settings.offsetsRetention)
+        let now = context.wallMilliseconds()
         return tombstones(of: group) { topic, slot in
             guard slot.pending.isEmpty, let offset = slot.committed?.offset else { return false }
             if offset.commitTimestamp < now - Self.unknownTopicPatience
@@ -344,6 +409,30 @@ final class OffsetStore {
             case .consuming, .otherProtocol: return false
             }
         }
+    }
+}
+
+extension OffsetStore.Commit {
+    fileprivate mutating func note(
+        _ offset: CommittedOffset,
+        in partition: TopicPartition,
+        replacing slot: OffsetTable.Slot?,
+        listsMove: Bool
+    ) {
+        let id = offset.topicID
+        if let slot, displacedTopics.last != partition.topic,
+            slot.committed?.offset.topicID ?? id != id
+                || slot.pending.values.contains(where: { $0.offset.topicID != id })
+        {
+            displacedTopics.append(partition.topic)
+        }
+        guard listsMove else { return }
+        let place = PositionAct.Place(
+            topic: partition.topic,
+            id: PartitionID(topic: id, index: partition.partition)
+        )
+        let old = slot?.committed.flatMap { $0.belongs(to: id) ? $0.offset : nil }
+        moves.append(.init(place: place, old: old, new: offset))
     }
 }
 

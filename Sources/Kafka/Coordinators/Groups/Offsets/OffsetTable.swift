@@ -1,3 +1,4 @@
+import KafkaMessages
 import KafkaProtocol
 
 #if CHRONIK_PLANT
@@ -19,6 +20,9 @@ struct OffsetTable {
         let offset: CommittedOffset
         /// The log offset of the record that committed it.
         let position: Int64
+
+        /// Also true if its topic's id is not known.
+        func belongs(to id: KafkaUUID) -> Bool { offset.topicID == id || offset.topicID == .zero }
     }
 
     /// What a group has for one partition; never empty.
@@ -26,6 +30,8 @@ struct OffsetTable {
         var committed: Entry?
         /// By producer id.
         var pending: [Int64: Entry] = [:]
+
+        var entries: [Entry] { (committed.map { [$0] } ?? []) + pending.values }
     }
 
     /// By group, topic and partition; no level is empty.
@@ -73,6 +79,36 @@ struct OffsetTable {
             if transactions[producerID]?.isEmpty == true { transactions[producerID] = nil }
         }
         update(key) { $0 = Slot() }
+    }
+
+    /// Takes some of a group's entries in a topic out, by partition.
+    mutating func extract(
+        _ topic: String,
+        of group: String,
+        where isTaken: (Entry) -> Bool
+    ) -> [Int32: Slot] {
+        var taken: [Int32: Slot] = [:]
+        for (partition, slot) in groups[group]?[topic] ?? [:]
+        where slot.entries.contains(where: isTaken) {
+            func part(_ isWanted: Bool) -> Slot {
+                Slot(
+                    committed: slot.committed.flatMap { isTaken($0) == isWanted ? $0 : nil },
+                    pending: slot.pending.filter { isTaken($1) == isWanted }
+                )
+            }
+            taken[partition] = part(true)
+            remove(Key(group: group, topic: topic, partition: partition))
+            merge([partition: part(false)], into: topic, of: group)
+        }
+        return taken
+    }
+
+    mutating func merge(_ slots: [Int32: Slot], into topic: String, of group: String) {
+        for (partition, slot) in slots {
+            let key = Key(group: group, topic: topic, partition: partition)
+            if let entry = slot.committed { commit(entry, at: key) }
+            for (producerID, entry) in slot.pending { stage(entry, at: key, by: producerID) }
+        }
     }
 
     /// - Returns: The groups that the transaction had offsets in.

@@ -32,7 +32,7 @@ package struct SavedShareGroup: Sendable {
                 switch partition.stage {
                 case .started, .starting(.latest), .starting(.duration):
                     partition.stage = .starting(.earliest)
-                case .starting(.earliest), .starting(.offset), .deleting: break
+                case .starting(.earliest), .starting(.offset), .restoring, .deleting: break
                 }
                 topic.partitions[index] = partition
             }

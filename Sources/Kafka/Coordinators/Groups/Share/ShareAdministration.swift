@@ -9,8 +9,16 @@ struct ShareAdministration {
     private static let unconfirmed =
         "the partition's leader has not confirmed the change; it takes effect once there is one"
 
-    let token: ReplyToken
-    unowned let groups: ShareGroups
+    private let token: ReplyToken
+    private unowned let groups: ShareGroups
+    /// Without one, the change is no act.
+    private let requester: Requester?
+
+    init(token: ReplyToken, groups: ShareGroups, by requester: Requester?) {
+        self.token = token
+        self.groups = groups
+        self.requester = requester
+    }
 
     /// Creates the group if need be; the offset -1 stands for its `share.auto.offset.reset`.
     func alter(_ request: AlterShareGroupOffsetsRequest, now: Int64, _ effects: inout GroupEffects)
@@ -51,7 +59,7 @@ struct ShareAdministration {
                 }
                 response.responses.append(result)
             }
-            try change(topics, of: group, awaiting: changed, now: now, &effects) {
+            try change(topics, of: group, as: .reset, awaiting: changed, now: now, &effects) {
                 [response] code, effects, _ in
                 var response = code == .none || code == .requestTimedOut ? response : Response(code)
                 for (place, topic) in response.responses.enumerated() where code != .none {
@@ -94,7 +102,8 @@ struct ShareAdministration {
                 return result
             }
             let named = Set(response.responses.map(\.topicId))
-            try deleteState(of: group, in: named.contains, now: now, &effects) {
+            try deleteState(of: group, in: named.contains, as: .offsetDeletion, now: now, &effects)
+            {
                 [response] code, effects, _ in
                 var response = code == .none || code == .requestTimedOut ? response : Response(code)
                 for (place, topic) in response.responses.enumerated()
@@ -119,7 +128,7 @@ struct ShareAdministration {
             effects.replies.append((token, .delete(known.rawValue)))
         }
         let group = try emptyGroup(id, creating: false)
-        try deleteState(of: group, in: { _ in true }, deletesGroup: true, now: now, &effects) {
+        try deleteState(of: group, in: { _ in true }, as: .groupDeletion, now: now, &effects) {
             code,
             effects,
             _ in
@@ -129,6 +138,73 @@ struct ShareAdministration {
                 reply(code, &effects)
             }
         }
+    }
+
+    /// Brings back the states that an act has saved, and creates the group if need be.
+    func restore(
+        _ positions: [(place: PositionAct.Place, position: PositionAct.Position)],
+        of id: String,
+        ending ended: [Int64],
+        now: Int64,
+        _ effects: inout GroupEffects
+    ) throws(MetadataProblem) {
+        let image = groups.context.image()
+        do throws(GroupRefusal) {
+            let (group, epoch) = (try emptyGroup(id, creating: true), groups.nextStateEpoch())
+            var topics: [KafkaUUID: ShareTopic] = [:]
+            var changed: [PartitionID] = []
+            for (place, position) in positions {
+                guard let topic = image.topic(place.id.topic) else { continue }
+                var stage = ShareTopic.Stage.deleting
+                if case .delivery(let state) = position {
+                    stage = .restoring(state)
+                } else if group.topics[topic.id]?.partitions[place.id.index] == nil {
+                    continue
+                }
+                topics[topic.id, default: group.topics[topic.id] ?? ShareTopic(topic)]
+                    .partitions[place.id.index] = .init(stateEpoch: epoch, stage: stage)
+                changed.append(place.id)
+            }
+            try change(
+                topics,
+                of: group,
+                as: .undo,
+                awaiting: changed,
+                ending: ended,
+                now: now,
+                &effects
+            ) { code, effects, _ in
+                let isPending = code == .requestTimedOut
+                let reply: GroupReply =
+                    isPending ? .undo(MetadataProblem(code, Self.unconfirmed)) : .undo(code: code)
+                effects.replies.append((token, reply))
+            }
+        } catch {
+            throw MetadataProblem(error.code, error.message ?? "the coordinator refuses the change")
+        }
+    }
+
+    /// The records of the act that changes these partitions.
+    private func save(
+        _ partitions: [PartitionID],
+        of group: ShareGroup,
+        before kind: PositionAct.Kind
+    ) -> [CoordinatorRecord] {
+        let (acts, image) = (groups.history.acts, groups.context.image())
+        // The first reset of a group destroys nothing.
+        guard kind == .undo || groups[group.id] != nil,
+            var act = acts.begin(kind, of: group.id, isShareGroup: true, by: requester)
+        else { return [] }
+        for id in partitions {
+            let stage = group.topics[id.topic]?.partitions[id.index]?.stage
+            // A deletion that is repeated has its act already.
+            let isRepeated = stage == .deleting && kind != .reset && kind != .undo
+            guard !isRepeated, let topic = image.storedTopic(id.topic) else { continue }
+            let name = image.deletion(of: topic.id)?.topic ?? topic.name
+            let place = PositionAct.Place(topic: name, id: id)
+            act.positions[place] = stage == nil ? .absent : .awaited
+        }
+        return acts.save(act)
     }
 
     private func emptyGroup(_ id: String, creating: Bool) throws(GroupRefusal) -> ShareGroup {
@@ -142,7 +218,7 @@ struct ShareAdministration {
     private func deleteState(
         of group: ShareGroup,
         in isIncluded: (KafkaUUID) -> Bool,
-        deletesGroup: Bool = false,
+        as kind: PositionAct.Kind,
         now: Int64,
         _ effects: inout GroupEffects,
         then completion: @escaping ShareGroups.Completion
@@ -157,8 +233,8 @@ struct ShareAdministration {
         try change(
             topics,
             of: group,
+            as: kind,
             awaiting: partitions,
-            deletesGroup: deletesGroup,
             now: now,
             &effects,
             then: completion
@@ -168,8 +244,9 @@ struct ShareAdministration {
     private func change(
         _ topics: [KafkaUUID: ShareTopic],
         of group: ShareGroup,
+        as kind: PositionAct.Kind,
         awaiting partitions: [PartitionID],
-        deletesGroup: Bool = false,
+        ending ended: [Int64] = [],
         now: Int64,
         _ effects: inout GroupEffects,
         then completion: @escaping ShareGroups.Completion
@@ -178,12 +255,15 @@ struct ShareAdministration {
         var changes: [ShareChange] = topics.sortedByTopic.map { .topic($0, $1) }
         try groups.checkMemory(for: changes, of: group)
         if !changes.isEmpty { changes.append(.epoch(group.nextEpoch)) }
-        groups.commit(changes, of: id, now: now, &effects) { code, effects, now in
+        let saved =
+            save(partitions, of: group, before: kind)
+            + ended.map { PositionAct.tombstone($0, of: id) }
+        groups.commit(changes, saved: saved, of: id, now: now, &effects) { code, effects, now in
             guard code == .none else { return completion(code, &effects, now) }
             let waiter = ShareGroups.Waiter(
                 partitions: partitions,
                 deadline: now + ShareGroups.waitTimeout,
-                deletesGroup: deletesGroup,
+                deletesGroup: kind == .groupDeletion,
                 completion: completion
             )
             groups.wait(waiter, in: id, now: now, &effects)

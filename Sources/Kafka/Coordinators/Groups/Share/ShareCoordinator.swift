@@ -46,10 +46,11 @@ package struct ShareCoordinator {
     package func alterOffsets(
         _ request: AlterShareGroupOffsetsRequest,
         ifUnchangedSince expected: StateVersion? = nil,
+        by requester: Requester? = nil,
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
-        let administration = ShareAdministration(token: token, groups: groups)
+        let administration = ShareAdministration(token: token, groups: groups, by: requester)
         let caller = Caller(token: token) { .shareOffsetsAltered(.init($0)) }
         return decide(on: request.groupId, for: caller, now: now) { [unowned groups] effects, now in
             if let expected,
@@ -64,13 +65,39 @@ package struct ShareCoordinator {
 
     package func deleteOffsets(
         _ request: DeleteShareGroupOffsetsRequest,
+        by requester: Requester? = nil,
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
-        let administration = ShareAdministration(token: token, groups: groups)
+        let administration = ShareAdministration(token: token, groups: groups, by: requester)
         let caller = Caller(token: token) { .shareOffsetsDeleted(.init($0)) }
         return decide(on: request.groupId, for: caller, now: now) {
             administration.delete(request, now: $1, &$0)
+        }
+    }
+
+    /// The partitions whose state an act has yet to save; their intents must wait for that.
+    package func unsavedPartitions(of id: String) -> [(topic: KafkaUUID, index: Int32)] {
+        groups.history.acts.awaitedPartitions(of: id).map { ($0.topic, $0.index) }
+    }
+
+    /// Saves what the leaders of ``unsavedPartitions(of:)`` have reported; `nil` if they have no state.
+    package func save(
+        _ states: [(topic: KafkaUUID, index: Int32, state: SavedDelivery?)],
+        of id: String,
+        token: ReplyToken,
+        now: Int64
+    ) -> GroupEffects {
+        let states = Dictionary(
+            states.map { (PartitionID(topic: $0.topic, index: $0.index), $0.state) }
+        ) { $1 }
+        let caller = Caller(token: token, failure: GroupReply.undo(code:))
+        return decide(on: id, for: caller, now: now) { [unowned groups] effects, now in
+            let saved = groups.history.acts.save(states, of: id)
+            groups.commit([], saved: saved, of: id, now: now, &effects) { code, effects, _ in
+                effects.replies.append((token, .undo(code: code)))
+                groups.history.yieldMemory(&effects)
+            }
         }
     }
 
@@ -98,7 +125,10 @@ package struct ShareCoordinator {
 
     /// The partitions in which the group has delivery state, sorted; `nil` if no share group has the id.
     package func startedPartitions(of id: String) -> PartitionSet? {
-        groups[id]?.topics.mapValues(\.started).filter { !$0.value.isEmpty }
+        let image = groups.context.image()
+        return groups[id]?.topics.mapValues(\.started).filter {
+            !$1.isEmpty && image.storedTopic($0)?.isKept != true
+        }
     }
 
     /// For a recovery point; taking it copies no partitions.

@@ -1,3 +1,4 @@
+import Bytes
 import ClusterMetadata
 import KafkaMessages
 
@@ -82,13 +83,18 @@ struct ShareGroup {
     var intents: [ShareIntent] {
         topics.sortedByTopic.flatMap { id, topic in
             topic.partitions.filter { $1.stage != .started }.sorted { $0.key < $1.key }.map {
-                let start: ShareStart? =
-                    if case .starting(let start) = $1.stage { start } else { nil }
+                let (start, progress): (ShareStart?, ByteSlice?) =
+                    switch $1.stage {
+                    case .starting(let start): (start, nil)
+                    case .restoring(let state): (.offset(state.start), state.progress)
+                    case .started, .deleting: (nil, nil)
+                    }
                 return ShareIntent(
                     topicID: id,
                     partition: $0,
                     stateEpoch: $1.stateEpoch,
-                    start: start
+                    start: start,
+                    progress: progress
                 )
             }
         }

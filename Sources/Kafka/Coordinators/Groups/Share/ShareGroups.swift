@@ -70,13 +70,15 @@ final class ShareGroups {
     static let maxGroupIDBytes = GroupConfigurationKey.maxGroupIDBytes
 
     unowned let context: GroupContext
+    let history: PositionHistory
     private(set) var entries: [String: Entry] = [:]
     private(set) var recordCount = 0
     private let topicMemory: MemoryCharge
     private var lastStateEpoch: Int64 = 0
 
-    init(_ context: GroupContext) {
+    init(_ context: GroupContext, history: PositionHistory) {
         self.context = context
+        self.history = history
         topicMemory = MemoryCharge(to: context.settings.groupShare)
     }
 
@@ -166,16 +168,19 @@ final class ShareGroups {
         }
     }
 
-    /// Writes the changes; `completion` runs before any other decision on the group.
+    /// Writes the changes, after what is `saved` of them for undo; `completion` runs before any other
+    /// decision on the group.
     func commit(
         _ changes: [ShareChange],
+        saved: [CoordinatorRecord] = [],
         of id: String,
         now: Int64,
         _ effects: inout GroupEffects,
         then completion: @escaping Completion = { _, _, _ in }
     ) {
-        guard !changes.isEmpty else { return completion(.none, &effects, now) }
-        context.decisions.write(changes.map { $0.record(group: id) }, of: id, &effects) {
+        let records = saved + changes.map { $0.record(group: id) }
+        guard !records.isEmpty else { return completion(.none, &effects, now) }
+        context.decisions.write(records, of: id, &effects) {
             [unowned self] code, effects, now in
             // A write that failed may have been replayed all the same.
             for case .member(let member) in changes.map(\.subject)

@@ -10,10 +10,12 @@ import KafkaMessages
 ///       └──── the leader confirms ──── deleting ◄─────────────┴──── deletion ─────┘
 ///
 /// Each entry into `starting` or `deleting` takes a new state epoch, and is committed before any
-/// leader hears of it.
+/// leader hears of it. `restoring` is a `starting` with the state that an act has saved.
 struct ShareTopic: Equatable, Sendable {
     enum Stage: Equatable, Sendable {
         case starting(ShareStart)
+        /// From feature level 4 on.
+        case restoring(SavedDelivery)
         case started
         case deleting
     }
@@ -33,11 +35,16 @@ struct ShareTopic: Equatable, Sendable {
 
     var pendingCount: Int { partitions.values.count { $0.stage != .started } }
 
-    var byteCount: Int { 128 + 64 * partitions.count }
+    var byteCount: Int {
+        partitions.values.reduce(128 + 64 * partitions.count) { bytes, partition in
+            guard case .restoring(let state) = partition.stage else { return bytes }
+            return bytes + (state.progress?.count ?? 0)
+        }
+    }
 
-    /// Whether the topic was deleted; an image that lags behind its creation lacks it too.
+    /// Whether the topic is gone for good; an image that lags behind its creation lacks it too.
     func isDeleted(_ id: KafkaUUID, in image: MetadataImage) -> Bool {
-        image.topic(id) == nil && firstRaftGroup < image.nextGroupID && !image.isRestoring
+        image.storedTopic(id) == nil && firstRaftGroup < image.nextGroupID && !image.isRestoring
     }
 }
 
@@ -50,7 +57,8 @@ extension ShareTopic {
     }
 
     /// Layout: version i16 | first Raft group u64 | initial count i32 | count u32 | per partition:
-    /// index i32, state epoch i64, stage u8, the start's offset or duration i64.
+    /// index i32, state epoch i64, stage u8, the start's offset or duration i64, and for
+    /// stage 6 a ``SavedDelivery``.
     func write(to writer: inout ByteWriter) {
         writer.write(Int16(0))
         writer.write(firstRaftGroup)
@@ -65,11 +73,13 @@ extension ShareTopic {
                 case .starting(.earliest): (3, 0)
                 case .starting(.offset(let offset)): (4, offset)
                 case .starting(.duration(let milliseconds)): (5, milliseconds)
+                case .restoring: (6, 0)
                 }
             writer.write(index)
             writer.write(partition.stateEpoch)
             writer.write(stage)
             writer.write(number)
+            if case .restoring(let state) = partition.stage { state.write(to: &writer) }
         }
     }
 
@@ -91,6 +101,7 @@ extension ShareTopic {
                 case 3: .starting(.earliest)
                 case 4: .starting(.offset(number))
                 case 5: .starting(.duration(milliseconds: number))
+                case 6: .restoring(try SavedDelivery(from: &reader))
                 default: throw .unsupportedVersion(Int16(code))
                 }
             partitions[index] = Partition(stateEpoch: epoch, stage: stage)
@@ -105,4 +116,6 @@ package struct ShareIntent: Sendable, Equatable {
     package let stateEpoch: Int64
     /// `nil` deletes the state.
     package let start: ShareStart?
+    /// The encoded `ShareProgress` that an undo brings back; `start` is then its start offset.
+    package var progress: ByteSlice?
 }

@@ -1,0 +1,204 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+
+/// What the undo of a ``PositionAct`` would do.
+package struct PositionPlan: Sendable, Equatable {
+    package struct Change: Sendable, Equatable {
+        /// Its name now.
+        package let topic: String
+        package let topicID: KafkaUUID
+        package let partition: Int32
+        /// `nil` without an offset, and for a share group, whose partitions know it.
+        package let current: Int64?
+        package let restored: Int64?
+    }
+
+    package let isOfShareGroup: Bool
+    package var changes: [Change] = []
+    /// Sentences for what would not come back.
+    package var missing: [String] = []
+}
+
+/// Lists, undoes and purges the acts on the groups of a ``GroupCoordinatorShard``; valid while it lives.
+///
+/// A request is answered with ``GroupReply/undo(_:)``.
+package struct GroupActUndo {
+    /// The positions of an act that can return, under their topics' present names.
+    private struct Restoration {
+        let act: PositionAct
+        var positions: [(place: PositionAct.Place, position: PositionAct.Position)] = []
+        var missing: [String] = []
+        /// Some positions are in a topic that may return, so the act stays.
+        var isPartial = false
+    }
+
+    unowned let shard: GroupCoordinatorShard
+
+    private var context: GroupContext { shard.context }
+    private var acts: PositionActs { shard.history.acts }
+
+    /// Those of one group or of all, oldest first.
+    package func list(of group: String? = nil) -> [PositionAct] {
+        (group.map { [$0] } ?? Array(acts.groups.keys)).flatMap(acts.unexpired)
+            .sorted { $0.number < $1.number }
+    }
+
+    package func plan(_ number: Int64, of group: String) throws(MetadataProblem) -> PositionPlan {
+        let restoration = try restoration(of: number, in: group)
+        let changes = restoration.positions.map { place, position in
+            let restored: Int64? =
+                switch position {
+                case .offset(let offset): offset.offset
+                case .delivery(let delivery): delivery.start
+                case .absent, .awaited, .current: nil
+                }
+            return PositionPlan.Change(
+                topic: place.topic,
+                topicID: place.id.topic,
+                partition: place.id.index,
+                current: shard.offsets.committedOffset(of: group, at: place)?.offset,
+                restored: restored
+            )
+        }
+        return PositionPlan(
+            isOfShareGroup: restoration.act.isOfShareGroup,
+            changes: changes,
+            missing: restoration.missing
+        )
+    }
+
+    /// Ends the act, and makes one that saves the positions which the undo replaces.
+    package func undo(
+        _ number: Int64,
+        of group: String,
+        by principal: String?,
+        token: ReplyToken,
+        now: Int64
+    ) -> GroupEffects {
+        var effects = GroupEffects()
+        let caller = Caller(token: token, failure: GroupReply.undo(code:))
+        context.decisions.submit(on: group, for: caller, now: now, &effects) { effects, now in
+            do throws(MetadataProblem) {
+                let restoration = try restoration(of: number, in: group)
+                let requester = Requester(principal: principal)
+                let ended = restoration.isPartial ? [] : [number]
+                guard restoration.act.isOfShareGroup else {
+                    return try commit(restoration, by: requester, ending: ended, token, &effects)
+                }
+                try ShareAdministration(token: token, groups: shard.shareGroups, by: requester)
+                    .restore(restoration.positions, of: group, ending: ended, now: now, &effects)
+            } catch {
+                effects.replies.append((token, .undo(error)))
+            }
+        }
+        return effects
+    }
+
+    /// Succeeds also if the act is gone.
+    package func purge(_ number: Int64, of group: String, token: ReplyToken) -> GroupEffects {
+        var effects = GroupEffects()
+        context.write([PositionAct.tombstone(number, of: group)], &effects) { code, effects, _ in
+            effects.replies.append((token, .undo(code: code)))
+        }
+        return effects
+    }
+
+    private func commit(
+        _ restoration: Restoration,
+        by requester: Requester,
+        ending ended: [Int64],
+        _ token: ReplyToken,
+        _ effects: inout GroupEffects
+    ) throws(MetadataProblem) {
+        let (group, time) = (restoration.act.group, context.wallMilliseconds())
+        var own = acts.begin(.undo, of: group, by: requester)
+        var records: [CoordinatorRecord] = []
+        var growth = 0
+        for (place, position) in restoration.positions {
+            own?.positions[place] = .current
+            var offset: CommittedOffset?
+            if case .offset(let saved) = position {
+                offset = saved.returning(to: place.id.topic, at: time)
+                if shard.offsets.committedOffset(of: group, at: place) == nil {
+                    growth += OffsetTable.byteCount(of: saved, in: place.topic)
+                }
+            }
+            let key = OffsetTable.Key(group: group, topic: place.topic, partition: place.id.index)
+            records.append(OffsetStore.record(offset, at: key))
+        }
+        guard context.admits(group: group), context.settings.groupShare.admits(growth) else {
+            throw MetadataProblem(
+                .coordinatorNotAvailable,
+                "the coordinator's memory for groups is full; delete unused ones, or raise memory.bytes"
+            )
+        }
+        // The old act ends last: a large write is several batches, and may be cut short.
+        let saved = shard.history.kept.keepRecords(of: group) + (own.map { acts.save($0) } ?? [])
+        records = saved + records + ended.map { PositionAct.tombstone($0, of: group) }
+        shard.offsets.write(records, of: [group], &effects) { code, effects, _ in
+            effects.replies.append((token, .undo(code: code)))
+        }
+    }
+
+    private func restoration(
+        of number: Int64,
+        in group: String
+    ) throws(MetadataProblem) -> Restoration {
+        guard let act = acts.unexpired(of: group).first(where: { $0.number == number }) else {
+            throw MetadataProblem(.resourceNotFound, "the act is final; see chronik undo list")
+        }
+        try checkGroup(of: act)
+        let image = context.image()
+        var restoration = Restoration(act: act)
+        var problems: Set<String> = []
+        for (place, position) in act.sortedPositions {
+            let stored = image.storedTopic(place.id.topic)
+            guard let topic = stored, !topic.isKept else {
+                guard position != .absent else { continue }
+                if stored != nil { restoration.isPartial = true }
+                problems.insert(
+                    "The positions in topic '\(place.topic)': it was deleted"
+                        + (stored == nil ? " for good." : ". Undo its deletion first.")
+                )
+                continue
+            }
+            guard position != .awaited else {
+                throw MetadataProblem(
+                    .leaderNotAvailable,
+                    "the act has not reached \(topic.name)-\(place.id.index) yet;"
+                        + " try again once that partition has a leader"
+                )
+            }
+            if case .delivery(let delivery) = position, delivery.progress == nil {
+                problems.insert(
+                    "Which jobs of topic '\(topic.name)' were settled beyond the start offsets:"
+                        + " that was too much to save, so they are delivered again."
+                )
+            }
+            restoration.positions.append((.init(topic: topic.name, id: place.id), position))
+        }
+        restoration.missing = problems.sorted()
+        return restoration
+    }
+
+    private func checkGroup(of act: PositionAct) throws(MetadataProblem) {
+        guard let summary = shard.summary(of: act.group) else { return }
+        guard (summary.type == .share) == act.isOfShareGroup else {
+            throw MetadataProblem(
+                .inconsistentGroupProtocol,
+                "a \(summary.type.rawValue) group has this id now; delete it first"
+            )
+        }
+        guard summary.state == .empty else {
+            throw MetadataProblem(.nonEmptyGroup, "the group has members; stop them first")
+        }
+    }
+}
+
+extension GroupReply {
+    static func undo(code: ErrorCode) -> GroupReply {
+        let message = "the group's coordinator has not confirmed the change; see chronik undo list"
+        return .undo(code == .none ? nil : MetadataProblem(code, message))
+    }
+}

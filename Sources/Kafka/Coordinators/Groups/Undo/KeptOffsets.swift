@@ -1,0 +1,251 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+
+#if CHRONIK_PLANT
+import Platform
+#endif
+
+/// The offsets in topics that are deleted and kept, out of the clients' sight; they change only by replay.
+///
+/// They outlive their groups, and the markers of transactions still settle those that were pending.
+/// A write that removes or overwrites offsets begins with ``keepRecords(of:in:)``, so none depends on
+/// the coordinator having heard of the deletion in time.
+final class KeptOffsets {
+    typealias Status = KeptOffsetChange.Status
+
+    /// Milliseconds for which a return is remembered: a leader whose metadata lags behind the undo
+    /// would take the offsets away again.
+    private static let returnLifetime: Int64 = 86_400_000
+
+    private unowned let context: GroupContext
+    private unowned let live: OffsetStore
+    /// Its topics are named by ``name(of:)``.
+    private var table = OffsetTable()
+    private var statuses: [KafkaUUID: Status] = [:]
+    private let charge: MemoryCharge
+
+    init(_ context: GroupContext, live: OffsetStore) {
+        self.context = context
+        self.live = live
+        charge = MemoryCharge(to: context.settings.savedShare)
+    }
+
+    private static func name(of id: KafkaUUID) -> String { "\(id.high).\(id.low)" }
+
+    var byteCount: Int { charge.bytes }
+
+    var recordCount: Int { table.slotCount + statuses.count }
+
+    /// The statuses are written with the empty group.
+    var snapshotKeys: [String] { table.groups.keys + (statuses.isEmpty ? [] : [""]) }
+
+    // MARK: The log
+
+    func replay(_ change: KeptOffsetChange) {
+        defer { charge.bytes = table.byteCount }
+        let (group, id, own) = (change.group, change.topicID, Self.name(of: change.topicID))
+        switch change.action {
+        case .keep(let name, let act):
+            noteKept(id, under: act)
+            let slots = live.change(group) { $0.extract(name, of: group) { $0.belongs(to: id) } }
+            table.merge(slots, into: own, of: group)
+        case .restore(let name):
+            let slots = table.extract(own, of: group) { _ in true }
+            live.change(group) {
+                // Those of a topic that had the name meanwhile are later in the log, and would win.
+                _ = $0.extract(name, of: group) { !$0.belongs(to: id) }
+                $0.merge(slots, into: name, of: group)
+            }
+        case .offset(let partition, let entry, let act):
+            noteKept(id, under: act)
+            table.commit(entry, at: .init(group: group, topic: own, partition: partition))
+        case .status(let status):
+            // The topic may have been deleted again while this record was in flight.
+            guard status.act >= statuses[id]?.act ?? .min else { return }
+            statuses[id] = status.stage == .ended ? nil : status
+            guard status.stage == .lost || status.stage == .ended else { return }
+            for group in groups(in: id) { _ = table.extract(own, of: group) { _ in true } }
+        }
+    }
+
+    private func noteKept(_ id: KafkaUUID, under act: Int64) {
+        if act > statuses[id]?.act ?? .min { statuses[id] = Status(act: act, stage: .kept) }
+    }
+
+    func replay(_ marker: TransactionMarker) {
+        if !table.end(marker).isEmpty { charge.bytes = table.byteCount }
+    }
+
+    /// Pending offsets are left out, like those of ``OffsetStore``.
+    func records(of group: String) -> [CoordinatorRecord] {
+        guard group.isEmpty || table.groups[group] != nil else { return [] }
+        return statuses.sortedByTopic.flatMap { id, status in
+            let actions: [KeptOffsetChange.Action] =
+                (group.isEmpty ? [.status(status)] : [])
+                + entries(of: group, in: id).map { .offset(partition: $0, $1, act: status.act) }
+            return actions.map { KeptOffsetChange(group: group, topicID: id, action: $0).record }
+        }
+    }
+
+    // MARK: Queries
+
+    /// Sorted.
+    func groups(in id: KafkaUUID) -> [String] {
+        let name = Self.name(of: id)
+        return table.groups.filter { $1[name] != nil }.keys.sorted()
+    }
+
+    /// Without those whose id a share group has taken, which cannot have offsets.
+    func returningGroups(in id: KafkaUUID) -> [String] {
+        groups(in: id).filter {
+            context.names.isHeld($0, onlyBy: [.offsets, .classic, .consumer, .streams])
+        }
+    }
+
+    /// The committed ones, by ascending partition.
+    func entries(of group: String, in id: KafkaUUID) -> [(Int32, OffsetTable.Entry)] {
+        (table.groups[group]?[Self.name(of: id)] ?? [:]).sorted { $0.key < $1.key }
+            .compactMap { partition, slot in slot.committed.map { (partition, $0) } }
+    }
+
+    func hasLost(_ id: KafkaUUID) -> Bool { statuses[id]?.stage == .lost }
+
+    // MARK: Decisions
+
+    /// The records that move the group's offsets in kept topics here; only those under `names`, if given.
+    func keepRecords(of group: String, in names: [String]? = nil) -> [CoordinatorRecord] {
+        moves(of: group, in: names, context.image()).map(\.change.record)
+    }
+
+    /// Takes the offsets in kept topics from all groups.
+    func keepAll(named name: String? = nil) -> [CoordinatorRecord] {
+        let image = context.image()
+        guard image.undo.count > 0 else { return [] }
+        let groups = live.table.groups.filter { _, topics in name.map { topics[$0] != nil } ?? true
+        }
+        return groups.keys.sorted().flatMap { group in
+            moves(of: group, in: name.map { [$0] }, image).flatMap { name, change in
+                // The tombstones are for tools that follow the log.
+                [change.record] + live.tombstones(of: group, inDeleted: name, id: change.topicID)
+            }
+        }
+    }
+
+    /// For the commits in flight, which may be in the topic: the table does not show them yet.
+    func keepCommitsUnderWay(in name: String, id: KafkaUUID) -> [CoordinatorRecord] {
+        guard let act = act(keeping: id, named: name, context.image()) else { return [] }
+        return live.groupsWithCommitsUnderWay.map {
+            KeptOffsetChange(group: $0, topicID: id, action: .keep(name: name, act: act)).record
+        }
+    }
+
+    private func moves(
+        of group: String,
+        in names: [String]?,
+        _ image: MetadataImage
+    ) -> [(name: String, change: KeptOffsetChange)] {
+        guard image.undo.count > 0, let topics = live.table.groups[group] else { return [] }
+        return (names ?? topics.keys.sorted()).flatMap {
+            name -> [(name: String, change: KeptOffsetChange)] in
+            var acts: [KafkaUUID: Int64?] = [:]
+            for entry in (topics[name] ?? [:]).values.lazy.flatMap(\.entries) {
+                // An offset without an id is older than undo, and so than the first deletion.
+                let known = entry.offset.topicID
+                let id = known == .zero ? image.keptTopics(formerlyNamed: name).first?.id : known
+                if let id, acts[id] == nil {
+                    acts[id] = .some(act(keeping: id, named: name, image))
+                }
+            }
+            return acts.compactMapValues { $0 }.sortedByTopic.map { id, act in
+                (
+                    name,
+                    KeptOffsetChange(group: group, topicID: id, action: .keep(name: name, act: act))
+                )
+            }
+        }
+    }
+
+    /// The deletion under which the topic's offsets must leave this name.
+    private func act(keeping id: KafkaUUID, named name: String, _ image: MetadataImage) -> Int64? {
+        guard let deletion = image.deletion(of: id), deletion.state != .undoing(name: name) else {
+            return nil
+        }
+        guard let status = statuses[id] else { return deletion.id }
+        let isOutdated =
+            status.act > deletion.id || status.act == deletion.id && status.stage == .returned
+        return isOutdated ? nil : deletion.id
+    }
+
+    /// The records that give the groups their offsets back; a newer one in the topic stays.
+    func restoreRecords(of id: KafkaUUID, act: Int64, as name: String) -> [CoordinatorRecord] {
+        let now = context.wallMilliseconds()
+        var records: [CoordinatorRecord] = []
+        for group in returningGroups(in: id) {
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .positionsNotSaved { continue }
+            #endif
+            records += keepRecords(of: group, in: [name])
+            records.append(
+                KeptOffsetChange(group: group, topicID: id, action: .restore(name: name)).record
+            )
+            // These start the offsets' retention anew, and tools that follow the log can read them.
+            for (partition, entry) in entries(of: group, in: id) {
+                let key = OffsetTable.Key(group: group, topic: name, partition: partition)
+                if let newer = live.table[key]?.committed, newer.belongs(to: id),
+                    newer.position > entry.position
+                {
+                    continue
+                }
+                let record = OffsetStore.record(entry.offset.returning(to: id, at: now), at: key)
+                records.append(record.keeping(position: entry.position))
+            }
+        }
+        if records.isEmpty, statuses[id]?.act == act, statuses[id]?.stage == .returned { return [] }
+        return records + [Self.record(Status(act: act, stage: .returned, time: now), of: id)]
+    }
+
+    /// The records that drop the offsets of final acts.
+    var finalRecords: [CoordinatorRecord] {
+        let (image, now) = (context.image(), context.wallMilliseconds())
+        return statuses.sortedByTopic.flatMap { id, status -> [CoordinatorRecord] in
+            guard image.undo.isFinal(status.act) else { return [] }
+            // A leader whose metadata lagged behind an undo may have moved offsets that are in use.
+            if let topic = image.storedTopic(id), !returningGroups(in: id).isEmpty {
+                guard let later = image.deletion(of: id) else {
+                    return restoreRecords(of: id, act: status.act, as: topic.name)
+                }
+                return [Self.record(Status(act: later.id, stage: .kept), of: id)]
+            }
+            if status.stage == .returned, status.time > now - Self.returnLifetime { return [] }
+            return [Self.record(Status(act: status.act, stage: .ended), of: id)]
+        }
+    }
+
+    /// Drops the offsets of the oldest deletions until they free `bytes`.
+    func lossRecords(freeing bytes: Int) -> [CoordinatorRecord] {
+        guard bytes > 0 else { return [] }
+        var sizes: [String: Int] = [:]
+        for (name, slots) in table.groups.values.joined() {
+            sizes[name, default: 0] += slots.values.reduce(0) { $0 + $1.byteCount(in: name) }
+        }
+        var (records, left): ([CoordinatorRecord], Int) = ([], bytes)
+        for (id, status) in statuses.sorted(by: { $0.value.act < $1.value.act }) where left > 0 {
+            guard let size = sizes[Self.name(of: id)] else { continue }
+            left -= size
+            records.append(Self.record(Status(act: status.act, stage: .lost), of: id))
+        }
+        return records
+    }
+
+    private static func record(_ status: Status, of id: KafkaUUID) -> CoordinatorRecord {
+        KeptOffsetChange(topicID: id, action: .status(status)).record
+    }
+}
+
+extension MetadataImage {
+    /// The act under which a deleted topic is kept.
+    func deletion(of id: KafkaUUID) -> UndoAct? {
+        undo.acts(of: id).last { $0.kind == .topicDeletion && !$0.isPurging }
+    }
+}

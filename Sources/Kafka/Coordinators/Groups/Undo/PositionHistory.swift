@@ -1,0 +1,134 @@
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+
+/// All that a shard saves for undo, and the records by which it does so.
+///
+/// Its memory is not charged to the groups' share, so it never causes a refusal. It may use what that
+/// share leaves free, and yields the rest: the groups' oldest acts first, then deleted topics' offsets.
+final class PositionHistory {
+    let acts: PositionActs
+    let kept: KeptOffsets
+    private unowned let context: GroupContext
+    private unowned let offsets: OffsetStore
+    private var outsideCommits = OutsideCommits()
+    private var isYielding = false
+
+    init(_ context: GroupContext, _ offsets: OffsetStore) {
+        self.context = context
+        self.offsets = offsets
+        acts = PositionActs(context)
+        kept = KeptOffsets(context, live: offsets)
+    }
+
+    // MARK: The log
+
+    func replay(_ act: PositionAct?, number: Int64, of group: String) {
+        acts.replay(act, number: number, of: group) { offsets.committedOffset(of: group, at: $0) }
+    }
+
+    var recordCount: Int { acts.recordCount + kept.recordCount }
+
+    var snapshotKeys: [String] { acts.groups.keys + kept.snapshotKeys }
+
+    func records(of group: String) -> [CoordinatorRecord] {
+        acts[group].flatMap(\.records) + kept.records(of: group)
+    }
+
+    func unload() { outsideCommits = OutsideCommits() }
+
+    // MARK: What precedes a change
+
+    /// `requester` is `nil` for a member or a transaction.
+    func records(
+        before commit: OffsetStore.Commit,
+        of group: String,
+        by requester: Requester?,
+        now: Int64
+    ) -> [CoordinatorRecord] {
+        let displaced = commit.displacedTopics
+        let records = displaced.isEmpty ? [] : kept.keepRecords(of: group, in: displaced)
+        guard let requester else {
+            outsideCommits.endRuns(of: group)
+            return records
+        }
+        let isBusy = offsets.hasCommitsUnderWay(of: group)
+        // The first commit of a group destroys nothing.
+        guard isBusy || context.names.contains(group), context.image().undoRetention > 0 else {
+            return records
+        }
+        return records
+            + outsideCommits.save(
+                commit.moves,
+                of: group,
+                by: requester,
+                isBusy: isBusy,
+                in: acts,
+                now: now
+            )
+    }
+
+    /// For a write that deletes the group's offsets in `partitions`.
+    func records(
+        before kind: PositionAct.Kind,
+        of group: String,
+        in partitions: [TopicPartition],
+        by requester: Requester?
+    ) -> [CoordinatorRecord] {
+        let records = kept.keepRecords(of: group)
+        guard var act = acts.begin(kind, of: group, by: requester) else { return records }
+        let image = context.image()
+        for partition in partitions {
+            let (name, index) = (partition.topic, partition.partition)
+            guard let old = offsets.committedOffset(group: group, topic: name, partition: index),
+                let id = old.topicID == .zero ? image.topic(name)?.id : old.topicID,
+                image.storedTopic(id)?.isKept != true
+            else { continue }
+            act.positions[.init(topic: name, id: PartitionID(topic: id, index: index))] = .current
+        }
+        return records + acts.save(act)
+    }
+
+    func records(beforeDeletionOf group: String, by requester: Requester?) -> [CoordinatorRecord] {
+        let partitions = offsets.table.slots(of: group).map {
+            TopicPartition(topic: $0.key.topic, partition: $0.key.partition)
+        }
+        return records(before: .groupDeletion, of: group, in: partitions, by: requester)
+    }
+
+    /// The topic was deleted, and is kept or has returned since.
+    func topicKept(_ name: String, id: KafkaUUID) -> GroupEffects {
+        var effects = GroupEffects()
+        let records = kept.keepAll(named: name) + kept.keepCommitsUnderWay(in: name, id: id)
+        if !records.isEmpty { context.write(records, &effects) }
+        return effects
+    }
+
+    // MARK: Limits
+
+    /// Drops what has expired or is final; only while the clock can be trusted.
+    func removeExpired(now: Int64, _ effects: inout GroupEffects) {
+        outsideCommits.removeIdleRuns(now: now)
+        let records = kept.keepAll() + kept.finalRecords + acts.expiredTombstones
+        guard !records.isEmpty else { return yieldMemory(&effects) }
+        context.write(records, &effects) { [unowned self] _, effects, _ in yieldMemory(&effects) }
+    }
+
+    /// Frees this shard's part of what the node has saved beyond the groups' share.
+    func yieldMemory(_ effects: inout GroupEffects) {
+        let own = acts.byteCount + kept.byteCount
+        guard own > 0, !isYielding, !context.isUnloading else { return }
+        let (groups, saved) = (context.settings.groupShare, context.settings.savedShare.bytes)
+        let excess = saved - max(0, groups.limit - groups.bytes)
+        guard excess > 0 else { return }
+        var bytes = Int((Double(own) * Double(excess) / Double(saved)).rounded(.up))
+        var records = acts.tombstones(freeing: &bytes)
+        records += kept.lossRecords(freeing: bytes)
+        guard !records.isEmpty else { return }
+        isYielding = true
+        context.write(records, &effects) { [unowned self, records] code, _, _ in
+            isYielding = false
+            if code == .none { context.observer?.observe(.yielded(acts: records.count), of: "") }
+        }
+    }
+}

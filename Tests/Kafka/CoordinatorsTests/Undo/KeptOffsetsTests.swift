@@ -1,0 +1,150 @@
+import ClusterMetadata
+import Coordinators
+import KafkaMessages
+import KafkaProtocol
+import Testing
+
+@Suite struct KeptOffsetsTests {
+    enum Interlude: CaseIterable {
+        case nothing, failover, newTopic, groupDeletion, expiry
+    }
+
+    private let log = PositionLog()
+
+    @Test(arguments: Interlude.allCases, [true, false])
+    func `a deleted topic's offsets return, whatever came between`(
+        interlude: Interlude,
+        isHeard: Bool
+    ) {
+        log.commit(10, 20)
+        let act = log.deleteTopic(isHeard: isHeard)
+        switch interlude {
+        case .nothing: break
+        case .failover: log.failOver(keeping: 2)
+        case .newTopic:
+            log.create("t")
+            log.commit(1, 2)
+        case .groupDeletion: log.deleteGroup()
+        case .expiry:
+            log.wall += 30 * PositionLog.day
+            log.expire()
+        }
+        let visible: [Int64] = interlude == .newTopic ? [1, 2] : []
+        if isHeard || interlude != .nothing { #expect(log.offsets() == visible) }
+        #expect(log.shard.topicPositions.groups(of: act).groups == ["g"])
+        log.bringBack(act, as: "u") {
+            log.expire()
+            log.failOver()
+        }
+        log.expire()
+        #expect(log.offsets(in: "u") == [10, 20] && log.offsets() == visible)
+    }
+
+    @Test(arguments: [TransactionMarker.Outcome.commit, .abort], [true, false])
+    func `a pending offset follows its transaction`(
+        outcome: TransactionMarker.Outcome,
+        endsWhileKept: Bool
+    ) {
+        log.commit(10)
+        log.commit(15, producer: 1)
+        let act = log.deleteTopic()
+        #expect(log.shard.unstablePartitions(group: "g").isEmpty)
+        log.failOver()
+        if endsWhileKept { log.end(1, outcome) }
+        log.bringBack(act, as: "t")
+        #expect(log.shard.unstablePartitions(group: "g").isEmpty == endsWhileKept)
+        log.failOver()
+        if !endsWhileKept { log.end(1, outcome) }
+        #expect(log.offsets() == [outcome == .commit ? 15 : 10])
+    }
+
+    @Test func `a commit in flight at the deletion is kept`() {
+        log.commitsAtOnce = false
+        log.commit(10)
+        let act = log.deleteTopic()
+        log.create("t")
+        log.commit(1)
+        log.flush()
+        log.commitsAtOnce = true
+        log.bringBack(act, as: "u")
+        #expect(log.offsets() == [1] && log.offsets(in: "u") == [10])
+    }
+
+    @Test func `two topics of one name keep their own offsets`() {
+        log.commit(10)
+        let first = log.deleteTopic()
+        log.create("t")
+        log.commit(1)
+        let second = log.deleteTopic(isHeard: false)
+        log.bringBack(first, as: "t")
+        log.bringBack(second, as: "u")
+        #expect(log.offsets() == [10] && log.offsets(in: "u") == [1])
+    }
+
+    @Test func `a return overwrites no newer offset`() {
+        log.commit(10, 20)
+        let before = log.image
+        let act = log.deleteTopic()
+        let after = log.image
+        log.image = before
+        log.commit(11)
+        log.image = after
+        log.bringBack(act, as: "t")
+        #expect(log.offsets() == [11, 20])
+    }
+
+    @Test func `a leader whose metadata lags behind the undo leaves the offsets alone`() {
+        log.commit(10)
+        let act = log.deleteTopic()
+        let outdated = log.image
+        log.bringBack(act, as: "t")
+        let current = log.image
+        log.image = outdated
+        log.failOver()
+        log.run { shard, _ in shard.topicDeleted("t", id: act.topicID, now: 0) }
+        #expect(log.offsets() == [10])
+        // Once the return is forgotten it takes them, and gives them back when it has caught up.
+        log.image = current
+        log.wall += 2 * PositionLog.day
+        log.expire()
+        log.image = outdated
+        log.failOver()
+        log.image = current
+        log.expire()
+        #expect(log.offsets() == [10])
+    }
+
+    @Test func `the offsets of a final deletion are dropped`() {
+        log.commit(10, 20)
+        let act = log.deleteTopic()
+        log.expire()
+        #expect(log.shard.recordCount == 3)
+        log.finalize(act)
+        log.expire()
+        log.failOver(keeping: 100)
+        #expect(log.shard.recordCount == 0)
+    }
+
+    @Test func `offsets that yielded to memory are named as missing`() {
+        let share = MemoryShare(limit: 10_000)
+        let log = PositionLog { $0.groupShare = share }
+        log.commit(10)
+        let act = log.deleteTopic()
+        let others = MemoryCharge(to: share)
+        others.bytes = 10_000
+        log.expire()
+        log.failOver()
+        let found = log.shard.topicPositions.groups(of: act)
+        #expect(found.groups.isEmpty && found.missing.count == 1)
+        others.bytes = 0
+    }
+
+    @Test func `a compaction's copy gets the source's offsets, without their epochs`() {
+        log.commit(10, 20)
+        let act = log.addAct(.compaction(previous: [], copy: log.create("copy")), on: "t")
+        log.bringBack(act, as: "u") { log.failOver() }
+        log.expire()
+        #expect(log.offsets() == [10, 20] && log.offsets(in: "u") == [10, 20])
+        #expect(log.shard.committedOffset(group: "g", topic: "u", partition: 0)?.leaderEpoch == -1)
+    }
+}
