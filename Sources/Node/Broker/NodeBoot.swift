@@ -1,6 +1,7 @@
 import Backup
 import ClusterMetadata
 import ControlPlane
+import Coordinators
 import KafkaMessages
 import NodeCore
 import Platform

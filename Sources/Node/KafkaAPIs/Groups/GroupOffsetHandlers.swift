@@ -6,6 +6,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import RecordAPIs
+import Security
 
 /// OffsetCommit: durable before it is answered.
 struct OffsetCommitHandler: RequestHandler {
