@@ -84,6 +84,7 @@ def test_a_partition_with_a_flipped_file_is_offline_and_untouched(filled, name):
 
 def test_the_files_of_a_topic_deleted_just_before_a_crash_are_not_missed(filled):
     # The metadata's segments then name the topic, and only the WAL has its deletion.
+    filled.options += ("--set", "undo.retention.ms=0")
     filled.restart()
     admin = AdminClient({"bootstrap.servers": filled.address})
     admin.delete_topics(["t"])["t"].result(60)

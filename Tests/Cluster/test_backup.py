@@ -50,7 +50,7 @@ def test_a_recovered_cluster_keeps_the_newer_point_and_regains_replicas(cluster_
     bucket = tmp_path / "bucket"
     options = with_bucket(bucket, "log.local.retention.ms=1", "log.retention.check.interval.ms=100",
                           "object.store.upload.interval.ms=1000", "event.loops=1",
-                          "object.store.takeover.silence.ms=4s")
+                          "object.store.takeover.silence.ms=4s", "undo.retention.ms=0")
     cluster = cluster_factory(options=options).start()
     survivor = cluster.node(1)
     create(cluster, orders=[2, 3, 1], other=[2, 3, 1])

@@ -28,7 +28,9 @@ REPLICAS = "leader.replication.throttled.replicas"
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
     folder = tmp_path_factory.mktemp("commands")
-    cluster = Cluster(folder, options=["--set", f"object.store.url=file://{folder}/bucket"])
+    # The replicas of one test's deleted topics must not count in the next.
+    cluster = Cluster(folder, options=["--set", f"object.store.url=file://{folder}/bucket",
+                                       "--set", "undo.retention.ms=0"])
     try:
         cluster.start().wait_leader()
         yield cluster

@@ -154,7 +154,11 @@ def test_metadata_survives_a_power_cut(cluster, history, topic):
     assert config["retention.ms"].value == "123456789"
 
 
-def test_a_deleted_topic_stays_deleted_and_leaves_no_files(cluster, history, topic):
+def test_a_deleted_topic_stays_deleted_and_leaves_no_files(
+    cluster_factory, transport, history, topic
+):
+    cluster = cluster_factory(transport=transport, options=["--set", "undo.retention.ms=0"])
+    cluster.start().wait_leader()
     create_topic(cluster, history, topic, 3)
     client = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
     away = cluster.others(cluster.wait_leader())[0]

@@ -281,7 +281,9 @@ def test_a_move_is_taken_back_and_nonsense_is_refused(cluster, admin, history, t
     eventually(lambda: not folder(joiner, topic).exists(), "nothing is left on the joiner")
 
 
-def test_a_deleted_topic_is_gone_from_every_node(cluster, history, topic):
+def test_a_deleted_topic_is_gone_from_every_node(cluster_factory, transport, history, topic):
+    cluster = cluster_factory(transport=transport, options=["--set", "undo.retention.ms=0"])
+    cluster.start().wait_leader()
     create_topic(cluster, history, topic, 1)
     load = ProducerLoad(cluster, history, topic, 1).start()
     load.wait_acknowledged(50)

@@ -38,10 +38,24 @@ def test_a_dead_node_is_decommissioned_from_its_survivors(cluster_factory):
     refused = run(cluster, "cluster elect --topic only --accept-data-loss --yes", code=1)
     assert "delete the topic" in refused
     run(cluster, "topic delete only --yes")
+    assert "purge their topics" in run(cluster, "cluster decommission 3 --yes", code=1)
+    # The purge cannot erase the dead node's disk, and so ends only with its removal.
+    run(cluster, "undo purge --topic only --yes --wait 1s", code=1)
     run(cluster, "cluster decommission 3 --yes")
     assert sorted(replicas(cluster, "pair")[0]) == [1, 2]
     wait_for_records(cluster.node(2), "pair", 50)
     run(cluster, "cluster health --wait 30s")
+
+
+def test_a_decommission_moves_deleted_topics_too(cluster_factory):
+    cluster = cluster_factory().start()
+    create(cluster, AdminClient({"bootstrap.servers": cluster.bootstrap}), "only", [[3]])
+    write(cluster, "only", 50)
+    run(cluster, "topic delete only --yes")
+    run(cluster, "cluster decommission 3 --yes")
+    run(cluster, "undo topic only --yes")
+    [[host]] = replicas(cluster, "only")
+    wait_for_records(cluster.node(host), "only", 50)
 
 
 def test_an_empty_disk_is_replaced_without_an_operator(cluster_factory):

@@ -87,6 +87,7 @@ def test_three_nodes_take_32_times_their_local_retention_while_leaders_are_kille
         "object.store.upload.bytes": LOCAL_BYTES // 4,
         "object.store.recovery.points": KEPT_POINTS,
         "object.store.takeover.silence.ms": "4s",
+        "undo.retention.ms": 0,
         "wal.total.bytes": wal_bytes,
         "wal.file.bytes": wal_bytes // 8,
     })

@@ -246,7 +246,7 @@ def test_records_that_an_undetected_copy_undid_are_kept_and_reported(cluster_fac
 
 
 def test_a_directory_that_no_record_explains_is_quarantined(cluster_factory):
-    cluster = cluster_factory(options=SMALL).start()
+    cluster = cluster_factory(options=[*SMALL, "--set", "undo.retention.ms=0"]).start()
     node = cluster.node(1)
     create(cluster, "deleted")
     write(cluster, "deleted", 5)

@@ -34,6 +34,8 @@ SETTINGS = {
     "offsets.retention.check.interval.ms": "20s",
     "transaction.state.log.num.partitions": 3,
     "producer.id.expiration.ms": "10m",
+    # Deleted topics must be gone within the run, or their replicas would look like a leak.
+    "undo.retention.ms": "1m",
     "object.store.upload.bytes": "1MiB",
     "object.store.upload.interval.ms": "10s",
     "object.store.recovery.interval.ms": "30s",
