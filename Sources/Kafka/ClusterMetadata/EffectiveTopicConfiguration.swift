@@ -1,3 +1,5 @@
+import Platform
+
 /// The codec of a topic's stored batches: `compression.type` with that codec's level.
 package enum TopicCompression: Sendable, Equatable {
     /// Each batch keeps the codec its producer chose.
@@ -111,6 +113,9 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
         {
             ownRetention = own
         }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .ownPolicyCompacts, compaction != nil { return }
+        #endif
         let ratio = compaction?.minDirtyRatio
         compaction = cluster.compaction
         if let ratio { compaction?.minDirtyRatio = ratio }

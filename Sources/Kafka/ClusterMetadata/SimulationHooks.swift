@@ -15,5 +15,7 @@ extension PlantedMistake {
     package static let snapshotOmitsDenies = Self()
     /// A node is removed although it has replicas.
     package static let removedWithReplicas = Self()
+    /// A leader compacts all replicas by its own node's setting.
+    package static let ownPolicyCompacts = Self()
 }
 #endif

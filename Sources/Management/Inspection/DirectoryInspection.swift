@@ -262,7 +262,8 @@ package final class DirectoryInspection {
         let own = [
             DirectoryLayout.propertiesName, DirectoryLayout.lockName, DirectoryLayout.restoreName,
             DirectoryLayout.repairJournalName, DirectoryLayout.scrubProgressName,
-            ClusterDescription.fileName, "listener-stores", "node-tls", "wal", "topics",
+            DirectoryLayout.clockName, ClusterDescription.fileName, "listener-stores", "node-tls",
+            "wal", "topics",
         ]
         for name in try names(in: path) where !own.contains(name) {
             all.append(Finding(.note, "\(path)/\(name)", unexplained))

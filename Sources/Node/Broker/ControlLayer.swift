@@ -18,6 +18,7 @@ struct ControlLayer: Sendable {
     let moves: LeadershipMoves
     /// For administrative work that would hold up a loop.
     let worker: Worker
+    let clock: ClockKeeper
     /// `nil` on a standalone node.
     let discovery: MemberDiscovery?
     /// Likewise.
@@ -42,6 +43,11 @@ struct ControlLayer: Sendable {
         )
         moves = LeadershipMoves(cluster: cluster)
         worker = boot.platform.makeWorker(name: "admin")
+        clock = ClockKeeper(
+            shards: shards,
+            network: boot.network,
+            worker: boot.platform.makeWorker(name: "clock")
+        )
         let hasRestarted = boot.recovered.has(MetadataPartition.groupID)
         partitions.features.configurations.connect(metadata)
         partitions.environment.deletionActs.connect(metadata)
@@ -61,6 +67,8 @@ struct ControlLayer: Sendable {
         duties = ClusterDuties(moves, worker: worker)
         boot.calls.register(MetadataCallHandler(metadata, network: network, isNew: !hasRestarted))
         boot.calls.register(network.generations)
+        boot.calls.register(clock)
+        boot.calls.register(ReplicaStartService(shards: shards))
         boot.calls.register(SurvivingReplicaService(shards: shards))
     }
 
@@ -82,6 +90,7 @@ struct ControlLayer: Sendable {
 
     /// Once the node is registered.
     func startDuties() async {
+        await clock.start()
         guard let network = cluster.network, let duties else { return }
         await duties.start(cache.leaders)
         await metadata.addObserver(network)
@@ -114,7 +123,7 @@ struct ControlLayer: Sendable {
             protection: settings.credentialProtection,
             policy: NodePolicy(settings.broker),
             published: boot.published,
-            clock: platform.clock,
+            clock: shard.environment.clusterClock,
             generator: platform.makeGenerator()
         )
     }

@@ -125,6 +125,7 @@ extension ShardEnvironment {
             cacheBytesPerLoop: max(1 << 20, broker.memoryBytes / 2 / platform.loops.count),
             leaders: LeaderTable(nodeID: broker.nodeID),
             published: boot.published,
+            clusterClock: ClusterClock(platform.clock),
             retentionNanoseconds: .milliseconds(max(100, broker.retentionCheckMilliseconds)),
             producerMilliseconds: broker.producerExpirationMilliseconds,
             log: boot.log,

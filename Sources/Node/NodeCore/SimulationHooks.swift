@@ -132,8 +132,6 @@ extension PlantedMistake {
     package static let schemaIDRace = Self()
     /// A node deletes the files of a topic that is kept for an undo.
     package static let keptTopicRemoved = Self()
-    /// A leader compacts all replicas by its own node's setting.
-    package static let ownPolicyCompacts = Self()
     /// A node expires data by a clock that the cluster does not share.
     package static let wrongClockExpires = Self()
     /// A topic is compacted further than the copy that keeps its records has come.

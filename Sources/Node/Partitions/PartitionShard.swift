@@ -30,7 +30,7 @@ package actor PartitionShard: LoopActor {
     package nonisolated let scheduler: StorageScheduler
     package private(set) var flusher: SegmentFlusher
     private let directWriter: DirectWriter
-    private var retention: RetentionCheck
+    private let retention: RetentionCheck
     nonisolated let deletions: DeletionLog
     private var spareSweep = SpareSweep()
     private let firstRetention = FirstCheck()
@@ -92,9 +92,10 @@ package actor PartitionShard: LoopActor {
             flusher: flusher,
             environment: environment
         )
-        retention = RetentionCheck(clock: loop.clock, logger: environment.log)
-        evictor = ProducerEvictor(environment, clock: loop.clock)
+        retention = RetentionCheck(environment: environment)
+        evictor = ProducerEvictor(environment)
         diskMonitor = DiskMonitor(environment: environment, flusher: flusher, clock: loop.clock)
+        features.add(TrimmedLeaders(loop: loop))
         manager.memory = ShardMemory(cache: cache, budget: environment.budget)
     }
 
@@ -164,6 +165,9 @@ package actor PartitionShard: LoopActor {
     }
 
     private func applyRetention() {
+        if environment.clusterClock.isStarting {
+            retentionDue = min(retentionDue, loop.clock.monotonicNanoseconds + Self.restingInterval)
+        }
         let all = partitions.values.sorted { $0.groupID < $1.groupID }
         deletions.observe(all) {
             retention.run(
@@ -175,8 +179,7 @@ package actor PartitionShard: LoopActor {
         }
     }
 
-    private func scheduleFirstRetention(of partition: Partition) {
-        retention.reopened(partition)
+    private func scheduleFirstRetention() {
         firstRetention.schedule(on: loop, interval: environment.retentionNanoseconds) {
             [weak self] in
             self?.onLoop { $0.applyRetention() }
@@ -270,7 +273,7 @@ package actor PartitionShard: LoopActor {
                 leaders: environment.leaders,
                 logger: environment.log
             ),
-            clock: loop.clock
+            clock: environment.clusterClock
         )
         if !partition.isInternal { partition.traffic.nodeRecords = environment.producedRecords }
         partitions[start.groupID] = partition
@@ -278,7 +281,7 @@ package actor PartitionShard: LoopActor {
         flusher.follow(partition)
         directWriter.follow(partition)
         if !log.damage.isEmpty { partition.announceDamage() }
-        if start.recovered != nil { scheduleFirstRetention(of: partition) }
+        if start.recovered != nil { scheduleFirstRetention() }
         for observer in features.observers {
             observer.started(partition, isReopened: start.recovered != nil)
         }

@@ -35,7 +35,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     init(log: PartitionLog, place: SnapshotPlace) {
         self.log = log
         self.place = place
-        clock = place.loop.clock
+        clock = place.shard?.environment.clusterClock ?? place.loop.clock
         lastApplied = .zero
     }
 

@@ -20,6 +20,8 @@ package enum RecordDeletion: Sendable {
         let target = offset == -1 ? end : offset
         if let error = partition.checkLeadership(clientEpoch: -1) ?? partition.mirrorRefusal?.code {
             self = .refused(error)
+        } else if let error = partition.startRefusal {
+            self = .refused(error)
         } else if partition.isCompacted, partition.configuration.compaction?.alsoDeletes == false {
             self = .refused(.policyViolation)
         } else if target < 0 || target > end {
@@ -83,7 +85,7 @@ extension Partition {
     /// Removes the segments below the log's start now, instead of at the next check of retention.
     package func dropDeletedSegments() {
         guard !isRemoved, let oldest = log.segments.first, oldest.nextOffset <= log.logStartOffset,
-            log.applyRetention(now: events.shard.loop.clock.wallMilliseconds, expires: false)
+            log.applyRetention(now: events.shard.environment.clusterClock.now, expires: false)
         else { return }
         chargeMemory()
         events.flusher.requestFlush(self)

@@ -33,6 +33,7 @@ package struct ShardEnvironment: Sendable {
     let cacheBytesPerLoop: Int
     package let leaders: LeaderTable
     package let published: PublishedImage
+    package let clusterClock: ClusterClock
     package let deletionActs: DeletionActs
     /// Between two looks at retention.
     let retentionNanoseconds: Int64
@@ -73,6 +74,7 @@ package struct ShardEnvironment: Sendable {
         cacheBytesPerLoop: Int,
         leaders: LeaderTable,
         published: PublishedImage,
+        clusterClock: ClusterClock,
         retentionNanoseconds: Int64,
         producerMilliseconds: Int64,
         log: Logger,
@@ -93,6 +95,7 @@ package struct ShardEnvironment: Sendable {
         self.cacheBytesPerLoop = cacheBytesPerLoop
         self.leaders = leaders
         self.published = published
+        self.clusterClock = clusterClock
         deletionActs = DeletionActs(nodeID: leaders.nodeID, published: published)
         self.retentionNanoseconds = retentionNanoseconds
         self.producerMilliseconds = producerMilliseconds
@@ -136,9 +139,9 @@ package struct ShardEnvironment: Sendable {
 package typealias RecoveredGroup = WALRaftStorage
 
 extension EffectiveTopicConfiguration {
-    /// The start of a mirror or a copy follows its source's, whose segments and sizes are not ours.
+    /// The start of a mirror follows its source's, whose segments and sizes are not ours.
     package var hasOwnRetention: Bool {
-        mirror?.state ?? .promoted == .promoted && undo.copyOf == nil
+        mirror?.state ?? .promoted == .promoted
     }
 }
 

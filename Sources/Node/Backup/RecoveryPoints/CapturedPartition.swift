@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaProtocol
 import LogMaintenance
 import LogStorage
+import NodeCore
 import ObjectStorage
 import Partitions
 import Platform
@@ -99,7 +100,7 @@ struct ShardCut: Sendable {
                 targets = targets.filter(needsUpload)
             }
         }
-        let now = shard.loop.clock.wallMilliseconds
+        let now = shard.environment.clusterClock.now
         return captures.compactMap { capture in
             let partition = capture.partition
             return PartitionManifest(capture.state, of: partition.log, now: now).map {

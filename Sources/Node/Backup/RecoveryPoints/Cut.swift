@@ -74,7 +74,7 @@ actor Cut: LoopActor {
                 _ = await self.concurrently(everyone) { await self.ask($0, .end) }
             }
         }
-        let time = loop.clock.wallMilliseconds
+        let time = sources.firstShard.environment.clusterClock.timestamp
         let before = try await capture()
         let references = await perform(.writeParts)
         let confirmed = vouched

@@ -231,7 +231,8 @@ actor PointScheduler: LoopActor {
     private func remember(_ point: RecoveryPoint) {
         // A restored cluster is due for a point of its own, however young the last one is.
         guard point.id.incarnation == sources.bucket.claim?.incarnation else { return }
-        let age = min(max(0, loop.clock.wallMilliseconds - point.time), Self.maxAgeMilliseconds)
+        let time = sources.firstShard.environment.clusterClock.now
+        let age = min(max(0, time &- point.time), Self.maxAgeMilliseconds)
         status.newest = .init(
             cut: CutID(term: 0, number: 0),
             began: now - .milliseconds(age),

@@ -36,6 +36,7 @@ package struct MetadataRestorer: Sendable {
     private let metadata: MetadataService
     private let published: PublishedImage
     private let leaders: LeaderTable
+    private let clusterClock: ClusterClock
     private let bucket: Bucket
     private let saved: SavedClusterCache
     private let files: FileSystem
@@ -63,6 +64,7 @@ package struct MetadataRestorer: Sendable {
         key = storage.settings.encryptionKey
         published = environment.published
         leaders = environment.leaders
+        clusterClock = environment.clusterClock
         files = environment.files
         worker = environment.segmentWriter
     }
@@ -117,6 +119,7 @@ package struct MetadataRestorer: Sendable {
             if error.reason == .damaged { damaged += 1 }
             throw Self.failure(error, isPermanent: damaged >= Self.damagedAttempts)
         }
+        clusterClock.restoredPointTime = cluster.point.time
         let users = try await users(of: cluster)
         guard published.current.restore != nil, let claim = published.current.bucketClaim else {
             return try await begin(cluster)

@@ -79,69 +79,23 @@ extension GenerationRecord {
 
 /// The file `generation`; every method blocks.
 ///
-/// It lies beside the WAL, which holds the votes and may be a volume of its own. It has two copies
-/// of a ``GenerationRecord``, each behind its length and CRC-32C. They are overwritten in place, one
-/// after the other, so that neither a full disk, a torn write nor one bad sector loses the record.
+/// It lies beside the WAL, which holds the votes and may be a volume of its own.
 package struct GenerationFile: Sendable {
-    private static let slotBytes = 12 << 10
-
-    let path: String
-    private let files: FileSystem
+    private let file: RecordFile
 
     package init(walDirectory: String, files: FileSystem) {
-        path = walDirectory + "/generation"
-        self.files = files
+        file = RecordFile(walDirectory + "/generation", slotBytes: 12 << 10, files: files)
     }
 
-    /// `nil` if the file is missing, or both copies are damaged.
+    var path: String { file.path }
+
+    /// `nil` if the file is missing or damaged.
     package func read() throws(FileError) -> GenerationRecord? {
-        let copies = try copies()
-        return copies.first ?? copies.second
+        try file.read().flatMap { try? GenerationRecord(decoding: $0) }
     }
 
-    /// Returns once both copies are durable.
-    func write(_ record: GenerationRecord) throws(FileError) {
-        let body = record.encoded()
-        var writer = ByteWriter(capacity: body.count + 8)
-        writer.write(UInt32(body.count))
-        writer.write(body.withUnsafeBytes { CRC32C.checksum($0) })
-        writer.write(body)
-        let slot = writer.finishContiguous()
-        let (first, second) = try copies()
-        guard first != nil || second != nil else {
-            let padded = slot.array + [UInt8](repeating: 0, count: Self.slotBytes - slot.count)
-            return try files.replaceAtomically(path, with: ByteSlice(padded + padded))
-        }
-        let file = try files.open(path, .readWrite)
-        // The only intact copy goes last.
-        for offset in first == nil ? [0, Self.slotBytes] : [Self.slotBytes, 0] {
-            try slot.withUnsafeBytes { (bytes) throws(FileError) in
-                try file.write(bytes, at: offset)
-            }
-            try file.sync()
-        }
-    }
-
-    private func copies() throws(FileError) -> (first: GenerationRecord?, second: GenerationRecord?)
-    {
-        guard files.exists(path) else { return (nil, nil) }
-        do {
-            let bytes = try files.readAll(path, limit: 16 * Self.slotBytes)
-            return (Self.record(in: bytes), Self.record(in: bytes.dropFirst(Self.slotBytes)))
-        } catch {
-            guard error.reason == .tooLarge else { throw error }
-            return (nil, nil)
-        }
-    }
-
-    private static func record(in slot: ByteSlice) -> GenerationRecord? {
-        var reader = ByteReader(slot)
-        guard let length = try? reader.readUInt32(), let checksum = try? reader.readUInt32(),
-            let body = try? reader.readSlice(Int(length)),
-            checksum == body.withUnsafeBytes({ CRC32C.checksum($0) })
-        else { return nil }
-        return try? GenerationRecord(decoding: body)
-    }
+    /// Returns once it is durable.
+    func write(_ record: GenerationRecord) throws(FileError) { try file.write(record.encoded()) }
 
     /// The record with which a process starts on the directory; it is durable, or else empty.
     func start(_ properties: DirectoryProperties, branch: UInt64) throws -> GenerationRecord {

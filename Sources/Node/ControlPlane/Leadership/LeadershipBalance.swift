@@ -20,6 +20,8 @@ actor LeadershipBalance: LoopActor {
     private static let longestRest = Int64.seconds(3_600)
     /// Of a group that could not be handed over.
     private static let shortRest = Int64.seconds(1)
+    /// Of a group whose preferred leader has trimmed its replica.
+    private static let trimmedRest = Int64.seconds(60)
 
     nonisolated let loop: EventLoop
 
@@ -104,6 +106,10 @@ actor LeadershipBalance: LoopActor {
             var begun = 0
             for wanted in own where resting[wanted.groupID] == nil {
                 guard begun < Self.transfersPerRound, isEnabled else { break }
+                if await isTrimmed(wanted) {
+                    resting[wanted.groupID] = now + Self.trimmedRest
+                    continue
+                }
                 let isUnderWay = await transfer(wanted)
                 let rest = isUnderWay ? rests[wanted.groupID] ?? Self.rest : Self.shortRest
                 if isUnderWay {
@@ -143,6 +149,12 @@ actor LeadershipBalance: LoopActor {
                 hasFullDisk: !full.isEmpty
             )
         }
+    }
+
+    private func isTrimmed(_ wanted: LeaderBalance.Transfer) async -> Bool {
+        guard wanted.from == nodeID else { return false }
+        let shard = moves.cluster.shards[Placement.loop(of: wanted.groupID, of: duties.count)]
+        return await shard.isMoreTrimmed(wanted.to, of: wanted.groupID)
     }
 
     private func transfer(_ wanted: LeaderBalance.Transfer) async -> Bool {

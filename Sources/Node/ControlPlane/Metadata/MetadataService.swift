@@ -418,6 +418,11 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         if command.takesRoom, wal.pressure.admission(of: .internalRecord) == .refuse {
             return .refused(.init(.kafkaStorageError, "the disk is full"))
         }
+        if case .undo(.expire) = command.request, case let age = image.undoRetention, age > 0,
+            !shard.environment.clusterClock.mayExpire(after: age)
+        {
+            return .refused(.init(.invalidRequest, "the metadata leader's clock is not trusted"))
+        }
         let isEarly = acknowledgement == .leader && command.mayBeAcknowledgedEarly
         let (running, now) = (runningNodes, clock.wallMilliseconds)
         return await decide(until: isEarly ? .written : .committed) { controller in

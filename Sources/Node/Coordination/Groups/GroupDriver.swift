@@ -38,6 +38,10 @@ package struct GroupDriver: CoordinatorDriver {
 
     package var retentionInterval: Int64 { .milliseconds(settings.retentionCheckInterval) }
 
+    package var expiryAge: Int64 {
+        published.read { $0.offsetsRetention } ?? settings.offsetsRetention
+    }
+
     package var snapshots: SnapshotPolicy {
         SnapshotPolicy(leastRecords: settings.snapshotRecords, keptRecords: settings.keptRecords)
     }

@@ -11,6 +11,8 @@ package protocol CoordinatorDriver: Sendable {
     var snapshots: SnapshotPolicy { get }
     /// Nanoseconds between two calls of ``CoordinatorShard/removeExpired(image:now:)``.
     var retentionInterval: Int64 { get }
+    /// Milliseconds after which that call removes what is not used.
+    var expiryAge: Int64 { get }
 
     func makeShard(partition: Int32, clock: any Clock, generator: SeededGenerator) -> Shard
 

@@ -31,6 +31,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
     private let driver: Driver
     private var generator: SeededGenerator
     private let loop: EventLoop
+    private let clock: ClusterClock
     /// `nil` until the log is loaded.
     private var shard: Shard?
     /// `nil` unless this node leads.
@@ -45,6 +46,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         self.generator = generator
         driver = runtime.driver
         loop = runtime.loop
+        clock = runtime.partitionShard.environment.clusterClock
         replicatedLog = ReplicatedLog(
             shard: runtime.partitionShard,
             snapshots: runtime.driver.snapshots
@@ -80,7 +82,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
 
     func makeLoader() -> any StateLoader {
         let own = SeededGenerator(seed: generator.next())
-        let shard = driver.makeShard(partition: index, clock: loop.clock, generator: own)
+        let shard = driver.makeShard(partition: index, clock: clock, generator: own)
         return Loader(shard: shard, owner: self)
     }
 
@@ -103,7 +105,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         if replicatedLog.partition?.isRemoved == true { runtime?.onLoop { $0.remove(self) } }
         guard let epoch, writer == nil else { return }
         CoverageMark.coordinatorLoaded.hit()
-        writer = CoordinatorWriter(log: replicatedLog, epoch: epoch, clock: loop.clock)
+        writer = CoordinatorWriter(log: replicatedLog, epoch: epoch, clock: clock)
         run { $0.lead(epoch: epoch, now: $1) }
         if let shard, shard.recordCount > 0 { runtime?.onLoop { $0.scheduleFirstCheck() } }
     }

@@ -19,7 +19,6 @@ package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
     private var partitions: [Int32: CoordinatorPartition<Driver>] = [:]
     private var retentionTimer: LoopTimer?
     private let firstCheck = FirstCheck()
-    private var expiry = ExpiryClock()
 
     init(
         _ driver: Driver,
@@ -132,15 +131,9 @@ package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
     private func removeExpired() {
         let led = led
         guard !led.isEmpty else { return }
-        let newest = led.lazy.compactMap { $0.ledShard?.newestTimestamp }
-        let mayExpire = expiry.mayExpire(by: loop.clock, newest: newest.max()) {
-            partitionShard.environment.log.warning(
-                "the system clock jumped; the expiry of offsets and transactional ids is paused"
-                    + " for an hour. Check the clock",
-                ["topic": Driver.topic.rawValue]
-            )
-        }
-        guard mayExpire else { return }
+        let clock = partitionShard.environment.clusterClock
+        guard !clock.isStarting else { return scheduleFirstCheck() }
+        guard clock.mayExpire(after: driver.expiryAge) else { return }
         for partition in led {
             // One per turn: each may have very many names.
             loop.execute { [published] in

@@ -29,6 +29,8 @@ package struct TransactionDriver: CoordinatorDriver {
 
     package var retentionInterval: Int64 { .milliseconds(settings.expirationCheckInterval) }
 
+    package var expiryAge: Int64 { settings.idExpiration }
+
     package var snapshots: SnapshotPolicy {
         SnapshotPolicy(leastRecords: settings.snapshotRecords, keptRecords: settings.keptRecords)
     }

@@ -28,18 +28,16 @@ final class CompactionPlanner {
         var isIncomplete = false
     }
 
-    private let clock: any Clock
+    private let clock: ClusterClock
     private let environment: ShardEnvironment
     private let manager: RaftReplicaManager
     private let flusher: SegmentFlusher
     private let progress: CleanerProgressTable
     private let configurations: CurrentConfigurations
-    private var expiry = ExpiryClock()
     /// Without one, a topic with a copy is not compacted.
     weak var gate: (any CompactionGate)?
 
     init(
-        clock: any Clock,
         environment: ShardEnvironment,
         manager: RaftReplicaManager,
         flusher: SegmentFlusher,
@@ -47,7 +45,7 @@ final class CompactionPlanner {
         configurations: CurrentConfigurations
     ) {
         self.configurations = configurations
-        self.clock = clock
+        clock = environment.clusterClock
         self.environment = environment
         self.manager = manager
         self.flusher = flusher
@@ -58,34 +56,32 @@ final class CompactionPlanner {
     func plan(_ partitions: [Partition]) async -> Bool {
         guard environment.logFormat() != .initial else { return false }
         let reports = await reports(on: partitions.filter(needsReports))
-        // A clock that jumped ahead must not end the tombstones' time.
-        let mayDrop = expiry.mayExpire(by: clock, newest: nil) {}
-        let image = await currentImage(for: partitions, mayDrop: mayDrop)
+        let image = await currentImage(for: partitions)
         var isBusy = false
         for partition in partitions where partition.leaderEpoch != nil {
             let reported = reports[partition.groupID]
             if let reported { handOverIfStale(partition, reported) }
-            guard let policy = CompactionPolicy(partition) else { continue }
-            if propose(for: partition, policy, reported, image, mayDrop: mayDrop) { isBusy = true }
+            guard let policy = CompactionPolicy(partition, clock) else { continue }
+            if propose(for: partition, policy, reported, image) { isBusy = true }
             if closeActiveSegment(of: partition, policy) { isBusy = true }
         }
         return isBusy
     }
 
     /// The metadata as of now, if a record is due to be removed: a node's own may lack a copy.
-    private func currentImage(for partitions: [Partition], mayDrop: Bool) async -> MetadataImage? {
+    private func currentImage(for partitions: [Partition]) async -> MetadataImage? {
         let own = environment.published.current
         guard own.featureLevel >= .level4 else { return own }
         let isDue = partitions.contains { partition in
-            guard partition.leaderEpoch != nil, let policy = CompactionPolicy(partition) else {
+            guard partition.leaderEpoch != nil, let policy = CompactionPolicy(partition, clock)
+            else {
                 return false
             }
             let state = partition.log.compactionState
             return !partition.configuration.undo.copies.isEmpty
                 || upTo(of: partition, policy) > state.upTo
-                || mayDrop
-                    && policy.dropBefore(state: state, now: clock.wallMilliseconds)
-                        > state.dropBefore
+                || policy.dropBefore(state: state, now: clock.now)
+                    > state.dropBefore
         }
         return isDue ? await configurations.image() : nil
     }
@@ -95,10 +91,9 @@ final class CompactionPlanner {
         for partition: Partition,
         _ policy: CompactionPolicy,
         _ reports: Reports?,
-        _ image: MetadataImage?,
-        mayDrop: Bool
+        _ image: MetadataImage?
     ) -> Bool {
-        let (log, now) = (partition.log, clock.wallMilliseconds)
+        let (log, now) = (partition.log, clock.now)
         let state = log.compactionState
         let current = CompactionCommand(
             upTo: state.upTo,
@@ -119,7 +114,7 @@ final class CompactionPlanner {
                 min(clean, log.remote.cleanedThrough)
             )
         }
-        if mayDrop, copied >= state.upTo {
+        if copied >= state.upTo {
             command.dropBefore = policy.dropBefore(state: state, now: now)
         }
         guard command != current else { return command.upTo < wanted }
@@ -141,7 +136,7 @@ final class CompactionPlanner {
         }
         var limit = firstUncleanableOffset(of: partition)
         if most < limit { limit = log.segments.last { $0.nextOffset <= most }?.nextOffset ?? .zero }
-        return policy.upTo(log.segments, state: state, limit: limit, now: clock.wallMilliseconds)
+        return policy.upTo(log.segments, state: state, limit: limit, now: clock.now)
     }
 
     /// Below this offset, every copy that an undo needs has the partition's records.
@@ -151,6 +146,9 @@ final class CompactionPlanner {
         in image: MetadataImage
     ) -> Offset {
         guard image.featureLevel >= .level4 else { return wanted }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .ownPolicyCompacts { return wanted }
+        #endif
         // An undo has turned compaction off, and this replica is yet to be reconfigured.
         guard let topic = image.storedTopic(partition.topicID),
             image.clusterConfiguration(of: topic).compaction != nil
@@ -182,7 +180,7 @@ final class CompactionPlanner {
         let log = partition.log
         let closed = max(progress[partition].closedThrough, partition.log.compactionState.upTo)
         let active = log.segments.last.flatMap { $0.nextOffset > closed ? $0 : nil }
-        let isDue = active.map { policy.isDue($0, now: clock.wallMilliseconds) } ?? false
+        let isDue = active.map { policy.isDue($0, now: clock.now) } ?? false
         if isDue { progress[partition].closedThrough = log.logEndOffset }
         let isFull = (active?.size ?? 0) + log.unflushedBytes > log.configuration.segmentBytes
         guard log.unflushedBytes > 0, active == nil || isDue || isFull else { return isDue }
@@ -243,15 +241,19 @@ final class CompactionPlanner {
 }
 
 extension CompactionPolicy {
-    fileprivate init?(_ partition: Partition) {
+    fileprivate init?(_ partition: Partition, _ clock: ClusterClock) {
         guard partition.isCompacted, let topic = partition.configuration.compaction else {
             return nil
         }
+        // A wrong clock must not end a wait.
+        func wait(_ time: Int64) -> Int64 {
+            time == 0 || clock.mayExpire(after: time) ? time : .max
+        }
         self.init(
             minDirtyRatio: topic.minDirtyRatio,
-            minLag: topic.minLagMilliseconds,
+            minLag: wait(topic.minLagMilliseconds),
             maxLag: topic.maxLagMilliseconds,
-            deleteRetention: topic.deleteRetentionMilliseconds,
+            deleteRetention: wait(topic.deleteRetentionMilliseconds),
             segmentAge: partition.configuration.segmentMilliseconds
         )
     }

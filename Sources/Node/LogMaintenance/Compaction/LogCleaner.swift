@@ -52,7 +52,6 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         limiter = LogLimiter(every: .seconds(60), clock: shard.loop.clock)
         downloader = PrefixDownloader(of: shard, in: maintenance)
         planner = CompactionPlanner(
-            clock: shard.loop.clock,
             environment: shard.environment,
             manager: shard.manager,
             flusher: shard.flusher,

@@ -38,7 +38,7 @@ final class RemoteLogRefresh: @unchecked Sendable {
             !partition.isRemoved, !partition.usesCompaction
         else { return }
         partition.log.adopt(remote)
-        if partition.log.applyDeferredRetention(now: shard.loop.clock.wallMilliseconds) {
+        if partition.log.applyDeferredRetention(now: shard.environment.clusterClock.now) {
             shard.requestFlush(partition)
         }
     }

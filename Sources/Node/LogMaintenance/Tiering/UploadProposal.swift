@@ -24,6 +24,8 @@ extension RemoteExtent {
         else {
             return false
         }
+        // The command moves the start of every replica.
+        guard partition.startRefusal == nil else { return false }
         let command = UploadCommand(
             term: LeaderEpoch(term),
             logStart: log.remote.isTiered ? log.logStartOffset : log.localStartOffset,

@@ -182,7 +182,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         }
         let missing = settings.uploadBytes - log.estimatedBytes(from: uploads.nextOffset)
         uploads.checksAt = log.appendedBytes + (missing > 0 ? missing : settings.uploadBytes)
-        uploads.applyCopyLag(now: loop.clock.wallMilliseconds)
+        uploads.applyCopyLag(now: environment.clusterClock.now)
         guard uploads.scheduling == .idle, isDue(uploads) else { return }
         uploads.scheduling = .queued
         queue.append(uploads)
@@ -264,7 +264,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
             name: name,
             maxBytes: settings.uploadBytes,
             blockBytes: settings.blockBytes,
-            now: loop.clock.wallMilliseconds
+            now: environment.clusterClock.now
         )
         var members: [PartitionUploads] = []
         var bytes = 0

@@ -18,6 +18,9 @@ extension PartitionShard {
         if let error = partition.checkLeadership(clientEpoch: clientEpoch) {
             return OffsetLookup(error: error)
         }
+        if let error = partition.startRefusal {
+            guard case .latest = query else { return OffsetLookup(error: error) }
+        }
         let search = OffsetSearch(
             partition: partition,
             reader: reader,

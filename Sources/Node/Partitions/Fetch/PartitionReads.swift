@@ -113,7 +113,7 @@ package struct ReadOutcome: Sendable {
         highWatermark = log.logEndOffset.rawValue
         lastStableOffset = log.lastStableOffset.rawValue
         logStartOffset =
-            (item.includesHidden ? log.logStartOffset : log.visibleStartOffset).rawValue
+            log.reportedStartOffset(includesHidden: item.includesHidden).rawValue
     }
 
     /// Whether there is something in it beside records.

@@ -39,7 +39,7 @@ struct ReferenceRecovery: Sendable {
         let scan = log.beginScan(
             of: try entries.map { (try BatchLocation(decoding: $0.locator), LeaderEpoch($0.term)) },
             cutsRest: cutsRest,
-            now: opener.loop.clock.wallMilliseconds
+            now: opener.environment.clusterClock.now
         )
         guard !entries.isEmpty else {
             // Nothing acknowledged depends on it, and an unreadable segment is left to its repair.

@@ -16,23 +16,19 @@ struct ProducerEvictor {
     private static let reconnectMilliseconds: Int64 = 30_000
 
     private let environment: ShardEnvironment
-    private let clock: any Clock
-    private var expiry: ExpiryClock
     private var idleMilliseconds: Int64
     private var nextRound = Int64.min
 
-    init(_ environment: ShardEnvironment, clock: any Clock) {
+    init(_ environment: ShardEnvironment) {
         self.environment = environment
-        self.clock = clock
-        let least = environment.stateMemory.evictionIdleMilliseconds
-        expiry = ExpiryClock(tolerance: .milliseconds(least / 2))
         idleMilliseconds = environment.producerMilliseconds
     }
 
+    private var clock: ClusterClock { environment.clusterClock }
     private var memory: StateMemory { environment.stateMemory }
 
     mutating func check(_ partitions: some Sequence<Partition>, at now: Int64) {
-        guard expiry.mayExpire(by: clock, newest: nil, jumped: {}), now >= nextRound else { return }
+        guard now >= nextRound else { return }
         guard memory.producers.bytes > memory.producers.limit / 2 else {
             idleMilliseconds = environment.producerMilliseconds
             return
@@ -41,6 +37,8 @@ struct ProducerEvictor {
         idleMilliseconds = max(least, min(idleMilliseconds / 2, least * 16))
         // A round visits every producer, and at the least idle time it finds few.
         nextRound = now + .milliseconds(max(500, idleMilliseconds > least ? 0 : least / 60))
+        // Memory is short, so a doubtful system clock is no reason to wait: it does not move `clock`.
+        guard clock.measures(idleMilliseconds) else { return }
         let settled = now - .milliseconds(min(least, Self.reconnectMilliseconds))
         for partition in partitions.sorted(by: { $0.groupID < $1.groupID })
         where partition.hasLeaderSince <= settled {
@@ -49,7 +47,7 @@ struct ProducerEvictor {
     }
 
     private func evict(from partition: Partition) {
-        let (log, now) = (partition.log, clock.wallMilliseconds)
+        let (log, now) = (partition.log, clock.now)
         if partition.leaderEpoch != nil, environment.featureLevel() >= .level3 {
             guard
                 let eviction = log.producers.eviction(

@@ -184,7 +184,7 @@ final class DirectWriter: @unchecked Sendable {
                     .map(\.batch),
                 // On a nearly full disk, the WAL must not lose its space to uncommitted batches.
                 reserveBytes: 2 * environment.wal.fileBytes,
-                now: loop.clock.wallMilliseconds
+                now: environment.clusterClock.now
             )
         else { return fallBack(store) }
         let now = now

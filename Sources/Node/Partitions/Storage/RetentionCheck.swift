@@ -1,41 +1,26 @@
 import LogStorage
+import NodeCore
 import Platform
 
 /// The periodic check that drops what is deleted, too much or too old from one loop's partitions.
 struct RetentionCheck {
-    private let clock: any Clock
-    private let logger: Logger
-    private var expiry = ExpiryClock()
-    /// By Raft group, the newest time that an internal partition had stored when it was opened.
-    ///
-    /// What the node writes there later has its own clock's time, and cannot vouch for that clock.
-    private var storedTimes: [UInt64: Int64] = [:]
+    let environment: ShardEnvironment
 
-    init(clock: any Clock, logger: Logger) {
-        self.clock = clock
-        self.logger = logger
-    }
+    private var clock: ClusterClock { environment.clusterClock }
 
-    mutating func reopened(_ partition: Partition) {
-        guard partition.isInternal else { return }
-        storedTimes[partition.groupID] = partition.log.maxTimestamp?.timestamp
-    }
-
-    mutating func run(
+    func run(
         on partitions: [Partition],
         observers: [any PartitionObserver],
         flusher: SegmentFlusher,
         isDiskFull: Bool
     ) {
-        let stored = storedTimes
-        let expires = expiry.mayExpire(by: clock, newest: Self.newest(in: partitions, stored)) {
-            [logger] in
-            logger.warning(
-                "the system clock jumped; time-based retention is paused for an hour. Check the clock"
-            )
-        }
-        let now = clock.wallMilliseconds
         for partition in partitions {
+            let limits = partition.log.configuration
+            let expires = clock.mayExpire(
+                after: limits.retentionMilliseconds < 0
+                    ? limits.producerMilliseconds : limits.retentionMilliseconds
+            )
+            let now = clock.now
             for observer in observers {
                 observer.retentionDue(for: partition, now: now, expires: expires)
             }
@@ -44,22 +29,15 @@ struct RetentionCheck {
                 log.deleteRecords(before: log.tieredStart(now: now, expires: expires))
             }
             apply(to: partition, now: now, expires: expires, flusher)
+            guard partition.applyOwnRetention(in: environment) else { continue }
+            apply(to: partition, now: now, expires: expires, flusher)
+            flusher.requestFlush(partition)
         }
-    }
-
-    /// The time of the newest local record, or of the newest upload if that is earlier: a tiered log
-    /// may have no local record that shows a wrong clock.
-    private static func newest(in partitions: [Partition], _ stored: [UInt64: Int64]) -> Int64? {
-        let local = partitions.lazy.compactMap {
-            stored[$0.groupID] ?? $0.log.maxTimestamp?.timestamp
-        }.max()
-        let uploaded = partitions.lazy.compactMap { $0.log.remote.extents.last?.uploaded }.max()
-        return [local, uploaded].compactMap { $0 }.min()
     }
 
     /// Only what concerns the local copies of tiered logs, which is due more often.
     func runLocal(on partitions: [Partition], flusher: SegmentFlusher) {
-        let now = clock.wallMilliseconds
+        let now = clock.now
         for partition in partitions { apply(to: partition, now: now, expires: false, flusher) }
     }
 

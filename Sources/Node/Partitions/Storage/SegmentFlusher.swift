@@ -139,7 +139,7 @@ package final class SegmentFlusher: @unchecked Sendable {
             request(entry)
         }
         if partition.log.isRetentionDue,
-            partition.log.applyDeferredRetention(now: loop.clock.wallMilliseconds)
+            partition.log.applyDeferredRetention(now: environment.clusterClock.now)
         {
             requestFlush(partition)
         }
@@ -285,7 +285,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         var members: [Entry] = []
         var work: [FlushWork] = []
         var bytes = 0
-        let (now, format) = (loop.clock.wallMilliseconds, environment.logFormat())
+        let (now, format) = (environment.clusterClock.now, environment.logFormat())
         while bytes < Self.roundBytes, work.count < Self.roundPartitions,
             let entry = queue.popFirst()
         {
@@ -376,7 +376,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         if probe === entry { endDiskFull() }
         updatePressure(entry)
         let hasDropped = entry.partition.log.applyDeferredRetention(
-            now: loop.clock.wallMilliseconds
+            now: environment.clusterClock.now
         )
         if hasDropped {
             requestFlush(entry.partition)

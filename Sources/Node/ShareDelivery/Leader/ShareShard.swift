@@ -99,6 +99,7 @@ package actor ShareShard: LoopActor {
             throw ShareError(.notLeaderOrFollower)
         }
         guard !found.isKept else { throw ShareError(.unknownTopicId) }
+        if let refusal = found.startRefusal { throw ShareError(refusal) }
         let partition = LedPartition(found, leaderEpoch: epoch, context)
         led[groupID] = partition
         if !isMaintaining {

@@ -315,6 +315,7 @@ final class PartitionNode: @unchecked Sendable {
             cacheBytesPerLoop: 8 << 20,
             leaders: leaders,
             published: published,
+            clusterClock: ClusterClock(trusting: platform.clock),
             retentionNanoseconds: .seconds(1),
             producerMilliseconds: 86_400_000,
             log: Logger("test"),

@@ -1,0 +1,84 @@
+import Bytes
+import NodeCore
+
+/// A node's response to ``NodeOperation/clock``.
+///
+/// Layout: system clock i64, then a ``TrustedTime`` unless the node is starting.
+struct ClockReading: Sendable, Equatable {
+    let wall: Int64
+    let trusted: TrustedTime?
+
+    func encoded() -> ByteSlice {
+        var writer = ByteWriter(capacity: 64)
+        writer.write(wall)
+        trusted?.write(to: &writer)
+        return writer.finishContiguous()
+    }
+}
+
+extension ClockReading {
+    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+        var reader = ByteReader(bytes)
+        wall = try reader.readTime()
+        trusted = reader.remaining > 0 ? try TrustedTime(from: &reader) : nil
+    }
+}
+
+/// The time on which the system clocks of a majority of the nodes agree: their median.
+struct ClockAgreement {
+    struct Peer {
+        /// Milliseconds by which its system clock is ahead of this node's.
+        let offset: Int64
+        /// That clock's time.
+        let wall: Int64
+        private(set) var trusted: TrustedTime?
+
+        /// `age`: milliseconds since the reading; `ownWall`: this node's system clock now.
+        init(_ reading: ClockReading, age: Int64, ownWall: Int64) {
+            wall = reading.wall + age
+            offset = wall - ownWall
+            trusted = reading.trusted
+            if let reference = trusted?.reference { trusted?.advance(by: age, to: reference + age) }
+        }
+    }
+
+    /// Milliseconds by which that time is ahead of this node's system clock.
+    let offset: Int64
+    private let nodeCount: Int
+    /// Of the peers that go by the same time, earliest first.
+    private let others: [TrustedTime]
+
+    /// `nil` without such a majority; `nodeCount` includes this node if `ownVotes`.
+    init?(of peers: [Peer], nodeCount: Int, ownVotes: Bool = true) {
+        let offsets = (peers.map(\.offset) + (ownVotes ? [0] : [])).sorted()
+        guard offsets.count > nodeCount / 2 else { return nil }
+        let median = offsets[(offsets.count - 1) / 2]
+        guard offsets.count(where: { abs($0 - median) <= ClusterClock.maxSkew }) > nodeCount / 2
+        else { return nil }
+        offset = abs(median) <= ClusterClock.precision ? 0 : median
+        self.nodeCount = nodeCount
+        others = peers.compactMap { peer in
+            let agreed = peer.wall - peer.offset + median
+            return peer.trusted.flatMap {
+                abs($0.reference - agreed) <= ClusterClock.maxSkew ? $0 : nil
+            }
+        }
+        .sorted { $0.time < $1.time }
+    }
+
+    /// What a node without a record begins with; it must not vouch for a clock that others doubt.
+    var model: TrustedTime? {
+        others.first(where: \.hasJumped) ?? others.first(where: \.isSettled) ?? others.first
+    }
+
+    /// A peer's state that ends this node's doubt.
+    ///
+    /// One peer that has kept running explains a downtime. A jump that this node has seen, as when
+    /// its machine was suspended, takes half of the nodes.
+    func witness(for own: TrustedTime) -> TrustedTime? {
+        guard !own.isSettled else { return nil }
+        let settled = others.filter(\.isSettled)
+        let isExplained = !own.hasJumped && !others.contains(where: \.hasJumped)
+        return isExplained || 2 * settled.count >= nodeCount ? settled.first : nil
+    }
+}

@@ -1,0 +1,237 @@
+import Bytes
+import ClusterMetadata
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+
+/// Sets the node's ``ClusterClock``, keeps its ``TrustedTime`` durable, and reports a wrong clock.
+package actor ClockKeeper: LoopActor, NodeCallHandler {
+    package static let operations = [NodeOperation.clock]
+    private static let interval = Int64.seconds(1)
+    private static let startInterval = Int64.milliseconds(200)
+    private static let callTimeout = Int64.seconds(2)
+    /// In milliseconds: between comparisons while all is well, and between writes without a change.
+    private static let comparisonInterval: Int64 = 10_000
+    private static let saveInterval: Int64 = 600_000
+    /// In milliseconds: how long the clocks may stay uncompared before the health says so.
+    private static let comparisonTimeout: Int64 = 30_000
+
+    private enum State {
+        /// With the record of the last run, if there is one.
+        case starting(TrustedTime?)
+        /// As of that monotonic millisecond.
+        case running(TrustedTime, at: Int64)
+        case stopped
+    }
+
+    package nonisolated let loop: EventLoop
+    private let environment: ShardEnvironment
+    private let shards: [PartitionShard]
+    /// `nil` on a standalone node.
+    private weak var network: ClusterNetwork?
+    private let isStandalone: Bool
+    private let file: RecordFile
+    private let worker: Worker
+    private var state: State
+    /// When the stored data was last written; only looked up without a record.
+    private var lastUse: Int64?
+    private var systemClock = ClusterClock.SystemClock.isUncompared
+    private var comparedAt: Int64
+    private var saved: (trusted: TrustedTime, at: Int64)?
+    private var problem: ClockProblem?
+
+    /// Reads the record; this blocks.
+    package init(shards: [PartitionShard], network: ClusterNetwork?, worker: Worker) {
+        (loop, environment) = (shards[0].loop, shards[0].environment)
+        (self.shards, self.network, self.worker) = (shards, network, worker)
+        isStandalone = network == nil
+        file = RecordFile(
+            environment.dataDirectory + "/" + DirectoryLayout.clockName,
+            slotBytes: 4 << 10,
+            files: environment.files
+        )
+        var reader = ByteReader((try? file.read()) ?? ByteSlice())
+        let stored = try? TrustedTime(from: &reader)
+        state = .starting(stored)
+        comparedAt = loop.clock.monotonicNanoseconds / 1_000_000
+        guard var estimate = stored else { return }
+        estimate.resume(at: loop.clock.wallMilliseconds)
+        environment.clusterClock.set(to: estimate, systemClock: .isUncompared)
+    }
+
+    private var uptime: Int64 { loop.clock.monotonicNanoseconds / 1_000_000 }
+
+    /// The trusted time if the reference has not moved since its last reading.
+    private var current: TrustedTime? {
+        guard case .running(var trusted, let at) = state else { return nil }
+        let elapsed = uptime - at
+        trusted.advance(by: elapsed, to: trusted.reference + elapsed)
+        return trusted
+    }
+
+    /// Once the partitions are started; a standalone node returns with its record durable.
+    package func start() async {
+        if case .starting(nil) = state { lastUse = await findLastUse() }
+        comparedAt = uptime
+        if isStandalone { await check() }
+        Task.immediate(executorPreference: loop) { [weak self, loop, isStandalone] in
+            if isStandalone { await loop.sleep(nanoseconds: Self.interval) }
+            while let pause = await self?.check() { await loop.sleep(nanoseconds: pause) }
+        }
+    }
+
+    package func stop() async {
+        let last = current
+        state = .stopped
+        // Otherwise frequent restarts would keep a wait from ending.
+        if let last, last.wait > 0 { await save(last) }
+    }
+
+    package func serve(_ call: NodeCall) -> ByteSlice? {
+        ClockReading(wall: loop.clock.wallMilliseconds, trusted: current).encoded()
+    }
+
+    /// - Returns: The time until the next check; `nil` once stopped.
+    @discardableResult
+    private func check() async -> Int64? {
+        var agreement: ClockAgreement?
+        if let network {
+            if isComparisonDue { agreement = await compare(in: network) }
+        } else {
+            agreement = ClockAgreement(of: [], nodeCount: 1)
+        }
+        if case .stopped = state { return nil }
+        if let agreement { take(agreement) }
+        guard var trusted = current else {
+            let isOverdue = uptime - comparedAt >= Self.comparisonTimeout
+            if isOverdue { report(.noMajority) }
+            return isOverdue ? Self.interval : Self.startInterval
+        }
+        applyAcceptance(to: &trusted)
+        state = .running(trusted, at: uptime)
+        environment.clusterClock.set(to: trusted, systemClock: systemClock)
+        let skew = loop.clock.wallMilliseconds - trusted.reference
+        let isCompared = uptime - comparedAt < Self.comparisonTimeout
+        report(ClockProblem(trusted, skew: skew, isCompared: isCompared))
+        if isSaveDue(trusted) { await save(trusted) }
+        return Self.interval
+    }
+
+    // MARK: The other nodes
+
+    private var isComparisonDue: Bool {
+        !environment.clusterClock.mayExpire || uptime - comparedAt >= Self.comparisonInterval
+    }
+
+    private func compare(in network: ClusterNetwork) async -> ClockAgreement? {
+        guard !network.isCutOff else { return nil }
+        let (voters, heard) = (network.metadataVoters, network.heard)
+        let asked = voters.filter { node in
+            heard[node].map { NodeIncarnation.supportedLevel(of: $0) >= .level4 } ?? false
+        }
+        let readings = await concurrently(asked) { [clock = loop.clock] node in
+            let began = clock.monotonicNanoseconds
+            let response = try? await network.call(
+                node,
+                .clock,
+                ByteSlice(),
+                within: Self.callTimeout
+            )
+            let middle = (began + clock.monotonicNanoseconds) / 2_000_000
+            return response.flatMap { try? ClockReading(decoding: $0) }.map { ($0, middle) }
+        }
+        let (now, wall) = (uptime, loop.clock.wallMilliseconds)
+        let peers = readings.compactMap { $0 }.map { reading, at in
+            ClockAgreement.Peer(reading, age: now - at, ownWall: wall)
+        }
+        // Older releases do not say their time, and a rolling upgrade must not stop retention.
+        let isUpgraded = environment.published.read { $0.featureLevel >= .level4 }
+        let others = isUpgraded ? voters.count { $0 != network.nodeID } : asked.count
+        let ownVotes = voters.contains(network.nodeID) || others == 0
+        return ClockAgreement(of: peers, nodeCount: others + (ownVotes ? 1 : 0), ownVotes: ownVotes)
+    }
+
+    private func take(_ agreement: ClockAgreement) {
+        let reading = loop.clock.wallMilliseconds + agreement.offset
+        var trusted: TrustedTime
+        switch state {
+        case .stopped: return
+        case .starting(nil):
+            trusted = agreement.model ?? TrustedTime(reference: reading, lastUse: lastUse)
+        case .starting(let stored?):
+            trusted = stored
+            trusted.resume(at: reading)
+        case .running(let last, let at):
+            trusted = last
+            trusted.advance(by: uptime - at, to: reading)
+        }
+        if let witness = agreement.witness(for: trusted) { trusted.adopt(witness) }
+        state = .running(trusted, at: uptime)
+        systemClock = isStandalone ? .isReference : .isCompared
+        comparedAt = uptime
+    }
+
+    private func applyAcceptance(to trusted: inout TrustedTime) {
+        let wasSettled = trusted.isSettled
+        guard let stated = environment.published.read({ $0.acceptedClockTime }) else { return }
+        guard trusted.accept(stated) || wasSettled else {
+            return environment.log.warning(
+                "the accepted time is more than an hour from the clock's, and is ignored",
+                ["accepted": "\(stated / 1_000)", "clock": "\(trusted.reference / 1_000)"]
+            )
+        }
+    }
+
+    private func report(_ found: ClockProblem?) {
+        let message = found?.message(isStandalone: isStandalone)
+        environment.conditions.set(
+            ClockProblem.kind,
+            to: message.map { .init(severity: .warning, kind: ClockProblem.kind, message: $0) }
+        )
+        defer { problem = found }
+        guard (found == nil) != (problem == nil) else { return }
+        if let message {
+            environment.log.warning("expiry by time is paused", ["reason": message])
+        } else {
+            environment.log.info("the clock is trusted again; expiry by time resumes")
+        }
+    }
+
+    // MARK: The record
+
+    private func isSaveDue(_ trusted: TrustedTime) -> Bool {
+        guard let (last, at) = saved else { return true }
+        let elapsed = uptime - at
+        return elapsed >= Self.saveInterval || trusted.agesFrom != last.agesFrom
+            || trusted.acceptance != last.acceptance || trusted.isSettled != last.isSettled
+            || abs(trusted.reference - last.reference - elapsed) > ClusterClock.maxSkew
+    }
+
+    /// What fails is tried again by the next check.
+    private func save(_ trusted: TrustedTime) async {
+        var writer = ByteWriter(capacity: 64)
+        trusted.write(to: &writer)
+        let (bytes, at) = (writer.finishContiguous(), uptime)
+        if await worker.run({ [file] in (try? file.write(bytes)) != nil }) { saved = (trusted, at) }
+    }
+
+    /// The newest record, or the newest upload or the restored point if that is earlier: a tiered log
+    /// may have no local record.
+    private func findLastUse() async -> Int64? {
+        var (written, uploaded): ([Int64], [Int64]) = ([], [])
+        for shard in shards {
+            let times = await shard.readEach { partition in
+                // What this start has written to an internal topic has this clock's time.
+                (
+                    partition.isInternal ? nil : partition.log.maxTimestamp?.timestamp,
+                    partition.log.remote.extents.last?.uploaded
+                )
+            }
+            written += times.values.compactMap(\.0).filter { $0 >= 0 }
+            uploaded += times.values.compactMap(\.1)
+        }
+        return [written.max(), uploaded.max(), environment.clusterClock.restoredPointTime]
+            .compactMap { $0 }.min()
+    }
+}

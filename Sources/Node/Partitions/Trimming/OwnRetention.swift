@@ -1,0 +1,56 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Raft
+import RaftRuntime
+
+/// A node's own retention trims its followers and a partition's only replica, and nothing else.
+extension Partition {
+    /// Why nothing that depends on the log's start is served here: it may be later than the cluster's.
+    ///
+    /// Every client retries this error, and ``TrimmedLeaders`` ends it.
+    package var startRefusal: ErrorCode? { log.trimmed == nil ? nil : .notLeaderOrFollower }
+
+    /// Follows the cluster's retention; returns whether a checkpoint is due.
+    func applyOwnRetention(in environment: ShardEnvironment) -> Bool {
+        let clock = environment.clusterClock
+        let hasCaughtUp = log.trimmed.map { clusterHasDeleted($0, by: clock) } ?? false
+        if hasCaughtUp { log.unmarkTrimmed() }
+        // A starting node has not declared its settings, which may become the cluster's by an act.
+        guard let own = configuration.ownRetention, mayTrim, !clock.isStarting else {
+            return hasCaughtUp
+        }
+        let start = log.visibleStart(
+            retainingBytes: own.bytes,
+            milliseconds: clock.mayExpire(after: own.milliseconds) ? own.milliseconds : -1,
+            now: clock.now
+        )
+        guard start > log.logStartOffset else { return hasCaughtUp }
+        if !replica.isAlone, environment.featureLevel() >= .level4 {
+            log.markTrimmed(now: clock.now)
+        }
+        log.deleteRecords(before: start)
+        return true
+    }
+
+    private var mayTrim: Bool {
+        let undo = configuration.undo
+        let keepsForUndo =
+            undo.isKept || undo.retention != nil || !undo.copies.isEmpty
+            || !log.hidden.entries.isEmpty
+        let leads = replica.info.leader == replica.manager.replicaID
+        return !isInternal && configuration.hasOwnRetention && !keepsForUndo
+            && !log.remote.isTiered && !isUploading && log.logEndOffset > log.visibleStartOffset
+            && (replica.isAlone || !leads)
+    }
+
+    /// Whether the cluster's limits would have deleted all trimmed records by now.
+    private func clusterHasDeleted(_ trimmed: TrimmedRecords, by clock: ClusterClock) -> Bool {
+        let (age, bytes) = (
+            log.configuration.retentionMilliseconds, log.configuration.retentionBytes
+        )
+        return bytes >= 0 && log.byteCount > bytes
+            || age >= 0 && clock.mayExpire(after: age) && trimmed.time < clock.now - age
+    }
+}

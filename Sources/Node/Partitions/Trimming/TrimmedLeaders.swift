@@ -1,0 +1,68 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Platform
+import Raft
+import RaftRuntime
+
+/// Has a leader with ``TrimmedRecords`` hand over to a replica that has more of the log.
+///
+/// If no replica has more, this one's start is the cluster's, and its mark ends. Leadership moves
+/// only to a lower start, so it comes to rest.
+final class TrimmedLeaders: PartitionObserver {
+    private let loop: EventLoop
+
+    init(loop: EventLoop) { self.loop = loop }
+
+    func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+        guard let epoch, partition.log.trimmed != nil else { return }
+        let shard = partition.events.shard
+        Task(executorPreference: loop) { [loop] in
+            var pause = Int64.milliseconds(100)
+            while await shard.compareStarts(of: partition, in: epoch) {
+                await loop.sleep(nanoseconds: pause)
+                pause = min(2 * pause, .seconds(2))
+            }
+        }
+    }
+}
+
+extension PartitionShard {
+    /// - Returns: Whether to try again.
+    fileprivate func compareStarts(of partition: Partition, in epoch: Int32) async -> Bool {
+        var isDue: Bool { partition.leaderEpoch == epoch && partition.log.trimmed != nil }
+        guard isDue else { return false }
+        let members = partition.replica.status.membership
+        let peers = Set(members.voters + members.outgoingVoters).sorted()
+            .filter { $0 != environment.replicaID }
+        var starts: [(peer: ReplicaID, start: ReplicaStart)] = []
+        for peer in peers {
+            if let start = await start(of: partition.groupID, on: peer.node) {
+                starts.append((peer, start))
+            }
+        }
+        guard isDue else { return false }
+        let own = partition.log.logStartOffset
+        let fuller = starts.filter { $0.start.offset < own }
+        if starts.contains(where: { !$0.start.isTrimmed && $0.start.offset >= own })
+            || fuller.isEmpty && starts.count == peers.count
+        {
+            partition.log.unmarkTrimmed()
+            requestFlush(partition)
+            return false
+        }
+        for (peer, _) in fuller.sorted(by: {
+            ($0.start.offset, $0.peer) < ($1.start.offset, $1.peer)
+        }) {
+            let broker = environment.published.current.broker(peer.node)
+            guard broker?.isFenced == false, broker?.isStopping == false,
+                await !isMoreDamaged(peer.node, of: partition.id), isDue,
+                partition.replica.status.followersThatKeepUp.contains(where: { $0.id == peer })
+            else { continue }
+            try? partition.replica.transferLeadership(to: peer)
+            break
+        }
+        return true
+    }
+}
