@@ -136,8 +136,6 @@ package final class GroupCoordinatorShard: CoordinatorShard {
             + reconciled.reduce(history.recordCount) { $0 + $1.recordCount }
     }
 
-    package var newestTimestamp: Int64? { offsets.newestCommit }
-
     package var snapshotKeys: [String] {
         Set(history.snapshotKeys).union(context.names.sorted).sorted()
     }

@@ -34,9 +34,6 @@ package protocol CoordinatorShard: AnyObject {
 
     func expire(now: Int64) -> Effects
 
-    /// The latest wall-clock time in the state, to tell whether the clock can be trusted.
-    var newestTimestamp: Int64? { get }
-
     /// Removes what has outlived its retention; called periodically while the clock is plausible.
     func removeExpired(image: MetadataImage, now: Int64) -> Effects
 

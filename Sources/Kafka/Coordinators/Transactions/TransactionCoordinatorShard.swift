@@ -66,8 +66,6 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
         transactions[key].map { [TransactionRecords.record(key, $0)] } ?? []
     }
 
-    package var newestTimestamp: Int64? { transactions.values.lazy.map(\.updateTimestamp).max() }
-
     // MARK: Leadership
 
     package func lead(epoch: Int32, now: Int64) -> Effects {

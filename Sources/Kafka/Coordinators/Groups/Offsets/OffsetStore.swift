@@ -86,12 +86,6 @@ final class OffsetStore {
 
     var snapshot: OffsetsSnapshot { OffsetsSnapshot(table: table) }
 
-    /// When an offset was last committed, in milliseconds since 1970.
-    var newestCommit: Int64? {
-        table.groups.values.lazy.flatMap(\.values).flatMap(\.values)
-            .compactMap { $0.committed?.offset.commitTimestamp }.max()
-    }
-
     /// Pending offsets are left out: the log is not truncated beyond an open transaction's start.
     func records(of group: String) -> [CoordinatorRecord] {
         table.slots(of: group).compactMap { key, slot in
