@@ -17,10 +17,10 @@ import WriteAheadLog
 /// The part of a start that ends when the cluster has registered the node and it may serve.
 struct ClusterEntry {
     let gate: ProduceGate
+    let follower: TopologyFollower
     private let boot: NodeBoot
     private let partitions: PartitionLayer
     private let control: ControlLayer
-    private let follower: TopologyFollower
 
     private var settings: Node.Settings { boot.settings }
     private var network: ClusterNetwork? { boot.network }

@@ -117,6 +117,7 @@ package final class Node: Sendable {
             partitions,
             control,
             coordination,
+            follower: entry.follower,
             recoveryPoints: operations.recoveryPoints
         )
         clients = ClientLayer(

@@ -15,6 +15,7 @@ struct UndoLayer: Sendable {
         _ partitions: PartitionLayer,
         _ control: ControlLayer,
         _ coordination: CoordinationLayer,
+        follower: TopologyFollower,
         recoveryPoints: RecoveryPointService?
     ) async {
         let (cluster, calls) = (control.cluster, boot.calls)
@@ -35,6 +36,8 @@ struct UndoLayer: Sendable {
                 cluster: cluster,
                 maintenance: partitions.maintenance,
                 recoveryPoints: recoveryPoints,
+                staticConfigs: boot.settings.broker.brokerConfigs,
+                isSettled: { await follower.isSettled },
                 calls: calls
             )
         )

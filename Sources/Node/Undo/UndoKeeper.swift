@@ -99,8 +99,8 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
 
     private func erase() async -> Bool {
         let acts = cluster.image.undo.all.filter(\.isPurging)
-        guard await parts.eraser.erase(acts).isEmpty else { return false }
-        return await finish(acts)
+        let awaited = await parts.eraser.eraseEach(acts)
+        return await finish(acts.filter { awaited[$0.id] == nil }) && awaited.isEmpty
     }
 
     private func undoActs(of topicID: KafkaUUID) async -> Bool {

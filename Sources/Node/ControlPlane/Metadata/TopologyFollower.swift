@@ -154,6 +154,9 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         runInBackground()
     }
 
+    /// Whether every replica is started or removed as current metadata says.
+    package var isSettled: Bool { !mayBeOld && !isRunning }
+
     /// Whether no replica of the group is still to be started or retired.
     func hasReleased(_ groupID: UInt64) -> Bool {
         guard !mayBeOld, !isRunning, leaving[groupID] == nil else { return false }

@@ -1,9 +1,9 @@
 import KafkaProtocol
 
 extension RecordBatch {
-    /// The batch without its records below `start`; `nil` if it has none. It may decompress.
+    /// The batch without its records below `start`; `nil` if it has none.
     ///
-    /// As after compaction, the offsets, the producer's sequence and the other records stay.
+    /// As after compaction, offsets, the sequence and the other records stay. It may decompress.
     package func trimmed(before start: Offset) throws(InvalidBatch) -> RecordBatch? {
         guard baseOffset < start, !isGap else { return nil }
         let decoder = RecordDecoder()

@@ -1,27 +1,167 @@
 import Backup
+import Bytes
 import ClusterMetadata
 import ControlPlane
 import LogMaintenance
+import LogStorage
 import NodeCore
+import Partitions
+import Platform
 
 /// Removes what is left of purged records from every disk and from the bucket.
-package struct Eraser: Sendable {
-    private let cluster: ClusterState
+///
+/// The metadata's leader has each node's ``DiskEraser`` do its part, and then runs the
+/// ``BucketEraser``. An act is erased once every node finds its disk clean after that.
+package struct Eraser: NodeCallHandler {
+    package static let operations: [NodeOperation] = [.erase]
+    private static let callTimeout = Int64.seconds(2)
 
+    private let cluster: ClusterState
+    private let maintenance: [ShardMaintenance]
+    private let staticConfigs: [String: String]
+    private let disk: DiskEraser
+    /// `nil` on a node without an object store.
+    private let bucket: BucketEraser?
+
+    /// `isSettled`: whether the node has stopped every replica that its metadata no longer has.
     package init(
         cluster: ClusterState,
         maintenance: [ShardMaintenance],
         recoveryPoints: RecoveryPointService?,
+        staticConfigs: [String: String],
+        isSettled: @escaping @Sendable () async -> Bool,
         calls: NodeCallRouter
     ) {
         self.cluster = cluster
+        self.maintenance = maintenance
+        self.staticConfigs = staticConfigs
+        disk = DiskEraser(
+            ErasedNode(cluster: cluster, maintenance: maintenance, isSettled: isSettled)
+        )
+        if let storage = maintenance[0].objectStorage, let recoveryPoints {
+            bucket = BucketEraser(storage, points: recoveryPoints, loop: cluster.loop)
+        } else {
+            bucket = nil
+        }
+        calls.register(self)
     }
 
     /// Sentences for what a purge of the act would take along, or could not reach.
-    func consequences(of act: UndoAct) async -> [String] { [] }
+    func consequences(of act: UndoAct) async -> [String] {
+        var sentences: [String] = []
+        if case .compaction = act.kind {
+            sentences.append(
+                "It erases the copy; '\(act.topic)' itself has superseded records until it is"
+                    + " compacted, and so have its recovery points."
+            )
+        }
+        let isTiered = cluster.image.mayHaveObjects(act.erasedTopicID, staticBroker: staticConfigs)
+        sentences += await bucket?.consequences(of: act, isTiered: isTiered) ?? []
+        for (node, response) in await askAll(.survey(acts: [act.id])) {
+            let remarks = response.flatMap { try? Remarks(decoding: $0) }
+            sentences +=
+                remarks.map { $0.byAct[act.id] ?? [] }
+                ?? ["Node \(node) does not respond; the purge ends once it is back, or removed."]
+        }
+        return sentences
+    }
 
     /// Advances the erasure of acts that are being purged; any node may call it, at any time.
     ///
     /// - Returns: What is still awaited, such as "node 2 is down"; nothing once all is erased.
-    func erase(_ acts: [UndoAct]) async -> [String] { [] }
+    func erase(_ acts: [UndoAct]) async -> [String] {
+        let awaited = await eraseEach(acts)
+        return acts.flatMap { awaited[$0.id] ?? [] }.distinct { $0 }
+    }
+
+    /// The same by act; one that is erased is left out.
+    func eraseEach(_ acts: [UndoAct]) async -> [Int64: [String]] {
+        let ids = acts.map(\.id)
+        guard let leader = await cluster.metadataLeader(),
+            let response = await ask(leader, .cluster(acts: ids), within: 2 * Self.callTimeout),
+            let remarks = try? Remarks(decoding: response)
+        else { return Remarks("the metadata's leader does not respond", for: ids).byAct }
+        return remarks.byAct
+    }
+
+    private func eraseEverywhere(_ ids: [Int64]) async -> Remarks {
+        let image = cluster.image
+        // Read first: a replica may have downloaded records from an object before that went.
+        let erased = await bucket?.erasedActs(in: image.undo) ?? []
+        var remarks = Remarks()
+        for (node, response) in await askAll(.disk(acts: ids)) {
+            let reason = cluster.hears(node) ? "does not respond" : "is down"
+            remarks.add(
+                response.flatMap { try? Remarks(decoding: $0) }
+                    ?? Remarks("node \(node) \(reason)", for: ids)
+            )
+        }
+        // No node takes an act for erased that this one does not know.
+        let due = ids.filter { remarks.byAct[$0] == nil && !erased.contains($0) }
+            .compactMap { cluster.image.undo[$0] }
+        if let bucket {
+            guard !due.isEmpty else { return remarks }
+            let awaited = await bucket.erase(due) { await evacuateEverywhere($0) }
+            remarks.add([awaited], for: due.map(\.id))
+        } else if image.bucketClaim != nil {
+            remarks.add(
+                ["node \(cluster.nodeID) leads the metadata; set its object.store.url"],
+                for: due.filter(\.wasTiered).map(\.id)
+            )
+        }
+        return remarks
+    }
+
+    private func evacuateEverywhere(_ objects: [ObjectName]) async -> Set<ObjectName>? {
+        var used: Set<ObjectName> = []
+        for (_, response) in await askAll(.evacuate(objects)) {
+            guard let names = response.flatMap({ try? [ObjectName](decoding: $0) }) else {
+                return nil
+            }
+            used.formUnion(names)
+        }
+        return used
+    }
+
+    // MARK: Calls between nodes
+
+    package func serve(_ call: NodeCall) async -> ByteSlice? {
+        guard let request = try? EraseRequest(decoding: call.payload) else { return nil }
+        return await respond(to: request)
+    }
+
+    private func respond(to request: EraseRequest) async -> ByteSlice? {
+        switch request {
+        case .disk(let acts): return await disk.erase(acts).encoded()
+        case .survey(let acts): return await disk.survey(acts).encoded()
+        case .cluster(let acts):
+            guard await cluster.metadataLeader() == cluster.nodeID else { return nil }
+            return await eraseEverywhere(acts).encoded()
+        case .evacuate(let objects):
+            var used: Set<ObjectName> = []
+            for loop in maintenance {
+                used.formUnion(await loop.evacuate(Set(objects), on: loop.shard))
+            }
+            return used.sorted().encoded()
+        }
+    }
+
+    /// The response of each node, by id; `nil` for one that gives none.
+    private func askAll(_ request: EraseRequest) async -> [(node: Int32, response: ByteSlice?)] {
+        await disk.concurrently(cluster.nodeIDs) { node in
+            (node, await ask(node, request, within: Self.callTimeout))
+        }
+    }
+
+    private func ask(
+        _ node: Int32,
+        _ request: EraseRequest,
+        within timeout: Int64
+    ) async
+        -> ByteSlice?
+    {
+        guard node != cluster.nodeID else { return await respond(to: request) }
+        guard cluster.hears(node) else { return nil }
+        return try? await cluster.network?.call(node, .erase, request.encoded(), within: timeout)
+    }
 }
