@@ -1,7 +1,11 @@
+import Bytes
 import ClusterMetadata
 import ControlPlane
 import Coordination
+import Coordinators
+import KafkaProtocol
 import NodeCore
+import Platform
 import ShareDelivery
 
 /// A change of a group's positions that can be undone; its coordinator keeps it.
@@ -15,6 +19,28 @@ package struct GroupAct: Sendable, Equatable {
     /// Milliseconds since 1970.
     package var time: Int64
     package var positions: Int
+}
+
+extension GroupAct {
+    init(_ act: PositionAct, in partition: Int32) {
+        let kind: ActSummary.Kind =
+            switch act.kind {
+            case .reset, .undo, .commits: .resetOffsets
+            case .offsetDeletion: .deleteOffsets
+            case .groupDeletion: .deleteGroup
+            }
+        self.init(
+            id: "g\(partition).\(act.number)",
+            group: act.group,
+            kind: kind,
+            principal: act.principal,
+            time: act.time,
+            positions: act.positionCount
+        )
+    }
+
+    /// Its number at the group's coordinator; no act has -1.
+    fileprivate var number: Int64 { id.split(separator: ".").last.flatMap { Int64($0) } ?? -1 }
 }
 
 /// What the undo of a ``GroupAct`` would do.
@@ -34,7 +60,12 @@ struct GroupUndo: Sendable {
 
 /// The positions that the group coordinators have saved, for groups' acts and for deleted topics.
 package struct SavedPositions: Sendable {
+    private static let readTimeout = Int64.seconds(8)
+    /// A share group's undo waits 15 s for the leaders of its partitions.
+    private static let undoTimeout = Int64.seconds(25)
+
     private let cluster: ClusterState
+    private let server: PositionServer
 
     package init(
         cluster: ClusterState,
@@ -43,24 +74,107 @@ package struct SavedPositions: Sendable {
         calls: NodeCallRouter
     ) {
         self.cluster = cluster
+        server = PositionServer(cluster: cluster, groups: groups, shares: shares.state)
+        calls.register(server)
     }
 
     /// The acts of one group or of all, oldest first; incomplete if a coordinator did not respond.
-    func acts(of group: String?) async -> (acts: [GroupAct], isComplete: Bool) { ([], false) }
+    func acts(of group: String?) async -> (acts: [GroupAct], isComplete: Bool) {
+        let (responses, isComplete) = await send(.list(group: group))
+        // A coordinator's order holds also where its leaders' clocks have differed.
+        let timed = responses.flatMap { response in
+            var time = Int64.min
+            return response.acts.map { act in
+                time = max(time, act.time)
+                return (time: time, act: act)
+            }
+        }
+        return (timed.sorted { $0.time < $1.time }.map(\.act), isComplete)
+    }
 
     /// - Throws: If the act is gone, the group has members, or its coordinator does not respond.
-    func plan(_ act: GroupAct) async throws(MetadataProblem) -> GroupUndo { GroupUndo() }
+    func plan(_ act: GroupAct) async throws(MetadataProblem) -> GroupUndo {
+        try await ask(.plan(group: act.group, number: act.number)).undo
+    }
 
-    func undo(_ act: GroupAct, by principal: String?) async throws(MetadataProblem) {}
+    func undo(_ act: GroupAct, by principal: String?) async throws(MetadataProblem) {
+        let request = PositionRequest.undo(
+            group: act.group,
+            number: act.number,
+            principal: principal
+        )
+        _ = try await ask(request, within: Self.undoTimeout)
+    }
 
-    func purge(_ act: GroupAct) async throws(MetadataProblem) {}
+    func purge(_ act: GroupAct) async throws(MetadataProblem) {
+        _ = try await ask(.purge(group: act.group, number: act.number))
+    }
 
     /// The groups whose positions would return with the act's deleted topic, or be copied from its
     /// compacted one, and sentences for those that were lost; `nil` if a coordinator did not respond.
-    func groups(of act: UndoAct) async -> (groups: [String], missing: [String])? { nil }
+    func groups(of act: UndoAct) async -> (groups: [String], missing: [String])? {
+        let (responses, isComplete) = await send(.groups(act: act.id))
+        guard isComplete else { return nil }
+        return (
+            responses.flatMap(\.groups).sorted(), Set(responses.flatMap(\.undo.missing)).sorted()
+        )
+    }
 
     /// Gives the act's kept topic its positions under the name; whether every coordinator has.
     ///
     /// A deleted topic gets those that were saved, and a compaction's copy those of its source.
-    func restore(_ act: UndoAct, as name: String) async -> Bool { true }
+    func restore(_ act: UndoAct, as name: String) async -> Bool {
+        await send(.restore(act: act.id, name: name)).isComplete
+    }
+
+    /// For a request that names a group.
+    private func ask(
+        _ request: PositionRequest,
+        within timeout: Int64 = readTimeout
+    ) async throws(MetadataProblem) -> PositionResponse {
+        guard let response = await send(request, within: timeout).responses.first else {
+            throw MetadataProblem(
+                .coordinatorNotAvailable,
+                "the group's coordinator does not respond; see chronik undo list, and try again"
+            )
+        }
+        if let problem = response.problem { throw problem }
+        return response
+    }
+
+    /// One response per coordinator, by partition; complete if all have responded without a problem.
+    ///
+    /// All nodes are asked, since this one's view of the leaders may be out of date.
+    private func send(
+        _ request: PositionRequest,
+        within timeout: Int64 = readTimeout
+    ) async -> (responses: [PositionResponse], isComplete: Bool) {
+        let image = cluster.image
+        let wanted = image.offsetsPartitions(of: request.group)
+        guard image.featureLevel >= .level4, !wanted.isEmpty else { return ([], true) }
+        let nodes = cluster.nodeIDs.filter(cluster.hears)
+        let all = await cluster.shards[0].concurrently(nodes) {
+            await send(request, to: $0, within: timeout)
+        }
+        let responses = Dictionary(all.joined().map { ($0.partition, $0) }) {
+            $0.problem == nil ? $0 : $1
+        }
+        let isComplete = wanted.allSatisfy { responses[$0].map { $0.problem == nil } ?? false }
+        return (wanted.compactMap { responses[$0] }, isComplete)
+    }
+
+    private func send(
+        _ request: PositionRequest,
+        to node: Int32,
+        within timeout: Int64
+    ) async -> [PositionResponse] {
+        guard node != cluster.nodeID else { return await server.respond(to: request) }
+        let bytes = try? await cluster.network?
+            .call(node, .savedPositions, request.encoded(), within: timeout)
+        var reader = ByteReader(bytes ?? ByteSlice())
+        let responses = try? reader.readList(elementBytes: 24) { (reader) throws(MalformedBytes) in
+            try PositionResponse(from: &reader)
+        }
+        return responses ?? []
+    }
 }

@@ -1,0 +1,192 @@
+import Bytes
+import ClusterMetadata
+import ControlPlane
+import Coordination
+import Coordinators
+import KafkaProtocol
+import NodeCore
+import Platform
+import ShareDelivery
+
+/// Serves the calls of ``SavedPositions`` with the group coordinators that this node leads.
+///
+/// Only those that confirm their leadership respond, so the caller can tell which are missing.
+struct PositionServer: NodeCallHandler {
+    private typealias Leader = CoordinatorLeader<GroupDriver>
+
+    static let operations: [NodeOperation] = [.savedPositions]
+    /// For this node's image to show what the caller's does.
+    private static let imageTimeout = Int64.seconds(2)
+    /// Of the acts in one response, which has the latest of each coordinator.
+    private static let maxListBytes = 4 << 20
+
+    let cluster: ClusterState
+    let groups: GroupService
+    let shares: ShareStateClient
+
+    func serve(_ call: NodeCall) async -> ByteSlice? {
+        guard let request = try? PositionRequest(decoding: call.payload) else { return nil }
+        var out = ByteWriter(capacity: 256)
+        out.write(list: await respond(to: request)) { $1.write(to: &$0) }
+        return out.finishContiguous()
+    }
+
+    func respond(to request: PositionRequest) async -> [PositionResponse] {
+        let act = await act(of: request)
+        let wanted = cluster.image.offsetsPartitions(of: request.group)
+        let leaders = await groups.currentLeaders().filter { wanted.contains($0.partition) }
+        let listBytes = Self.maxListBytes / max(1, leaders.count)
+        let responses = await cluster.shards[0].concurrently(leaders) {
+            leader -> PositionResponse? in
+            guard await leader.isConfirmed() else { return nil }
+            switch request {
+            case .list(let group): return await list(group, maxBytes: listBytes, at: leader)
+            case .plan(let group, let number):
+                // Which positions can return, and under which names, depends on the topics.
+                guard await cluster.metadata.isCurrent() else { return nil }
+                return await plan(number, of: group, at: leader)
+            case .undo(let group, let number, let principal):
+                guard await cluster.metadata.isCurrent() else { return nil }
+                return await write(at: leader) {
+                    $0.groupActs.undo(number, of: group, by: principal, token: $1, now: $2)
+                }
+            case .purge(let group, let number):
+                return await write(at: leader) { shard, token, _ in
+                    shard.groupActs.purge(number, of: group, token: token)
+                }
+            case .groups:
+                guard let act, let found = await leader.read({ $0.topicPositions.groups(of: act) })
+                else { return nil }
+                let undo = GroupUndo(missing: found.missing)
+                return .init(partition: leader.partition, groups: found.groups, undo: undo)
+            case .restore(_, let name):
+                guard let act else { return nil }
+                return await restore(act, as: name, at: leader)
+            }
+        }
+        return responses.compactMap { $0 }
+    }
+
+    /// The metadata's act that a request names, once this node's image shows it as the request needs it.
+    private func act(of request: PositionRequest) async -> UndoAct? {
+        let find: @Sendable (MetadataImage) -> UndoAct?
+        switch request {
+        case .groups(let id): find = { $0.undo[id] }
+        case .restore(let id, let name):
+            find = { $0.undo[id].flatMap { $0.state == .undoing(name: name) ? $0 : nil } }
+        case .list, .plan, .undo, .purge: return nil
+        }
+        await cluster.published.wait(on: cluster.loop, nanoseconds: Self.imageTimeout) {
+            find($0) != nil
+        }
+        return find(cluster.image)
+    }
+
+    private func list(_ group: String?, maxBytes: Int, at leader: Leader) async -> PositionResponse?
+    {
+        guard let acts = await leader.read({ $0.groupActs.list(of: group) }) else { return nil }
+        var bytes = 0
+        let latest = acts.reversed().prefix {
+            bytes += 64 + $0.group.utf8.count + ($0.principal?.utf8.count ?? 0)
+            return bytes <= maxBytes
+        }
+        var response = PositionResponse(partition: leader.partition)
+        response.acts = latest.reversed().map { GroupAct($0, in: leader.partition) }
+        if latest.count < acts.count {
+            response.problem = .init(.messageTooLarge, "there are too many acts; name a group")
+        }
+        return response
+    }
+
+    private func plan(
+        _ number: Int64,
+        of group: String,
+        at leader: Leader
+    ) async
+        -> PositionResponse?
+    {
+        let result = await leader.read { shard in
+            Result { () throws(MetadataProblem) in try shard.groupActs.plan(number, of: group) }
+        }
+        guard case .success(let plan) = result else {
+            guard case .failure(let problem) = result else { return nil }
+            return PositionResponse(partition: leader.partition, problem: problem)
+        }
+        var changes = plan.changes.map {
+            GroupUndo.Change(
+                topic: $0.topic,
+                partition: $0.partition,
+                current: $0.current,
+                restored: $0.restored
+            )
+        }
+        if plan.isOfShareGroup {
+            let ids = plan.changes.map {
+                SharePartitionID(topicID: $0.topicID, partition: $0.partition)
+            }
+            let summaries = await shares.describe(group: group, ids, on: cluster.loop)
+            for (place, summary) in summaries.enumerated() {
+                guard summary.error == .none else {
+                    let name = "\(changes[place].topic)-\(changes[place].partition)"
+                    let message = "the leader of \(name) does not respond; try again"
+                    return .init(
+                        partition: leader.partition,
+                        problem: .init(summary.error, message)
+                    )
+                }
+                changes[place].current = summary.startOffset < 0 ? nil : summary.startOffset
+            }
+        }
+        let undo = GroupUndo(changes: changes, missing: plan.missing)
+        return PositionResponse(partition: leader.partition, undo: undo)
+    }
+
+    private func restore(
+        _ act: UndoAct,
+        as name: String,
+        at leader: Leader
+    ) async
+        -> PositionResponse?
+    {
+        guard case .compaction = act.kind else {
+            return await write(at: leader) { shard, token, _ in
+                shard.topicPositions.restore(act, as: name, token: token)
+            }
+        }
+        guard let pending = await leader.read({ $0.topicPositions.sharesToCopy(for: act) }) else {
+            return nil
+        }
+        for (group, partitions) in pending {
+            let ids = partitions.map { SharePartitionID(topicID: act.topicID, partition: $0) }
+            let results = await shares.read(group: group, ids, on: cluster.loop)
+            guard results.allSatisfy({ $0.error == .none }) else { return nil }
+            let states = Dictionary(uniqueKeysWithValues: zip(partitions, results.map(\.state)))
+                .compactMapValues { $0 }
+            let response = await write(at: leader) {
+                $0.topicPositions.copyShares(states, of: group, for: act, token: $1, now: $2)
+            }
+            guard let response, response.problem == nil else { return response }
+        }
+        return await write(at: leader) { shard, token, _ in
+            shard.topicPositions.copy(act, as: name, token: token)
+        }
+    }
+
+    private func write(
+        at leader: Leader,
+        _ body: CoordinatorRuntime<GroupDriver>.Request
+    ) async -> PositionResponse? {
+        guard case .undo(let problem) = await leader.request(body) else { return nil }
+        return PositionResponse(partition: leader.partition, problem: problem)
+    }
+}
+
+extension MetadataImage {
+    /// The partition of `__consumer_offsets` that has the group, or all of them; none without that topic.
+    func offsetsPartitions(of group: String?) -> Range<Int32> {
+        let count = Int32(topic(InternalTopic.consumerOffsets.rawValue)?.partitions.count ?? 0)
+        guard let group, count > 0 else { return 0..<count }
+        let index = OffsetsPartitioner.partition(of: group, count: count)
+        return index..<index + 1
+    }
+}
