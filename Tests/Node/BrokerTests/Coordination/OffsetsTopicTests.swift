@@ -121,6 +121,7 @@ import Testing
 
     @Test func `offsets of a topic that was made again outlive the files of the first`() throws {
         let cluster = try NodeCluster(seed: 48)
+        try cluster.keepNothingForUndo()
         let machine = cluster.machine(1)
         try cluster.createTopic("__consumer_offsets", on: [[1]])
         try cluster.createTopic("t", on: [[1]])
@@ -207,6 +208,8 @@ import Testing
         seed: UInt64
     ) throws {
         let cluster = try NodeCluster(1, seed: seed, groupSnapshotRecords: 200)
+        // So each commit is one record.
+        try cluster.keepNothingForUndo()
         try cluster.createTopic("t", on: [[1]])
         try Self.findCoordinator(cluster)
         let machine = cluster.machine(1)
@@ -248,6 +251,8 @@ import Testing
         let cluster = try NodeCluster(1, seed: 2, groupSnapshotRecords: 200) {
             $0.groups.keptRecords = 150
         }
+        // So each commit is one record.
+        try cluster.keepNothingForUndo()
         try cluster.createTopic("t", on: [[1]])
         try Self.findCoordinator(cluster)
         let address = cluster.machine(1).address
@@ -277,7 +282,7 @@ import Testing
             let client = try await TestClient.open(address, on: loop)
             defer { client.socket.close() }
             var codes: Set<Int16> = []
-            for offset in 0..<6 as Range<Int64> {
+            for offset in 0..<9 as Range<Int64> {
                 for partition in places {
                     let answer = try await client.call(
                         Self.request(partition, offset, of: group, note: 0),
@@ -289,9 +294,9 @@ import Testing
             return codes
         }
         #expect(codes == [0])
-        // It was worth it after 160 of 240 records.
+        // With 40 offsets and as many saved ones, it was worth it after 320 of some 400 records.
         #expect(try Self.logStart(of: group, in: cluster) > 0)
-        #expect(try Self.committed(0, of: group, in: cluster) == 5)
+        #expect(try Self.committed(0, of: group, in: cluster) == 8)
         var request = DeleteGroupsRequest()
         request.groupsNames = [group]
         #expect(try cluster.ask(request, version: 1).results.map(\.errorCode) == [0])

@@ -20,6 +20,7 @@ final class PositionActs {
     private unowned let context: GroupContext
     /// Oldest first; no list is empty.
     private(set) var groups: [String: [PositionAct]] = [:]
+    /// One per position, so that large acts make the rewriting of the log rarer.
     private(set) var recordCount = 0
     /// Not below the log's end, so that the number of an act that has left the log does not return.
     private var lastNumber: Int64 = 0
@@ -59,9 +60,10 @@ final class PositionActs {
             act.positions = positions
             acts.insert(act, at: acts.firstIndex { $0.number > number } ?? acts.count)
             charge.bytes += act.byteCount
+            recordCount += positions.count
         }
         charge.bytes -= old?.byteCount ?? 0
-        recordCount += acts.count - self[group].count
+        recordCount -= old?.positions.count ?? 0
         groups[group] = acts.isEmpty ? nil : acts
     }
 
