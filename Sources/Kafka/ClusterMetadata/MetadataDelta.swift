@@ -89,7 +89,10 @@ package struct MetadataDelta: Sendable {
 
     private mutating func compare(_ old: MetadataImage.Topic, _ new: MetadataImage.Topic) {
         if old.name != new.name { renamedTopics.append((old, new)) }
-        if old.configs != new.configs || old.name != new.name { reconfiguredTopics.append(new) }
+        // One delta may span a deletion and its undo, which leave only a higher floor.
+        if old.configs != new.configs || old.name != new.name || old.epochFloor != new.epochFloor {
+            reconfiguredTopics.append(new)
+        }
         new.partitions.forEachDifference(from: old.partitions) { before, after in
             guard let index = (after ?? before)?.index else { return }
             append(new, index, old: before, new: after)

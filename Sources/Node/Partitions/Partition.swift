@@ -328,8 +328,8 @@ package final class Partition: @unchecked Sendable {
         guard epoch > epochFloor else { return campaignAboveFloor() }
         // Only a topic that has come back has epochs at or below its floor.
         if let first = log.epochs.entries.first, first.epoch <= floor {
-            log.producers.resumedAt =
-                log.epochs.entries.first { $0.epoch > floor }?.startOffset ?? log.logEndOffset
+            let later = log.epochs.entries.first { $0.epoch > floor }?.startOffset
+            log.producers.resumedAt = max(log.producers.resumedAt, later ?? log.logEndOffset)
         }
         leadershipChanged(epoch)
     }
@@ -340,6 +340,8 @@ package final class Partition: @unchecked Sendable {
 
     /// The replica runs on, and what it has proposed may still be committed.
     func rename(to new: TopicPartition) {
+        // A standalone node's epoch may be above the floor already, and then no election marks this.
+        if isKept { log.producers.resumedAt = log.logEndOffset }
         (id, isKept) = (new, new.isKept)
         fetches.wake()
     }

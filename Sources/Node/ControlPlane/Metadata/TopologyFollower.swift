@@ -399,7 +399,13 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         let directory = topic.directory(of: place.index)
         // It never left, or is judged first.
         let isRunning = await shard(of: groupID).partitions[groupID] != nil
-        guard leaving[groupID] == nil, !isRunning else { return }
+        guard leaving[groupID] == nil else { return }
+        let configuration = image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
+        guard !isRunning else {
+            // It has missed the changes that came while it was not to be here.
+            return await shard(of: groupID)
+                .update(groupID, to: id, epochFloor: topic.epochFloor, configuration)
+        }
         if mayBeOld, await shard(of: groupID).directories.isAnothers(directory, than: topic.id) {
             postponed.append(.start(groupID: groupID))
             return
@@ -423,11 +429,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 id: id,
                 topicID: topic.id,
                 groupID: groupID,
-                configuration: image.configuration(
-                    of: topic,
-                    on: nodeID,
-                    staticBroker: staticConfigs
-                ),
+                configuration: configuration,
                 beginning: beginning,
                 recovered: remembered,
                 deletedTopics: image.removedTopics

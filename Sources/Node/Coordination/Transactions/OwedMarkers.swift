@@ -29,7 +29,7 @@ final class OwedMarkers: Sendable {
 
     /// For how long a kept partition holds transactions up; an election takes much less.
     static let timeout = Int64.seconds(20)
-    /// Per partition. Later ones are dropped: their transactions began after the deletion.
+    /// Per partition; later ones are dropped, as their transactions began after the deletion.
     private static let limit = 1_000
 
     private let entries = Mutex<[Target: Entry]>([:])

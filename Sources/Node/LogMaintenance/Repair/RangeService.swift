@@ -28,7 +28,7 @@ struct RangeService: NodeCallHandler {
         for operation: NodeOperation,
         on shard: isolated PartitionShard
     ) -> ByteSlice? {
-        guard let partition = shard.partition(reference.id, of: reference.groupID) else {
+        guard let partition = shard.partition(ofGroup: reference.groupID) else {
             return nil
         }
         if operation == .replicaDamage {
@@ -49,7 +49,7 @@ struct RangeService: NodeCallHandler {
         _ request: RangeRequest,
         on shard: isolated PartitionShard
     ) async -> RangeResponse? {
-        guard let partition = shard.partition(request.partition.id, of: request.partition.groupID)
+        guard let partition = shard.partition(ofGroup: request.partition.groupID)
         else {
             return nil
         }

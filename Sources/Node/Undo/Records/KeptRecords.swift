@@ -167,6 +167,11 @@ package struct KeptRecords: NodeCallHandler {
             let payload = RaftPayload(PartitionCommand.hiding(.reveal(acts: acts)).encoded())
             guard (try? await partition.replica.proposeAndWait(payload)) != nil else { return nil }
         }
-        return KeptPartition(partition.log)
+        var found = KeptPartition(partition.log)
+        // An uncommitted batch may open a transaction.
+        if partition.isKept, partition.nextOffset > partition.log.logEndOffset.rawValue {
+            found.hasOpenTransactions = true
+        }
+        return found
     }
 }
