@@ -6,7 +6,6 @@ import time
 import urllib.request
 
 import grpc
-import pytest
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
@@ -64,8 +63,6 @@ def test_a_standalone_node_enforces_acls_until_they_are_turned_off(cluster_facto
     assert error_of_creation(node) is None
 
 
-# On one loop, the metadata's records show that the node's clock is right.
-@pytest.mark.event_loops(1)
 def test_a_node_that_joins_without_the_retention_deletes_nothing_early(cluster_factory):
     cluster = cluster_factory(options=["--set", "log.retention.check.interval.ms=100"])
     first = cluster.start(None, "--set", "log.retention.hours=90d").node(1)

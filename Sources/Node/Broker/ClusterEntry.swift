@@ -135,6 +135,7 @@ struct ClusterEntry {
             await environment.leaders.waitForLeaders(of: published.current.allGroups, in: published)
         }
         if !reclaimsEarly { await follower.startReclaiming() }
+        await control.clock.start()
     }
 
     /// Returns whether what the node applies first may be out of date.

@@ -90,7 +90,6 @@ struct ControlLayer: Sendable {
 
     /// Once the node is registered.
     func startDuties() async {
-        await clock.start()
         guard let network = cluster.network, let duties else { return }
         await duties.start(cache.leaders)
         await metadata.addObserver(network)

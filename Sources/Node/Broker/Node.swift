@@ -199,6 +199,7 @@ package final class Node: Sendable {
             }
         }
         for stop in stops { await stop.value }
+        await control.clock.stop()
         await control.discovery?.stop()
         await control.cluster.network?.close()
         try await partitions.environment.wal.close()

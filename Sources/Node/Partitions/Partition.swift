@@ -28,7 +28,7 @@ package final class Partition: @unchecked Sendable {
     package let log: PartitionLog
     package let replica: PartitionReplica
     private let stateMachine: PartitionStateMachine
-    private let clock: any Clock
+    private let clock: ClusterClock
     package var configuration: EffectiveTopicConfiguration { didSet { updateDemand() } }
 
     /// The offset the next batch gets; ahead of the log's end by what is not yet committed.
@@ -59,7 +59,7 @@ package final class Partition: @unchecked Sendable {
         stateMachine: PartitionStateMachine,
         inSync: InSyncTable,
         events: PartitionEvents,
-        clock: any Clock
+        clock: ClusterClock
     ) {
         (id, isKept, directory) = (start.id, start.id.isKept, start.directory)
         (topicID, groupID, epochFloor) = (start.topicID, start.groupID, start.epochFloor)
@@ -196,7 +196,7 @@ package final class Partition: @unchecked Sendable {
             log.producers.refuse(batch)
             throw problem
         }
-        let now = clock.wallMilliseconds
+        let now = clock.now
         switch log.producers.check(
             batch,
             now: now,
@@ -229,7 +229,8 @@ package final class Partition: @unchecked Sendable {
             CoverageMark.sequenceRefused.hit()
             throw AppendProblem(code)
         }
-        if configuration.usesLogAppendTime { batch.setLogAppendTime(now) }
+        let time = configuration.usesLogAppendTime ? clock.timestamp : RecordBatch.noTimestamp
+        if configuration.usesLogAppendTime { batch.setLogAppendTime(time) }
         batch.assign(baseOffset: Offset(nextOffset), leaderEpoch: LeaderEpoch(epoch))
         let index: LogIndex
         do {
@@ -244,7 +245,6 @@ package final class Partition: @unchecked Sendable {
         }
         let base = nextOffset
         nextOffset += Int64(batch.lastOffsetDelta) + 1
-        let time = configuration.usesLogAppendTime ? now : RecordBatch.noTimestamp
         appended(result(baseOffset: base, logAppendTime: time), nextOffset - 1, index)
     }
 
@@ -411,6 +411,7 @@ package final class Partition: @unchecked Sendable {
     ///
     /// `mayFollow`: the client knows that it may read from a follower.
     func checkReadable(clientEpoch: Int32, offset: Int64, mayFollow: Bool) -> ErrorCode? {
+        if offset < log.logStartOffset.rawValue, let refusal = startRefusal { return refusal }
         guard leaderEpoch == nil, mayFollow, !hasFailed, !isRemoved else {
             return checkLeadership(clientEpoch: clientEpoch)
         }

@@ -56,7 +56,8 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         timer?.cancel()
         let image = cluster.image
         guard isLeader, !isStopped, image.undo.count > 0 else { return }
-        let now = loop.clock.wallMilliseconds
+        let clock = cluster.shards[0].environment.clusterClock
+        let (mayExpire, now) = (clock.mayExpire(after: image.undoRetention), clock.now)
         var delay = Self.maxInterval
         for act in image.undo.all {
             switch act.state {
@@ -64,6 +65,10 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
             case .purging: start(.erase)
             case .kept:
                 let left = image.undoRetention == 0 ? 0 : image.expiry(of: act) &- now
+                guard mayExpire || image.undoRetention == 0 else {
+                    delay = min(delay, .seconds(1))
+                    continue
+                }
                 guard left > 0 else {
                     start(.expire)
                     continue
