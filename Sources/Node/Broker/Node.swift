@@ -118,6 +118,7 @@ package final class Node: Sendable {
             control,
             coordination,
             follower: entry.follower,
+            gate: entry.gate,
             recoveryPoints: operations.recoveryPoints
         )
         clients = ClientLayer(

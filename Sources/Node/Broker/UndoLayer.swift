@@ -1,6 +1,7 @@
 import Backup
 import ControlPlane
 import NodeCore
+import Partitions
 import Platform
 import Undo
 
@@ -16,6 +17,7 @@ struct UndoLayer: Sendable {
         _ control: ControlLayer,
         _ coordination: CoordinationLayer,
         follower: TopologyFollower,
+        gate: ProduceGate,
         recoveryPoints: RecoveryPointService?
     ) async {
         let (cluster, calls) = (control.cluster, boot.calls)
@@ -46,6 +48,7 @@ struct UndoLayer: Sendable {
         monitor = KeptSpaceMonitor(
             cluster: cluster,
             parts: parts,
+            gate: gate,
             worker: boot.platform.makeWorker(name: "free-space"),
             metrics: boot.metrics
         )

@@ -7,13 +7,19 @@ import Platform
 import Synchronization
 
 /// Makes the oldest acts final while this node's disk is low on free space, and reports what is kept.
+///
+/// Producers that outrun this wait for the space instead of getting an error.
 package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private final class Figures: Sendable {
         let keptBytes = Atomic(0)
         let yielded = Atomic(0)
     }
 
-    private static let interval = Int64.milliseconds(200)
+    /// Between two looks: the time in which the fastest producers could use up the free space.
+    private static let intervals = Int64.milliseconds(10)...Int64.milliseconds(500)
+    private static let bytesPerNanosecond = 4
+    /// Produces wait no longer than this for an act to yield.
+    private static let maxHold = Int64.seconds(5)
     /// Measuring visits every partition, so it is rare while the disk has free space.
     private static let measuringInterval = Int64.seconds(5)
     /// The files of an act that has yielded are gone within about this time.
@@ -22,20 +28,30 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     package nonisolated let loop: EventLoop
     private let cluster: ClusterState
     private let records: KeptRecords
+    private let gate: ProduceGate
     private let worker: Worker
     private let figures = Figures()
     private let log: EventLog
     private var lastLogged: Int64?
     private var isWatching = false
+    private var isYielding = false
     private var isStopped = false
+    /// When the shortage began, or an act last yielded to it; `nil` without one.
+    private var lastProgress: Int64?
     private var nextMeasuring = Int64.min
     /// What has yielded and may not be free yet.
     private var freeing: (bytes: Int, until: Int64) = (0, .min)
 
-    package init(cluster: ClusterState, parts: UndoParts, worker: Worker, metrics: MetricsRegistry)
-    {
+    package init(
+        cluster: ClusterState,
+        parts: UndoParts,
+        gate: ProduceGate,
+        worker: Worker,
+        metrics: MetricsRegistry
+    ) {
         loop = cluster.loop
         self.cluster = cluster
+        self.gate = gate
         self.worker = worker
         records = parts.records
         log = EventLog(Logger("undo"), clock: loop.clock)
@@ -58,7 +74,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         ) { Double(figures.yielded.load(ordering: .relaxed)) }
     }
 
-    /// The free space below which acts yield: it must last at the full rate of produces until they have.
+    /// The free space below which acts yield; produces wait once a quarter of it is used too.
     static func reserve(ofDisk total: Int) -> Int { max(total / 20, min(total / 4, 2 << 30)) }
 
     /// The oldest acts that keep so many bytes here; a topic's bytes count equally for its acts.
@@ -93,11 +109,12 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
 
     private func actsChanged() {
         logEndings()
-        nextMeasuring = min(nextMeasuring, loop.clock.monotonicNanoseconds + Self.interval)
+        let soon = loop.clock.monotonicNanoseconds + Self.intervals.upperBound
+        nextMeasuring = min(nextMeasuring, soon)
         guard !isWatching else { return }
         isWatching = true
         Task(executorPreference: loop) { [weak self, loop] in
-            while await self?.check() == true { await loop.sleep(nanoseconds: Self.interval) }
+            while let delay = await self?.check() { await loop.sleep(nanoseconds: delay) }
         }
     }
 
@@ -122,32 +139,62 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         }
     }
 
-    /// Whether there are acts to watch.
-    private func check() async -> Bool {
-        guard !isStopped, cluster.image.undo.count > 0 else {
-            figures.keptBytes.store(0, ordering: .relaxed)
-            isWatching = false
-            return false
-        }
+    /// Returns the time until the next look; `nil` if there is nothing to watch.
+    private func check() async -> Int64? {
         let now = loop.clock.monotonicNanoseconds
-        if now >= freeing.until { freeing.bytes = 0 }
-        let wanted = await shortage() - freeing.bytes
-        guard wanted > 0 || now >= nextMeasuring else { return true }
+        if now >= freeing.until, freeing.bytes > 0 { (freeing.bytes, nextMeasuring) = (0, now) }
+        guard !isStopped, cluster.image.undo.count > 0 || freeing.bytes > 0 else {
+            figures.keptBytes.store(0, ordering: .relaxed)
+            gate.hold(until: nil)
+            (isWatching, lastProgress) = (false, nil)
+            return nil
+        }
+        let (free, reserve) = await space()
+        if free >= reserve { (freeing.bytes, lastProgress) = (0, nil) }
+        let wanted = reserve - free - freeing.bytes
+        let isNewShortage = wanted > 0 && lastProgress == nil
+        if isNewShortage { lastProgress = now }
+        // A shortage is looked into at once, and then at the longest interval for as long as it lasts.
+        if wanted > 0 {
+            nextMeasuring = min(
+                nextMeasuring,
+                isNewShortage ? now : now + Self.intervals.upperBound
+            )
+        }
+        if now >= nextMeasuring, !isYielding { await yield(bytes: wanted, at: now) }
+        let isFreeing = isYielding || freeing.bytes > 0
+        let holds = isFreeing && free < reserve / 4 * 3
+        gate.hold(until: holds ? lastProgress.map { $0 + Self.maxHold } : nil)
+        guard isFreeing || free >= reserve else { return Self.intervals.upperBound }
+        let margin = Int64((free - reserve) / Self.bytesPerNanosecond)
+        return min(max(margin, Self.intervals.lowerBound), Self.intervals.upperBound)
+    }
+
+    /// Measures what is kept here, and has so many bytes of it yield, if any.
+    private func yield(bytes wanted: Int, at now: Int64) async {
         nextMeasuring = now + Self.measuringInterval
         let localBytes = await records.localBytes()
         figures.keptBytes.store(localBytes.values.reduce(0, +), ordering: .relaxed)
-        for act in Self.acts(freeing: wanted, of: cluster.image.undo, localBytes: localBytes) {
-            let command = MetadataCommand(.undo(.yield(act: act.id)))
-            guard (try? await cluster.metadata.write(command).requireDone()) != nil else { break }
-            freeing = (
-                freeing.bytes + act.bytes, loop.clock.monotonicNanoseconds + Self.settlingTime
-            )
-        }
-        return true
+        let acts = Self.acts(freeing: wanted, of: cluster.image.undo, localBytes: localBytes)
+        guard !acts.isEmpty else { return }
+        isYielding = true
+        Task(executorPreference: loop) { await self.finalize(acts) }
     }
 
-    /// How far the free space is below the reserve, on the disk that has the segments.
-    private func shortage() async -> Int {
+    private func finalize(_ acts: [(id: Int64, bytes: Int)]) async {
+        defer { (isYielding, nextMeasuring) = (false, .min) }
+        for act in acts {
+            let command = MetadataCommand(.undo(.yield(act: act.id)))
+            guard (try? await cluster.metadata.write(command).requireDone()) != nil else {
+                return await loop.sleep(nanoseconds: Self.intervals.upperBound)
+            }
+            let now = loop.clock.monotonicNanoseconds
+            (freeing, lastProgress) = ((freeing.bytes + act.bytes, now + Self.settlingTime), now)
+        }
+    }
+
+    /// Of the disk that has the segments; one that cannot be measured counts as empty.
+    private func space() async -> (free: Int, reserve: Int) {
         let environment = cluster.shards[0].environment
         let (files, directory) = (environment.files, environment.dataDirectory)
         return await worker.run {
@@ -155,8 +202,8 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
             let path = files.exists(topics) ? topics : directory
             guard let free = try? files.availableBytes(path),
                 let total = try? files.totalBytes(path)
-            else { return 0 }
-            return Self.reserve(ofDisk: total) - free
+            else { return (.max, 0) }
+            return (free, Self.reserve(ofDisk: total))
         }
     }
 }

@@ -6,6 +6,8 @@ import WriteAheadLog
 
 /// Slows produces down as the WAL nears its limit, and holds them while it is there.
 ///
+/// It also holds them while a nearly full disk is being freed of what was kept for undo.
+///
 /// A produce passes the gate before it starts, and its connection reads nothing meanwhile, so the
 /// order of a connection's requests stays. The gate decides once: what it admits is not refused for
 /// the WAL's limit afterwards.
@@ -16,12 +18,15 @@ package final class ProduceGate: ProduceAdmitting {
     package static let standaloneStallTimeout = Int64.seconds(30)
     /// How soon a waiting produce notices anything but a released file.
     private static let checkInterval = Int64.milliseconds(250)
+    private static let holdInterval = Int64.milliseconds(10)
 
     private let wal: GroupCommitWAL
     private let reclaimer: WALReclaimer
     private let budget: MemoryBudget
     private let stallTimeout: Int64
     private let pacer = Mutex(ProducePacer())
+    /// By the monotonic clock; 0 while produces are not held for free space.
+    private let heldUntil = Atomic<Int64>(0)
     private let waits: LatencyHistogram
 
     /// Produces stop waiting once reclaiming has made no progress for `stallTimeout` nanoseconds.
@@ -44,7 +49,12 @@ package final class ProduceGate: ProduceAdmitting {
 
     package var isOpen: Bool {
         let admission = admission
-        return admission != .pace && admission != .wait
+        return admission != .pace && admission != .wait && heldUntil.load(ordering: .relaxed) == 0
+    }
+
+    /// Has produces wait for free space, at most until a time of the monotonic clock; `nil` ends that.
+    package func hold(until deadline: Int64?) {
+        heldUntil.store(deadline ?? 0, ordering: .relaxed)
     }
 
     private var admission: WriteAdmission { wal.pressure.admission(of: .produce) }
@@ -57,6 +67,9 @@ package final class ProduceGate: ProduceAdmitting {
         on loop: EventLoop
     ) async -> Bool {
         defer { waits.record(loop.clock.monotonicNanoseconds - arrival) }
+        while loop.clock.monotonicNanoseconds < heldUntil.load(ordering: .relaxed) {
+            await loop.sleep(nanoseconds: Self.holdInterval)
+        }
         if admission == .pace { await pace(bytes, on: loop) }
         guard admission == .wait else { return true }
         let (limits, timeout) = (Self.waitLimits, Int64.milliseconds(Int64(timeoutMs())))
