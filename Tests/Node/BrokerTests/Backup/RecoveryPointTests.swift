@@ -259,6 +259,7 @@ import Testing
         try cluster.createTopic()
         try cluster.produce(100)
         let objects = try take(cluster).objects
+        try cluster.nodes.keepNothingForUndo()
         try cluster.nodes.deleteTopic("orders")
         try take(cluster)
         cluster.run(seconds: 2)

@@ -511,6 +511,7 @@ import Testing
         try load.waitAcknowledged(10)
         try load.finish()
         cluster.machine(3).kill()
+        try cluster.keepNothingForUndo()
         try cluster.deleteTopic("orders")
         cluster.machine(3).start()
         try cluster.machine(3).waitReady()

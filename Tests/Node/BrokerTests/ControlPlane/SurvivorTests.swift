@@ -280,7 +280,10 @@ import Testing
         _ = cluster.simulation.run(for: .seconds(10))
         #expect(third.node == nil && third.problem == nil)
         #expect(cluster.machine(1).image.broker(3)?.mayBeReplaced == false)
-        try cluster.deleteTopic("only")
+        let act = try cluster.deleteAndKeep("only")
+        _ = cluster.simulation.run(for: .seconds(5))
+        #expect(third.node == nil && third.problem == nil)
+        try cluster.write(undo: .purge(act: act))
         try third.waitReady()
         try expect([1], on: [3, 1], cluster)
     }

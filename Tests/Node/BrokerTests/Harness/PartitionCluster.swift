@@ -343,8 +343,7 @@ final class PartitionNode: @unchecked Sendable {
 
     /// The replica leaves the node, which goes on.
     func retire() throws {
-        let id = cluster.partition
-        try on { await $0.retire(id) }
+        try on { await $0.retire(PartitionCluster.group) }
         partition = nil
     }
 

@@ -182,6 +182,7 @@ import Testing
         try withClients { _, producer, _ in try await Self.produce(to: 0, by: producer) }
         let second = try register()
         #expect(first.hasFired && !second.hasFired)
+        try cluster.keepNothingForUndo()
         try cluster.deleteTopic(Self.topic)
         try cluster.eventually("its files are gone") {
             !cluster.machine(1).hasFiles(of: Self.topic)

@@ -195,6 +195,7 @@ import Testing
     @Test func `a deleted topic leaves nothing, wherever its pass was`() throws {
         for delay: Int64 in [0, 2, 5] {
             let log = try Changelog(seed: 11 + UInt64(delay), [:])
+            try log.cluster.keepNothingForUndo()
             for _ in 0..<4 { try log.produce((0..<200).map { (key: "key \($0)", value: "value") }) }
             try log.alter(Changelog.compacted)
             let leader = try log.leader()

@@ -36,6 +36,7 @@ private final class StoppedNode {
             $0.broker.directWrites = writesDirectly ? .fixed(threshold: 8_000) : .never
         }
         machine = cluster.machine(1)
+        try cluster.keepNothingForUndo()
         try cluster.makeTopics(["t"], on: [[1], [1]])
         try cluster.makeTopics(["filler"], on: [[1]])
         try write(2, to: Self.t0)
@@ -360,6 +361,33 @@ private final class StoppedNode {
         node.machine.start()
         try node.machine.waitReady()
         #expect(node.machine.topic("t")?.configs["retention.ms"] == "-1")
+    }
+
+    @Test func `without metadata, both topics that had one name come back`() throws {
+        let cluster = try NodeCluster(1, seed: 82) { $0.cluster = nil }
+        let machine = cluster.machine(1)
+        for value in ["old", "new"] {
+            if value == "new" { try cluster.deleteAndKeep("t") }
+            try cluster.makeTopics(["t"], on: [[1]])
+            _ = try cluster.ask(ProduceRequest(ByteSlice(value), to: "t", 0), version: 9)
+        }
+        let later = try #require(machine.topic("t")).id
+        try machine.stop()
+        machine.damage = { disk in
+            let findings = try DirectoryInspection("/data", files: disk).findings
+            #expect(findings.isEmpty)
+            for path in ["wal", "topics/__chronik_metadata-0"] {
+                try disk.removeTree("/data/" + path)
+            }
+            try DirectoryRepair("/data", files: disk).apply(now: 1 << 40)
+        }
+        machine.start()
+        try machine.waitReady()
+        for (name, value) in [("t", "old"), ("t-\(later)", "new")] {
+            let response = try cluster.ask(FetchRequest(name, 0, from: 0), version: 11)
+            let bytes = try #require(response.responses[0].partitions[0].records?.joined())
+            #expect(try RecordBatch.framed(bytes).records().map(\.value) == [ByteSlice(value)])
+        }
     }
 
     @Test func `an older checkpoint hides no record`() throws {

@@ -18,6 +18,7 @@ import Testing
             $0.objectStorage?.recoveryIntervalMilliseconds = 2_000
             $0.objectStorage?.keptRecoveryPoints = 2
         }
+        try cluster.nodes.keepNothingForUndo()
         for topic in ["kept", "deleted"] { try cluster.createTopic(topic, partitions: 2) }
         func objects(_ topic: String) throws -> Set<String> {
             Set(

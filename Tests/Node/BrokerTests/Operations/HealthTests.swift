@@ -162,9 +162,11 @@ import Testing
             + #"first_offset="0",last_offset="0"} 1"#
         #expect(try metrics().contains(series))
         #expect(try metrics().contains("\nchronik_damaged_segments 1\n"))
-        try cluster.deleteTopic("t")
-        try waitForAll(cluster, "the cluster is healthy again", \.isHealthy)
+        let act = try cluster.deleteAndKeep("t")
+        try waitForAll(cluster, "it is only a warning") { $0.isHealthy && $0.warnings.count == 1 }
         #expect(try !metrics().contains("chronik_damaged_offsets{"))
+        try cluster.write(undo: .purge(act: act))
+        try waitForAll(cluster, "the warning ends") { $0.isHealthy && $0.warnings.isEmpty }
         #expect(try metrics().contains("\nchronik_damaged_segments 0\n"))
     }
 

@@ -88,6 +88,18 @@ import Testing
         for id in ids { try cluster.machine(id).waitReady() }
     }
 
+    @Test func `a kept topic and its name's next one both survive`() throws {
+        let cluster = try cluster(3)
+        let act = try cluster.deleteAndKeep("t")
+        try cluster.createTopic("t", on: [[3, 2, 1]])
+        try produce(ByteSlice("new"), in: cluster)
+        _ = cluster.simulation.run(for: .seconds(1))
+        try recoverAndStart([1], of: cluster)
+        try cluster.bringBack(act, as: "first")
+        #expect(try cluster.content(of: "first", on: cluster.machine(1)) == [first])
+        #expect(try cluster.content(of: "t", on: cluster.machine(1)) == [ByteSlice("new")])
+    }
+
     @Test func `empty nodes with the old configuration join the survivor`() throws {
         let cluster = try cluster(5)
         try recoverAndStart([1], of: cluster)

@@ -9,7 +9,7 @@ import Testing
 @testable import Broker
 @testable import Partitions
 
-/// Topics that are deleted while something of them is not as it should be.
+/// Topics that are deleted while something of them is not as it should be, with undo off.
 @Suite struct DeletedTopicTests {
     private static func produce(_ value: ByteSlice, in cluster: NodeCluster) throws {
         let response = try cluster.ask(ProduceRequest(value, to: "t", 0), version: 9)
@@ -20,6 +20,7 @@ import Testing
         throws
     {
         let cluster = try NodeCluster(1, seed: 44)
+        try cluster.keepNothingForUndo()
         let machine = cluster.machine(1)
         try cluster.createTopic("t", on: [[1]])
         // From now on the segments of the metadata name it.
@@ -76,6 +77,7 @@ import Testing
         throws
     {
         let cluster = try NodeCluster(1, seed: 47)
+        try cluster.keepNothingForUndo()
         let machine = cluster.machine(1)
         let places = [[Int32]](repeating: [1], count: 40)
         let last = Int32(places.count - 1)
@@ -120,6 +122,7 @@ import Testing
 
     @Test func `a topic takes along the files of a partition that could not be started`() throws {
         let cluster = try NodeCluster(1, seed: 46)
+        try cluster.keepNothingForUndo()
         let machine = cluster.machine(1)
         try cluster.createTopic("t", on: [[1]])
         try Self.produce(ByteSlice("1"), in: cluster)

@@ -127,6 +127,7 @@ import WriteAheadLog
     @Test func `a topic that is deleted during a direct write leaves no file`() throws {
         let cluster = try DirectWriteCluster(1)
         let machine = cluster[1]
+        try cluster.nodes.keepNothingForUndo()
         machine.platform?.holdUp(workers: "segments", for: .seconds(1))
         cluster.send(cluster.makeValue(bytes: DirectWriteCluster.large), to: machine)
         try cluster.nodes.eventually("the write is at the worker") {

@@ -365,8 +365,8 @@ import Testing
         let limits = try #require(late.snapshotLimits)
         cluster.run(20_000)
         #expect(limits.takeReceiving() && !limits.takeReceiving())
-        let id = cluster.partition
-        if isRetired { try late.retire() } else { try late.on { await $0.remove(id) } }
+        let group = PartitionCluster.group
+        if isRetired { try late.retire() } else { try late.on { await $0.remove(group) } }
         late.disk.failure = nil
         cluster.run(5_000)
         #expect(limits.takeReceiving())

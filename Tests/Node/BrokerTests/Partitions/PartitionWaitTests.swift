@@ -55,7 +55,7 @@ extension PartitionShard {
 
     fileprivate func proposeWhileStopping(_ id: TopicPartition) async -> RaftError? {
         guard let replica = partition(id)?.replica else { return nil }
-        loop.execute { self.onLoop { $0.abandon(id) } }
+        loop.execute { self.onLoop { $0.abandon(PartitionCluster.group) } }
         do {
             _ = try await replica.proposeAndWait(.empty)
             return nil

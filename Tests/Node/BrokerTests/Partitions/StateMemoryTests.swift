@@ -101,6 +101,7 @@ import Testing
         try open.end(commits: true)
         try open.wait(for: "CompleteCommit")
         #expect(try open.stableLog(of: "t").first == "first")
+        try cluster.keepNothingForUndo()
         for topic in ["t", "other"] { try cluster.deleteTopic(topic) }
         let share = try environment(cluster).stateMemory.producers
         try cluster.eventually("the memory is free") { share.bytes == 0 }
