@@ -64,6 +64,12 @@ struct ClusterSettings: Equatable {
         "Whether a streams group runs; without it one does in a third of the seeds, unless "
             + "--faults is given."
     )
+    private static let undo = Option(
+        "--undo",
+        yesOrNo,
+        "Whether an operator destroys data and undoes that; without it one does in half of the "
+            + "seeds, unless --faults is given."
+    )
     private static let plant = Option<PlantedClusterBug>.plant(
         "Makes a mistake on purpose: docs/internals/cluster-simulation.md."
     )
@@ -82,7 +88,7 @@ struct ClusterSettings: Equatable {
 
     static let parameters: [any Parameter] = [
         SeedOptions.seed, SeedOptions.seeds, endless, nodes, minutes, seconds, faults, store,
-        security, shareGroups, registry, streamsGroup, plant, processes, tell, tally, history,
+        security, shareGroups, registry, streamsGroup, undo, plant, processes, tell, tally, history,
     ]
 
     private static let cutOver = Option(
@@ -133,6 +139,7 @@ struct ClusterSettings: Equatable {
         plan.hasShareGroups = arguments[Self.shareGroups]
         plan.hasRegistry = arguments[Self.registry]
         plan.hasStreamsGroup = arguments[Self.streamsGroup]
+        plan.hasUndo = arguments[Self.undo]
         plan.plant = arguments[Self.plant]
         if let plant = plan.plant, !plant.isAvailable {
             throw .usage("--plant \(plant.rawValue) needs a build with -Xswiftc -DCHRONIK_PLANT")

@@ -130,6 +130,8 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case objectLost = "object lost"
         /// What only a simulation can tell: the bucket keeps an object that nothing names.
         case objectLeaked = "object leaked"
+        /// What only a simulation can tell: a file or an object holds a record after its purge.
+        case purgedRecordKept = "purged record kept"
         /// What only a simulation can tell: a cluster changed a prefix that it does not own.
         case notOwner = "not the owner"
         /// What only a simulation can tell: a client was served without the right to it.

@@ -319,7 +319,7 @@ import Testing
         // Those that only a simulation can break are reported by it.
         let elsewhere: Set<HistoryViolation.Rule> = [
             .notConverged, .wrongAnswer, .twoOwners, .objectLost, .objectLeaked, .notOwner,
-            .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost,
+            .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost, .purgedRecordKept,
         ]
         #expect(HistoryViolation.Rule.allCases.count - elsewhere.count == 39)
     }

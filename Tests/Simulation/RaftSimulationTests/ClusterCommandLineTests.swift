@@ -27,6 +27,7 @@ import Testing
     @Test func `what plays a run again is parsed to the same plan`() throws {
         var plan = ClusterPlan(seed: 3, nodes: 4, seconds: 5, faults: [], plant: .lyingSync)
         (plan.hasShareGroups, plan.hasRegistry, plan.hasStreamsGroup) = (true, false, true)
+        plan.hasUndo = true
         let line = String(plan.command.dropFirst("chronik-sim ".count))
         guard case .cluster(let settings) = try Self.parse(line) else { return }
         #expect(settings.plan == plan)

@@ -13,7 +13,9 @@ extension Simulations {
 
         @Test(arguments: 1...12)
         func `nothing of a deleted topic comes back in one of its name`(_ seed: UInt64) {
-            let world = World(seed: seed, producers: 2)
+            // Without undo the power fails while files are removed, with it while they are kept.
+            let configs = seed % 2 == 0 ? ["undo.retention.ms": "0"] : [:]
+            let world = World(seed: seed, producers: 2, configs: configs)
             world.wantTopics(2)
             world.start()
             #expect(world.runToReady(), "seed \(seed)")

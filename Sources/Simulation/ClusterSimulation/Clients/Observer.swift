@@ -41,7 +41,10 @@ final class Observer: @unchecked Sendable {
         }
         var places: [TopicPartition] = []
         for topic in answer.topics {
-            guard let name = topic.name, !name.hasPrefix("__") else { continue }
+            // The undo workload uses names again, and moves log starts back.
+            guard let name = topic.name, !name.hasPrefix("__"), !UndoWorkload.owns(name) else {
+                continue
+            }
             for partition in topic.partitions {
                 let place = TopicPartition(topic: name, partition: partition.partitionIndex)
                 places.append(place)

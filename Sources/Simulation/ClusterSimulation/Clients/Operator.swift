@@ -54,13 +54,12 @@ final class Operator: @unchecked Sendable {
         return Int16(world.drawsPair(from: &client.generator) ? min(2, most) : most)
     }
 
-    /// The outcome of a topic; `nil` when there was no answer.
-    func create(
+    static func creation(
         _ name: String,
         _ partitions: Int32,
         replicas: Int16,
-        configs: [(name: String, value: String)]
-    ) async -> Bool {
+        _ configs: [(name: String, value: String)]
+    ) -> CreateTopicsRequest {
         var topic = CreateTopicsRequest.CreatableTopic()
         topic.name = name
         topic.numPartitions = partitions
@@ -74,6 +73,17 @@ final class Operator: @unchecked Sendable {
         var request = CreateTopicsRequest()
         request.topics = [topic]
         request.timeoutMs = 8_000
+        return request
+    }
+
+    /// Whether the topic is known to exist.
+    func create(
+        _ name: String,
+        _ partitions: Int32,
+        replicas: Int16,
+        configs: [(name: String, value: String)]
+    ) async -> Bool {
+        let request = Self.creation(name, partitions, replicas: replicas, configs)
         guard let answer = await client.ask(client.controller, request, version: 5),
             let code = answer.topics.first?.errorCode
         else { return false }
@@ -189,6 +199,16 @@ final class Operator: @unchecked Sendable {
         _ name: String,
         _ configs: [(name: String, value: String)]
     ) async -> Bool {
+        let request = Self.alteration(type, name, configs)
+        let answer = await client.ask(client.controller, request, version: 0)
+        return answer?.responses.first?.errorCode == 0
+    }
+
+    static func alteration(
+        _ type: ResourceType,
+        _ name: String,
+        _ configs: [(name: String, value: String)]
+    ) -> IncrementalAlterConfigsRequest {
         var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
         resource.resourceType = type.rawValue
         resource.resourceName = name
@@ -200,8 +220,7 @@ final class Operator: @unchecked Sendable {
         }
         var request = IncrementalAlterConfigsRequest()
         request.resources = [resource]
-        let answer = await client.ask(client.controller, request, version: 0)
-        return answer?.responses.first?.errorCode == 0
+        return request
     }
 
     private static func word(for code: Int16?) -> String {

@@ -61,6 +61,12 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     private(set) var runningLevel = FeatureLevel.newest
     /// The mistake in its settings from its next start on.
     var unequalSettings: UnequalSettings?
+    /// The same of the settings by which it deletes.
+    var wrongSettings: [WrongSetting] = []
+    /// Milliseconds by which the machine's wall clock is ahead, in this process and the next ones.
+    var clockError: Int64 = 0 {
+        didSet { platform?.wallOffsetMilliseconds += clockError - oldValue }
+    }
     /// Told what happens to it.
     var tell: (String) -> Void = { _ in }
 
@@ -104,10 +110,12 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
             files: disk,
             loopCount: 2
         )
+        platform.wallOffsetMilliseconds = clockError
         self.platform = platform
         var settings = settings
         settings.broker.maxFeatureLevel = maxFeatureLevel
         unequalSettings?.apply(to: &settings.broker)
+        for setting in wrongSettings { setting.apply(to: &settings) }
         settings.cluster?.observer = self
         runningLevel = maxFeatureLevel
         settings.cluster?.replacesEmptyDisk = replacesEmptyDisk
@@ -254,6 +262,8 @@ struct ClusterShape {
     var objectStorage: ObjectStoragePlan?
     var security: SecurityPlan?
     var hasRegistry = false
+    /// `undo.retention.ms`; `nil` for the default, which outlasts the run.
+    var undoRetention: Int64?
     /// Counts the clusters of a run; a restore begins the second, or it is a link's target.
     var incarnation: UInt32 = 1
     /// What the names of its hosts begin with, in a run with a link.
@@ -307,6 +317,7 @@ struct ClusterShape {
         shape.cleaner.keyMapBytes = [600, 2_000, 1 << 20][generator.below(3)]
         shape.scrubIntervalMilliseconds = isLong ? 60_000 : [2_000, 20_000][generator.below(2)]
         shape.hasRegistry = plan.hasRegistry == true
+        shape.undoRetention = UndoWorkload.drawRetention(for: plan)
         shape.directWrites = DirectWritePlan(plan)
         shape.segmentWrites = SegmentWritePlan(plan)
         if shape.segmentWrites.churns { shape.retentionCheckMilliseconds = 100 }
@@ -330,6 +341,7 @@ struct ClusterShape {
         broker.autoCreateTopics = false
         broker.retentionCheckMilliseconds = retentionCheckMilliseconds
         broker.brokerConfigs["compression.type"] = codec.map { "\($0)" }
+        broker.brokerConfigs["undo.retention.ms"] = undoRetention.map { "\($0)" }
         if keepsLittle[Int(id) % keepsLittle.count] {
             broker.brokerConfigs["log.retention.bytes"] = "20000"
             broker.brokerConfigs["log.segment.bytes"] = "16384"
@@ -352,6 +364,7 @@ struct ClusterShape {
         groups.minSessionTimeout = 1_000
         groups.snapshotRecords = groupSnapshotRecords
         groups.keptRecords = 0
+        groups.retentionCheckInterval = max(500, retentionCheckMilliseconds)
         groups.consumer.sessionTimeout = Int32(groupSessionMilliseconds)
         groups.consumer.assignmentInterval = 200
         let raftAddress = { (id: Int) in SocketAddress(host: host(of: Int32(id)), port: 5001) }

@@ -52,6 +52,11 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
     package static let upgrades = ClusterFaults(rawValue: 1 << 18)
     /// One node of a secured cluster that restarts with weaker security settings.
     package static let unequalSettings = ClusterFaults(rawValue: 1 << 44)
+    /// One node that restarts with settings by which it would delete too much.
+    package static let wrongSettings = ClusterFaults(rawValue: 1 << 50)
+    /// One node whose wall clock is off by days or years, also across restarts.
+    package static let wrongClock = ClusterFaults(rawValue: 1 << 51)
+    static let wrongNode: ClusterFaults = [.wrongSettings, .wrongClock]
     /// Segments that are flipped, cut or deleted.
     package static let segmentDamage = ClusterFaults(rawValue: 1 << 19)
     /// The same of offset and time indexes.
@@ -116,7 +121,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
 
     package static let all: ClusterFaults = [
         .diskMistakes,
-        .unequalSettings,
+        .unequalSettings, .wrongNode,
         .slowLinks,
         .clogs, .resets, .partitions, .oneWay, .pauses, .kills, .powerCuts, .blackouts, .restarts,
         .emptyDisks,
@@ -135,6 +140,7 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         ("empty-disks", .emptyDisks), ("damaged-survivors", .damagedSurvivors),
         ("losses", .losses), ("drift", .drift), ("read-errors", .readErrors),
         ("unequal-settings", .unequalSettings),
+        ("wrong-settings", .wrongSettings), ("wrong-clock", .wrongClock),
         ("upgrades", .upgrades), ("segment-damage", .segmentDamage),
         ("index-damage", .indexDamage), ("checkpoint-damage", .checkpointDamage),
         ("foreign-disks", .foreignDisks), ("swapped-disks", .swappedDisks),
@@ -192,6 +198,8 @@ package struct ClusterFaults: OptionSet, Sendable, Hashable {
         }
         // Until the upgrade, which a short run seldom completes, nothing is compacted or repaired.
         if generator.chance(2, in: 3) { drawn.remove(.upgrades) }
+        // The checks of delays and lags need clocks that are right.
+        if generator.chance(1, in: 2) { drawn.remove(.wrongClock) }
         // A survivor that cannot read its records keeps an empty disk waiting.
         if !drawn.contains(.wipes) || drawn.contains(.readErrors) { drawn.remove(.emptyDisks) }
         return drawn

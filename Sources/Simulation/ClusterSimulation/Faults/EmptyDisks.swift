@@ -73,6 +73,8 @@ final class EmptyDisks: @unchecked Sendable {
             await admin.delete(topic)
             await client.pause(upTo: .seconds(1))
         } while world.nodes.contains { $0.image.topic(topic) != nil }
+        // A kept topic still needs its replicas.
+        await UndoCalls(client: client).purgeAll(ofTopic: topic)
     }
 
     private func expectNoElection(of survivor: SimulatedNode, _ client: KafkaClient) async {

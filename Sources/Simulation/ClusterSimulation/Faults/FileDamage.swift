@@ -25,7 +25,9 @@ final class FileDamage {
 
     /// Damages a few files of the kind that `fault` names, on one node.
     func begin(_ fault: ClusterFaults) {
-        let hasVictim = world.faults.losesNodeData && fault != .indexDamage
+        let hasVictim =
+            (world.faults.losesNodeData || world.faults.contains(.wrongSettings))
+            && fault != .indexDamage
         let node = hasVictim ? world.victim : world.nodes[generator.below(world.nodes.count)]
         guard node.isUp, !candidates(fault, on: node).isEmpty else { return strike(fault, node) }
         switch generator.below(5) {
@@ -119,7 +121,9 @@ final class FileDamage {
     private func mayLose(_ partition: Substring, on node: SimulatedNode) -> Bool {
         // Read errors too can cost a node its copy of an internal partition.
         if partition.hasPrefix("__") { return world.nodes.count >= 3 && node === world.victim }
-        if [SharePlan.queue, SchemasTopic.name].contains(where: { partition.hasPrefix($0 + "-") }) {
+        if [SharePlan.queue, SchemasTopic.name].contains(where: { partition.hasPrefix($0 + "-") })
+            || UndoWorkload.owns(partition)
+        {
             return world.nodes.count >= 3
         }
         return world.topics.contains {

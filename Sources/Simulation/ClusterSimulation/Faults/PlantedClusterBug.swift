@@ -120,6 +120,12 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case drainSkipped = "drain-skipped"
     case lastPositionsSkipped = "last-positions-skipped"
     case openTransactionsKept = "open-transactions-kept"
+    case keptTopicRemoved = "kept-topic-removed"
+    case keptRecordsDropped = "kept-records-dropped"
+    case positionsNotSaved = "positions-not-saved"
+    case ownPolicyCompacts = "own-policy-compacts"
+    case wrongClockExpires = "wrong-clock-expires"
+    case compactionBeforeCopy = "compaction-before-copy"
 
     /// Whether this build has it.
     package var isAvailable: Bool {
@@ -246,6 +252,12 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .drainSkipped: .drainSkipped
         case .lastPositionsSkipped: .lastPositionsSkipped
         case .openTransactionsKept: .openTransactionsKept
+        case .keptTopicRemoved: .keptTopicRemoved
+        case .keptRecordsDropped: .keptRecordsDropped
+        case .positionsNotSaved: .positionsNotSaved
+        case .ownPolicyCompacts: .ownPolicyCompacts
+        case .wrongClockExpires: .wrongClockExpires
+        case .compactionBeforeCopy: .compactionBeforeCopy
         default: nil
         }
     }

@@ -49,6 +49,10 @@ final class Troubles {
         watchNodes()
         if !faults.isEmpty { planNext() }
         diskMistakes.begin()
+        // The acts of a run are to meet the wrong node, however few other faults it has.
+        for fault in world.faults.intersection(.wrongNode).list where world.plan.hasUndo == true {
+            after(draw(0, .seconds(2))) { [self] in make(fault) }
+        }
         if faults.contains(.upgrades) { upgrades.watch() }
         if faults.contains(.upsets), world.origin != nil { upsets.beginRestore() }
         if faults.contains(.upsets), world.plan.link != nil { upsets.beginLink() }
@@ -160,6 +164,7 @@ final class Troubles {
         case .emptyDisks, .damagedSurvivors: troubleDisk(.wipes)
         case .upsets: upsets.begin()
         case .unequalSettings: UnequalSettings.begin(in: world, &generator).map(tell)
+        case .wrongSettings, .wrongClock: WrongNode.begin(fault, in: world, &generator).map(tell)
         case .interruptedWrites: interruptedWrites.begin()
         case .upgrades: upgrades.begin()
         default: troubleProcess(fault)
@@ -298,6 +303,7 @@ final class Troubles {
             guard node.isUp, node.disk.capacity == .max else { return }
             tell("node \(node.id)'s disk is full")
             node.disk.capacity = node.disk.usedBytes + generator.below(64 << 10)
+            world.diskFullUntil = simulation.clock.now + .seconds(12)
             after(draw(.seconds(1), .seconds(12))) { [self] in
                 node.disk.capacity = .max
                 world.tell("node \(node.id)'s disk has room")
@@ -487,6 +493,7 @@ final class Troubles {
         world.isMended = true
         upsets.end()
         UnequalSettings.end(in: world)
+        WrongNode.end(in: world)
         world.bucket?.faults.end()
         if faults.contains(.upgrades) { upgrades.end() }
         for a in hosts {

@@ -207,7 +207,7 @@ final class BackupWorkload: @unchecked Sendable {
         // Those that it shares with other topics must be repacked.
         let manifests = bucket.points.last?.manifests.filter { $0.key.topic == topic } ?? [:]
         let doomed = Set(manifests.values.flatMap(\.extents).compactMap(\.content?.object.key))
-        guard delete(topic) else { return }
+        guard delete(topic), purgeActs() else { return }
         let deadline = world.simulation.clock.now + .seconds(60)
         var leaked = before
         while world.simulation.clock.now < deadline {
@@ -234,6 +234,19 @@ final class BackupWorkload: @unchecked Sendable {
         let newest = bucket.points.map(\.root.id).filter { $0.incarnation < world.incarnation }
             .max()
         return OwnerListing.lines(of: claim).last != newest?.description
+    }
+
+    /// Acts keep objects that no point names. With a short `undo.retention.ms` they expire instead.
+    private func purgeActs() -> Bool {
+        guard world.shape.undoRetention == nil || world.clocks == .jumped else { return true }
+        let (calls, isDone) = (UndoCalls(client: KafkaClient("purger", in: world)), Flag())
+        Task(executorPreference: world.clients.loops[0]) {
+            await calls.purgeAll()
+            isDone.isSet = true
+        }
+        if world.simulation.run(for: .seconds(60), until: { isDone.isSet }) { return true }
+        world.report(.notConverged, "the acts are not purged within 60 s")
+        return false
     }
 
     private func delete(_ topic: String) -> Bool {

@@ -39,7 +39,9 @@ struct TieringProbe {
                     + " \(replica.remote.end), and on the disk from \(replica.localStart)"
             )
         }
-        if let latest = world.latestStart(of: place), replica.start.rawValue > latest {
+        if let latest = world.latestStart(of: place), replica.start.rawValue > latest,
+            node.id != world.trimmedNode
+        {
             world.report(
                 .acknowledgedRecordLost,
                 "\(name) starts at \(replica.start), and nothing deleted records from \(latest) on"

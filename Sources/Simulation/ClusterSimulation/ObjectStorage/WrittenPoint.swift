@@ -69,10 +69,12 @@ struct WrittenPoint {
     /// Read without the nodes' reader, which it is there to check.
     var state: SavedState {
         let manifests = manifests
-        let places = root.topics.flatMap { topic in
+        // The undo workload's topics and groups are no part of a history.
+        let places = root.topics.filter { !UndoWorkload.owns($0.name) }.flatMap { topic in
             (0..<Int32(topic.partitions)).map { TopicPartition(topic: topic.name, partition: $0) }
         }
-        let offsets = parts.flatMap(\.groups).flatMap { group in
+        let offsets = parts.flatMap(\.groups).filter { !UndoWorkload.owns($0.id) }.flatMap {
+            group in
             group.offsets.map {
                 let place = TopicPartition(topic: $0.topic, partition: $0.partition)
                 return SavedState.GroupOffset(group: group.id, place, offset: $0.offset)

@@ -21,6 +21,8 @@ package struct ClusterPlan: Sendable, Equatable {
     package var hasRegistry: Bool?
     /// The same of a streams group.
     package var hasStreamsGroup: Bool?
+    /// The same of an operator who destroys and undoes.
+    package var hasUndo: Bool?
     /// `nil` for a run of one cluster.
     package var link: LinkChoices?
     /// For scripted runs; `nil`: the seed draws them.
@@ -49,15 +51,16 @@ package struct ClusterPlan: Sendable, Equatable {
     ///
     /// Each has a generator of its own, so that a new one leaves the others' seeds as they are.
     var withDrawnWorkloads: ClusterPlan {
-        func draw(_ salt: UInt64) -> Bool {
+        func draw(_ salt: UInt64, oneIn seeds: Int = 3) -> Bool {
             var seeded = ClusterGenerator(seed: seed ^ salt)
             var generator = seeded.fork()
-            return faults == nil && generator.chance(1, in: 3)
+            return faults == nil && generator.chance(1, in: seeds)
         }
         var plan = self
         plan.hasShareGroups = hasShareGroups ?? draw(SharePlan.salt)
         plan.hasRegistry = hasRegistry ?? draw(0x5C4E_3A55_C4E3_A500)
         plan.hasStreamsGroup = hasStreamsGroup ?? draw(0x574E_A355_74EA_3500)
+        plan.hasUndo = hasUndo ?? draw(UndoWorkload.salt, oneIn: 2)
         return plan
     }
 
@@ -75,7 +78,7 @@ package struct ClusterPlan: Sendable, Equatable {
         if let faults { words.append("--faults \(faults.text)") }
         let choices = [
             ("--store", hasStore), ("--security", isSecured), ("--share-groups", hasShareGroups),
-            ("--registry", hasRegistry), ("--streams-group", hasStreamsGroup),
+            ("--registry", hasRegistry), ("--streams-group", hasStreamsGroup), ("--undo", hasUndo),
         ]
         for case (let option, let isOn?) in choices {
             words.append("\(option) \(isOn ? "yes" : "no")")

@@ -26,6 +26,7 @@ package final class ClusterRun {
     private let membership: MembershipChanges?
     private let shares: ShareWorkload?
     private let registry: RegistryWorkload?
+    private let undo: UndoWorkload?
     private var generator: ClusterGenerator
     private var outcome = ClusterOutcome()
 
@@ -47,6 +48,7 @@ package final class ClusterRun {
         membership = MembershipChanges(in: world)
         shares = ShareWorkload(in: world)
         registry = RegistryWorkload(in: world)
+        undo = UndoWorkload(in: world)
     }
 
     /// Plays a run to its end; `tell` hears what happens, as it happens.
@@ -329,6 +331,7 @@ package final class ClusterRun {
         security?.begin()
         if let shares { administer { await shares.run() } }
         if let registry { administer { await registry.run() } }
+        if let undo { administer { await undo.run() } }
         if let restore { Task(executorPreference: loop) { await restore.run() } }
         if let membership { Task(executorPreference: loop) { await membership.run() } }
         troubles.watchMarks()
@@ -370,7 +373,8 @@ package final class ClusterRun {
             describe(producers.flatMap(\.lanes).filter { !$0.hasEnded })
             return
         }
-        guard waitForSecurity(), waitForTransactions(), waitForShareGroups(), waitForRegistry()
+        guard waitForSecurity(), waitForTransactions(), waitForShareGroups(), waitForRegistry(),
+            undo?.finish() ?? true
         else { return }
         let finale = Finale(world, expected.map(\.id), groups)
         guard perform("replicas are equal", seconds: 120, { await finale.awaitEqual() }) else {
@@ -411,6 +415,7 @@ package final class ClusterRun {
         for node in world.nodes where node.isWiped && node.isUp {
             world.report(.wrongAnswer, "node \(node.id) was wiped, and taken in all the same")
         }
+        if world.violations.isEmpty { UndoWorkload.awaitExpiry(in: world) }
         if world.violations.isEmpty { backups?.awaitCollection() }
         if world.violations.isEmpty, let backups {
             for kind in secondClusters?.play(beside: backups) ?? [] { troubles.count(kind) }

@@ -25,7 +25,10 @@ struct WorkTopic {
 
 /// The worst that a run has done to a node's clock.
 enum ClockState: Comparable {
-    case right, drifted, jumped
+    case right, drifted
+    /// One clock was far off, and those of a majority were right.
+    case oneWrong
+    case jumped
 }
 
 /// How often what was done; for the story of a run.
@@ -125,13 +128,19 @@ final class ClusterWorld: @unchecked Sendable {
     private(set) var damagedNodes: Set<Int32> = []
     /// A node has had another disk than the one that it wrote to.
     var hasChangedDisks = false
+    /// A node has had wrong settings or a wrong clock.
+    var hasWrongNode = false
+    /// The node whose own retention may have dropped records that the cluster keeps.
+    var trimmedNode: Int32?
+    /// The latest time at which a disk may be full; what is kept for an undo yields then.
+    var diskFullUntil: Int64?
     /// Nothing is looked at any more.
     var isOver = false
     /// Below these offsets, records were acknowledged with `acks=all`.
     var acknowledgedEnds: [TopicPartition: Int64] = [:]
     /// Where partitions end, once nobody writes any more.
     var finalEnds: [TopicPartition: Int64] = [:]
-    /// The Raft groups of topics that somebody asked to delete.
+    /// The Raft groups of topics that somebody asked to delete, and of copies kept for an undo.
     private var deletedGroups: Set<UInt64> = []
     private var deletedTopics: Set<String> = []
     /// The offsets below which somebody asked to delete records, or a restore had none.
@@ -218,7 +227,9 @@ final class ClusterWorld: @unchecked Sendable {
             let saved = old.plan.nodes < count ? 3 : topics[index].replicas
             topics[index].replicas = min(saved, Int16(count))
         }
-        for log in state.logs { deletedRecords[log.place] = log.offsets.lowerBound }
+        // A point also has the records that were deleted and are kept for an undo.
+        deletedRecords = old.deletedRecords
+        for log in state.logs { deletesRecords(of: log.place, before: log.offsets.lowerBound) }
         let groups = Set(
             (transactions?.applications ?? []).indices.map(TransactionalApplication.id)
         )
@@ -417,12 +428,14 @@ final class ClusterWorld: @unchecked Sendable {
     }
 
     /// The highest offset at which a log may start; `nil` if retention may have moved its start.
+    ///
+    /// A follower on the ``trimmedNode`` may start later, and a move may leave no other replica.
     func latestStart(of place: TopicPartition) -> Int64? {
         let expires =
             plan.hasNights || (retention < 3_600_000 && (plan.isLong || clocks == .jumped))
         guard let topic = topics.first(where: { $0.name == place.topic }), !expires,
             topic.tiering?.course != .interrupted, !limitedTopics.contains(topic.name),
-            !shape.keepsLittle.contains(true)
+            !shape.keepsLittle.contains(true), trimmedNode == nil || staysPut(topic.name)
         else { return nil }
         return deletedRecords[place] ?? 0
     }
@@ -446,6 +459,11 @@ final class ClusterWorld: @unchecked Sendable {
 
     func electionWon(by node: SimulatedNode, group: UInt64, term: UInt64) {
         newestTerms[group] = max(term, newestTerms[group] ?? 0)
+        // A copy goes with its act, as a deleted topic does.
+        for image in nodes.map(\.image) {
+            guard let id = image.groups[group]?.topicID else { continue }
+            if image.storedTopic(id)?.isKept == true { deletedGroups.insert(group) }
+        }
         let now = (node.id, node.incarnation)
         guard let before = winners.updateValue(now, forKey: [group, term]), before != now else {
             return

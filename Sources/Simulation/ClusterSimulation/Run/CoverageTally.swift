@@ -16,7 +16,7 @@ extension CoverageMark {
         let modules = [
             writeAheadLogMarks, raftRuntimeMarks, logStorageMarks, clusterMetadataMarks,
             coordinatorsMarks, objectStorageMarks, nodeMarks, shareDeliveryMarks, registryMarks,
-            simulatorMarks,
+            simulatorMarks, undoWorkloadMarks,
         ]
         return modules.joined().map { ($0, $0.count) }
     }

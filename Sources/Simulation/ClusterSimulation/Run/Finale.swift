@@ -140,6 +140,8 @@ final class Finale: @unchecked Sendable {
         }
         let deadline = client.loop.clock.monotonicNanoseconds + Self.cleaningTime
         for partition in known ?? [] where !partition.place.topic.hasPrefix("__chronik") {
+            // They have a ledger of their own.
+            if UndoWorkload.owns(partition.place.topic) { continue }
             await read(partition, cleanedBy: deadline)
         }
         await readTopics()
@@ -178,7 +180,22 @@ final class Finale: @unchecked Sendable {
                 continue
             }
             for event in events { world.record(event) }
-            return
+            return checkStarts(of: found, partition)
+        }
+    }
+
+    /// The history's rules excuse whatever lies below a replica's start.
+    private func checkStarts(of replicas: [Replica], _ partition: Partition) {
+        guard let latest = world.latestStart(of: partition.place) else { return }
+        for replica in replicas
+        where replica.low > latest
+            && (replica.node != world.trimmedNode || replica.node == partition.leader)
+        {
+            world.report(
+                .acknowledgedRecordLost,
+                "\(partition) starts at \(replica.low) on node \(replica.node), and nothing deleted"
+                    + " records from \(latest) on"
+            )
         }
     }
 
@@ -192,7 +209,7 @@ final class Finale: @unchecked Sendable {
         }
         // A clock that was far ahead postpones cleaning, and the initial feature level rules it out.
         let isDue =
-            world.clocks < (world.plan.isLong ? .drifted : .jumped)
+            world.clocks < (world.plan.isLong ? .drifted : .oneWrong)
             && world.nodes.contains { $0.image.featureLevel >= .level2 }
         guard isDue, world.compaction(of: place.topic) != nil, let end = replicas.first?.high else {
             return held

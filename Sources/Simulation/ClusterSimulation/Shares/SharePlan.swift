@@ -20,6 +20,7 @@ struct SharePlan {
     static let queue = "queue"
     static let deadLetters = "dlq.queue"
     static let timeHeader = "due"
+    static let endlessRetention: [Config] = [("retention.ms", "-1"), ("retention.bytes", "-1")]
     static let salt: UInt64 = 0x54A4_ED54_A4ED_0000
     /// Bounds that let the groups have timers of less than a second.
     static let brokerConfigs: [Config] = [
@@ -36,7 +37,9 @@ struct SharePlan {
     /// A clock that jumps back would prolong them by an hour.
     let hasDelays: Bool
     /// Of both topics, which keep every record.
-    private(set) var topicConfigs: [Config] = [("retention.ms", "-1"), ("retention.bytes", "-1")]
+    private(set) var topicConfigs: [Config] = []
+    /// Whether the queue goes by the nodes' retention, so that one node's mistake could reach it.
+    let queueInheritsRetention: Bool
     private(set) var groups: [Group] = []
 
     init(for world: ClusterWorld) {
@@ -45,7 +48,9 @@ struct SharePlan {
         queuePartitions = Int32(1 + generator.below(2))
         deadLetterPartitions = Int32(1 + generator.below(2))
         keys = [2, 6, 30][generator.below(3)]
-        hasDelays = !world.faults.contains(.clocks)
+        hasDelays = world.faults.isDisjoint(with: [.clocks, .wrongClock])
+        queueInheritsRetention =
+            !world.faults.isDisjoint(with: .wrongNode) && !world.shape.keepsLittle.contains(true)
         topicConfigs.append(("segment.bytes", generator.chance(2, in: 3) ? "16384" : "1048576"))
         if world.bucket != nil {
             let local = TieringPlan.drawLocalRetention(&generator)

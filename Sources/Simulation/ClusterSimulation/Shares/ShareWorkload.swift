@@ -92,8 +92,10 @@ final class ShareWorkload: @unchecked Sendable {
             let client = Operator(in: world)
             await retry { await client.configure(.group, group.name, group.plan.configs) }
         }
-        await create(SharePlan.deadLetters, plan.deadLetterPartitions, accepting)
-        await create(SharePlan.queue, plan.queuePartitions, [])
+        let endless = SharePlan.endlessRetention
+        await create(SharePlan.deadLetters, plan.deadLetterPartitions, accepting + endless)
+        let retention = plan.queueInheritsRetention ? [] : endless
+        await create(SharePlan.queue, plan.queuePartitions, retention)
         if stage == .unconfigured { stage = .configured }
     }
 
@@ -190,10 +192,12 @@ final class ShareWorkload: @unchecked Sendable {
                             }
                 }
         }
+        // Without the queue's replicas, each acknowledged job counts, whatever a node has deleted.
+        let own = [SharePlan.deadLetters] + (world.hasWrongNode ? [] : [SharePlan.queue])
         let sources = ShareSources(
             world.history,
             queued: Dictionary(uniqueKeysWithValues: producers.map { ($0.place, $0.sent) }),
-            topics: Set(known.map(\.name) + [SharePlan.queue, SharePlan.deadLetters])
+            topics: Set(known.map(\.name) + own)
         )
         for group in groups { world.add(ShareChecker.check(group.history, sources)) }
     }

@@ -41,7 +41,7 @@ final class World: @unchecked Sendable {
     /// Why the audit has to try again.
     private var auditProblem = ""
 
-    init(seed: UInt64, producers count: Int = 4) {
+    init(seed: UInt64, producers count: Int = 4, configs: [String: String] = [:]) {
         Logger.configure(level: .error, format: .text)
         CrashNote.set("the world of seed \(seed) came to an end")
         simulation = Simulation(seed: seed)
@@ -52,6 +52,7 @@ final class World: @unchecked Sendable {
         )
         clients = SimulatedPlatform(simulation, host: "clients")
         settings = Self.drawSettings(&generator)
+        settings.broker.brokerConfigs.merge(configs) { $1 }
         for number in 0..<count {
             let producer = SimulatedProducer(number, in: self, generator.fork())
             producers.append(producer)

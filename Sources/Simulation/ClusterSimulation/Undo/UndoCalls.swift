@@ -1,0 +1,109 @@
+import Broker
+import ClusterMetadata
+import KafkaHistory
+import KafkaWire
+import Operations
+import Platform
+import Simulator
+import Undo
+
+/// Calls of some node's ``UndoService``; they enter below the HTTP server.
+struct UndoCalls {
+    struct Act: Sendable {
+        let summary: ActSummary
+        /// `nil` for an act of a group.
+        let stored: UndoAct?
+    }
+
+    enum Outcome: Sendable {
+        /// The cluster completes it by itself; `missing` is what its plan said.
+        case begun(missing: [String])
+        /// It may have begun all the same.
+        case failed(String)
+    }
+
+    private final class Response<Value>: @unchecked Sendable {
+        // Unchecked: the simulation runs on one thread.
+        var value: Value?
+    }
+
+    private static let timeout = Int64.seconds(8)
+    /// How long a node waits for the end of an undo or a purge.
+    private static let wait = Int64.milliseconds(500)
+
+    let client: KafkaClient
+
+    private var world: ClusterWorld { client.world }
+
+    /// Oldest first; `nil` without a complete list.
+    func acts(of subject: ActSummary.Subject?) async -> [Act]? {
+        await call { node -> [Act]? in
+            let (acts, isComplete) = await node.undo.list(of: subject)
+            let listed = acts.map { act in
+                Act(summary: act, stored: Int64(act.id).flatMap { node.admin.image.undo[$0] })
+            }
+            return isComplete ? listed : nil
+        } ?? nil
+    }
+
+    func undo(_ act: ActSummary, as name: String?, acceptingMissing: Bool) async -> Outcome {
+        await change { [world] service throws(MetadataProblem) in
+            let plan = try await service.planUndo(of: act.subject, act: act.id, as: name)
+            _ = try await service.undo(plan, acceptingMissing: acceptingMissing, within: Self.wait)
+            if !plan.missing.isEmpty, !acceptingMissing {
+                world.report(.wrongAnswer, "act \(act.id) is undone although \(plan.missing)")
+            }
+            return plan.missing
+        }
+    }
+
+    func purge(_ act: ActSummary) async -> Outcome {
+        await change { service throws(MetadataProblem) in
+            _ = try await service.purge(try await service.planPurge(act: act.id), within: Self.wait)
+            return []
+        }
+    }
+
+    /// Returns once no act of a topic, or of any, is kept; the bytes may not be erased yet.
+    func purgeAll(ofTopic name: String? = nil) async {
+        while !world.isOver {
+            let kept = world.nodes.flatMap(\.image.undo.all).filter {
+                $0.state == .kept && $0.topic == name ?? $0.topic
+            }
+            guard let id = kept.first?.id else { return }
+            _ = await change { service throws(MetadataProblem) in
+                _ = try await service.purge(try await service.planPurge(act: "\(id)"), within: 0)
+                return []
+            }
+            await client.pause(upTo: .milliseconds(50))
+        }
+    }
+
+    private func change(
+        _ body: @escaping @Sendable (UndoService) async throws(MetadataProblem) -> [String]
+    ) async -> Outcome {
+        await call { node -> Outcome in
+            do throws(MetadataProblem) {
+                return .begun(missing: try await body(node.undo))
+            } catch {
+                return .failed("\(error)")
+            }
+        } ?? .failed("no response")
+    }
+
+    /// `nil` without a response: a call into a node that is killed never returns.
+    private func call<Value>(_ body: @escaping @Sendable (Node) async -> Value) async -> Value? {
+        guard let machine = world.nodes.filter(\.isUp).randomElement(using: &client.generator),
+            let node = machine.node, let loop = machine.platform?.loops[0]
+        else { return nil }
+        let (response, life) = (Response<Value>(), machine.incarnation)
+        let deadline = world.simulation.clock.now + Self.timeout
+        Task(executorPreference: loop) { response.value = await body(node) }
+        while response.value == nil, machine.incarnation == life,
+            world.simulation.clock.now < deadline
+        {
+            await client.loop.sleep(nanoseconds: .milliseconds(10))
+        }
+        return response.value
+    }
+}

@@ -1,0 +1,379 @@
+import ClusterMetadata
+import KafkaHistory
+import KafkaWire
+import Platform
+import Simulator
+import Undo
+
+/// One mistake of the operator on a topic of its own: the act, what clients then see, and its undo
+/// or its purge.
+///
+/// A request without a response may take effect at any later time, also after the undo. So the
+/// invariant is not that an undo restores the ledger, but that undoing all listed acts does.
+final class UndoRound: @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    enum Mistake: String, CaseIterable {
+        case deleteTopic = "delete-topic"
+        case deleteRecords = "delete-records"
+        case shortenRetention = "shorten-retention"
+        case enableCompaction = "enable-compaction"
+        case resetOffsets = "reset-offsets"
+        case deleteOffsets = "delete-offsets"
+        case deleteGroup = "delete-group"
+
+        var isOfGroup: Bool { [.resetOffsets, .deleteOffsets, .deleteGroup].contains(self) }
+        var movesStart: Bool { self == .deleteRecords || self == .shortenRetention }
+    }
+
+    private enum Stage {
+        case kept
+        /// An undo has begun whose plan promised everything.
+        case promised
+        /// `erased` are the values that no file and no object may hold in the end.
+        case purged(erased: Set<String>)
+    }
+
+    private let mistake: Mistake
+    private let topic: LedgerTopic
+    private let configs: [CompactionPlan.Config]
+    private let requests: UndoRequests
+    private let calls: UndoCalls
+    private let topicID: KafkaUUID
+    /// The names that its acts may be listed under.
+    private var names: [String]
+    /// The topic that has taken the name of the deleted one.
+    private var successor: LedgerTopic?
+    private var stage = Stage.kept
+    /// By partition, the log starts that clients saw after the act.
+    private var starts: [Int64]
+    private var actedAt: Int64 = 0
+    /// Whether one act holds all that is destroyed, and no other can follow.
+    private var isOneAct = true
+    private let acceptsMissing: Bool
+    private let prefersOtherName: Bool
+
+    private var client: KafkaClient { requests.client }
+    private var world: ClusterWorld { client.world }
+    private var otherName: String { topic.name + "-back" }
+
+    init(
+        _ mistake: Mistake,
+        on name: String,
+        configs: [CompactionPlan.Config],
+        _ requests: UndoRequests
+    ) async throws(Abandoned) {
+        let client = requests.client
+        (self.mistake, self.configs, self.requests) = (mistake, configs, requests)
+        calls = UndoCalls(client: client)
+        acceptsMissing = client.generator.chance(1, in: 3)
+        prefersOtherName = client.generator.chance(1, in: 3)
+        let partitions = 1 + client.generator.below(2)
+        topic = try await LedgerTopic(name, partitions: partitions, configs: configs, requests)
+        (topicID, names) = (topic.ledger.id, [name])
+        starts = Array(repeating: 0, count: partitions)
+    }
+
+    func play(mayPurge: Bool) async throws(Abandoned) {
+        try await topic.write(batches: 6)
+        try await topic.commit()
+        // Time for segments to be written and uploaded.
+        await client.pause(upTo: .milliseconds(client.generator.chance(1, in: 2) ? 20 : 1_000))
+        let purges = mayPurge && client.generator.chance(1, in: 5)
+        actedAt = world.simulation.clock.now
+        world.tell("the operator makes the mistake \(mistake.rawValue) on \(topic.name)")
+        try await act(awaitsEffect: purges || client.generator.chance(3, in: 4))
+        CoverageMark.made(mistake).hit()
+        await client.pause(upTo: .milliseconds(client.generator.chance(1, in: 3) ? 20 : 2_500))
+        guard !purges else { return try await purge() }
+        if mistake.movesStart, client.generator.chance(1, in: 4) {
+            isOneAct = false
+            try await deleteTopic(reusingName: false)
+        }
+        guard let listed = try await undo(onAllReplicas: false) else {
+            return CoverageMark.actWasFinal.hit()
+        }
+        world.tell("\(topic.name) is whole again as \(listed.name)")
+        CoverageMark.undone(mistake).hit()
+        if listed.name != topic.name { CoverageMark.undoneUnderOtherName.hit() }
+        if configs.contains(where: { $0.name == "remote.storage.enable" }) {
+            CoverageMark.undoneTiered.hit()
+        }
+        if isOneAct { try await topic.write(batches: 1) }
+    }
+
+    /// Whether the act may have expired, or have yielded to a full disk.
+    private var mayBeFinal: Bool {
+        if case .promised = stage { return false }
+        // A node that is cut off asks for the yield later.
+        if let full = world.diskFullUntil, actedAt < full + .seconds(15) { return true }
+        guard let retention = world.shape.undoRetention else { return false }
+        let age = world.simulation.clock.now - actedAt
+        return world.clocks != .right || age >= .milliseconds(retention)
+    }
+
+    // MARK: The act
+
+    private func act(awaitsEffect: Bool) async throws(Abandoned) {
+        switch mistake {
+        case .deleteTopic: try await deleteTopic(reusingName: client.generator.chance(1, in: 2))
+        case .deleteRecords: try await deleteRecords()
+        case .shortenRetention:
+            // Nothing expires by time while no majority of the clocks agrees.
+            let isByTime = !world.faults.contains(.clocks) && client.generator.chance(1, in: 2)
+            try await configure(isByTime ? ("retention.ms", "7") : ("retention.bytes", "1"))
+            if awaitsEffect { try await awaitStarts(atLeast: starts.map { _ in 1 }) }
+        case .enableCompaction:
+            try await configure(("cleanup.policy", "compact"))
+            if awaitsEffect { try await awaitCompaction() }
+        case .resetOffsets, .deleteOffsets, .deleteGroup: try await changePositions()
+        }
+        // The act keeps also what is written after it.
+        if mistake != .deleteTopic, client.generator.chance(1, in: 2) {
+            try await topic.write(batches: 2)
+        }
+    }
+
+    /// Notes that a request without success may be a second act.
+    private func note(_ isAnswered: Bool) -> Bool {
+        if !isAnswered { isOneAct = false }
+        return isAnswered
+    }
+
+    private func deleteTopic(reusingName: Bool) async throws(Abandoned) {
+        world.deletes(topic.name)
+        var isDeleted = false
+        var isSent = false
+        try await topic.eventually(.wrongAnswer, "is gone after its deletion") {
+            guard let all = await requests.topics() else { return "no node lists the topics" }
+            if let kept = all.first(where: { $0.name.hasPrefix("~") }) {
+                return "clients see \(kept.name)"
+            }
+            guard let listed = all.first(where: { $0.id == topicID }) else {
+                // A node that lags may not know it yet.
+                return isSent && !world.nodes.contains { $0.image.topic(topicID) != nil }
+                    ? nil : "a node has it"
+            }
+            guard !isDeleted else { return "it is listed" }
+            isSent = true
+            // By name, a late request would delete the successor.
+            let byID = reusingName || client.generator.chance(1, in: 2)
+            isDeleted = note(await requests.delete(listed, byID: byID))
+            return "its deletion has begun"
+        }
+        guard reusingName else { return }
+        let next = try await LedgerTopic(
+            topic.name,
+            partitions: starts.count,
+            configs: configs,
+            after: topic,
+            requests
+        )
+        successor = next
+        CoverageMark.nameUsedAgain.hit()
+        try await next.write(batches: 1)
+        guard !next.hasOpenCommit else { return }
+        try await next.eventually(.wrongAnswer, "begins without positions") { listed in
+            await next.difference(in: listed, positions: starts.map { _ in -1 })
+        }
+        try await next.commit()
+    }
+
+    private func deleteRecords() async throws(Abandoned) {
+        let cuts = topic.ledger.ends.map { 1 + Int64(client.generator.below(Int($0))) }
+        if cuts.count > 1 { isOneAct = false }
+        for (partition, cut) in cuts.enumerated() {
+            try await topic.eventually(.notConverged, "has records deleted") { listed in
+                note(await requests.deleteRecords(of: partition, of: listed, before: cut))
+                    ? nil : "the request fails"
+            }
+        }
+        try await awaitStarts(atLeast: cuts)
+        guard starts != cuts else { return }
+        world.report(.acknowledgedRecordLost, "\(topic.name) starts at \(starts), not at \(cuts)")
+    }
+
+    private func configure(_ config: CompactionPlan.Config) async throws(Abandoned) {
+        try await topic.eventually(.notConverged, "takes \(config.name)") { listed in
+            note(await requests.configure(listed, config)) ? nil : "the request fails"
+        }
+    }
+
+    private func awaitStarts(atLeast wanted: [Int64]) async throws(Abandoned) {
+        try await topic.eventually(.wrongAnswer, "shows its new start") { listed in
+            for partition in starts.indices {
+                starts[partition] = await requests.start(of: partition, of: listed) ?? -1
+            }
+            return zip(starts, wanted).allSatisfy(>=) ? nil : "it starts at \(starts)"
+        }
+    }
+
+    private func awaitCompaction() async throws(Abandoned) {
+        try await topic.eventually(.notCompacted, "is compacted") { listed in
+            // A clock that was far ahead postpones cleaning.
+            guard world.clocks != .jumped else { return nil }
+            guard let found = await requests.read(0, of: listed, on: listed.leaders[0]) else {
+                return "it cannot be read"
+            }
+            let missing = topic.ledger.firstMissing(in: found.names, of: 0, from: 0)
+            return missing == nil ? "it has all its records" : nil
+        }
+    }
+
+    private func changePositions() async throws(Abandoned) {
+        let (group, isReset) = (topic.group, mistake == .resetOffsets)
+        let wanted = topic.ledger.ends.map { isReset ? Int64(client.generator.below(Int($0))) : -1 }
+        if topic.hasOpenCommit { isOneAct = false }
+        try await topic.eventually(.wrongAnswer, "shows the group's new positions") { listed in
+            guard let reason = await topic.difference(in: listed, positions: wanted) else {
+                return nil
+            }
+            let isAnswered =
+                switch mistake {
+                case .resetOffsets: await requests.commit(wanted, of: listed, for: group)
+                case .deleteOffsets: await requests.deleteOffsets(in: listed, of: group)
+                default: await requests.delete(group: group)
+                }
+            _ = note(isAnswered)
+            return reason
+        }
+    }
+
+    // MARK: The undo
+
+    /// Oldest first; `nil` without a complete list.
+    private func acts() async -> [UndoCalls.Act]? {
+        guard !mistake.isOfGroup else { return await calls.acts(of: .group(topic.group)) }
+        var found: [UndoCalls.Act] = []
+        for name in names {
+            guard let acts = await calls.acts(of: .topic(name)) else { return nil }
+            found += acts.filter { act in
+                guard let stored = act.stored, stored.topicID == topicID else { return false }
+                // Once the ledger is a copy's, a later compaction of its source is another matter.
+                return topic.ledger.id == topicID || stored.keptTopicID == topic.ledger.id
+            }
+        }
+        return found
+    }
+
+    /// Undoes the listed acts until the ledger holds; returns the topic, or `nil` if it is excused.
+    private func undo(onAllReplicas: Bool) async throws(Abandoned) -> UndoRequests.Topic? {
+        var whole: UndoRequests.Topic?
+        let rule: HistoryViolation.Rule =
+            mistake.isOfGroup ? .committedOffsetLost : .acknowledgedRecordLost
+        try await topic.eventually(rule, "is whole after the undo of \(mistake.rawValue)") {
+            guard let acts = await acts() else { return "its acts are not listed" }
+            // The undo of a group's act is an act too, so only the first one leads back.
+            if !mistake.isOfGroup, let act = acts.last { return await undo(act) }
+            guard let all = await requests.topics() else { return "no node lists the topics" }
+            guard let listed = all.first(where: { $0.id == topic.ledger.id }) else {
+                let mayBeGone = mistake == .enableCompaction || world.isDeleted(topic.name)
+                return mayBeGone && mayBeFinal ? nil : "it is not listed, and has no act"
+            }
+            guard let reason = await difference(in: listed, onAllReplicas: onAllReplicas) else {
+                whole = listed
+                return nil
+            }
+            if case .promised = stage { return reason }
+            if mistake.isOfGroup, let act = acts.first { return "\(reason); \(await undo(act))" }
+            return mayBeFinal ? await differenceOfFinal(in: listed, onAllReplicas) : reason
+        }
+        return whole
+    }
+
+    private func difference(in listed: UndoRequests.Topic, onAllReplicas: Bool) async -> String? {
+        let all = starts.map { _ in Int64(0) }
+        if let reason = await topic.difference(in: listed, from: all, onAllReplicas: onAllReplicas)
+        {
+            return reason
+        }
+        return await topic.difference(in: listed, positions: topic.ledger.positions)
+    }
+
+    /// What is missing although the act has not destroyed it.
+    private func differenceOfFinal(
+        in listed: UndoRequests.Topic,
+        _ onAllReplicas: Bool
+    ) async -> String? {
+        let isUnbounded = mistake == .shortenRetention || mistake == .enableCompaction
+        let from = isUnbounded ? nil : starts
+        return await topic.difference(in: listed, from: from, onAllReplicas: onAllReplicas)
+    }
+
+    /// Returns how far it has come.
+    private func undo(_ act: UndoCalls.Act) async -> String {
+        let id = act.summary.id
+        guard act.summary.state == .kept else { return "act \(id) is \(act.summary.state)" }
+        var name: String?
+        if let kept = act.stored?.keptTopicID {
+            topic.ledger.id = kept
+            // A late request may have created the topic again.
+            let isTaken = world.nodes.contains { $0.image.topic(topic.name) != nil }
+            if isTaken || prefersOtherName || names.count > 1 {
+                (name, names) = (otherName, [topic.name, otherName])
+                if world.isDeleted(topic.name) { world.deletes(otherName) }
+            }
+        }
+        // Unless a fault explains what a plan calls missing, the ledger must hold all the same.
+        let accepts = acceptsMissing || (mayBeFinal && world.isMended)
+        switch await calls.undo(act.summary, as: name, acceptingMissing: accepts) {
+        case .failed(let reason): return "the undo of act \(id) fails: \(reason)"
+        case .begun(let missing):
+            world.tell("act \(id) of \(topic.name) is undone, with \(missing) missing")
+            if missing.isEmpty, isOneAct { stage = .promised }
+            return "act \(id) was still listed"
+        }
+    }
+
+    // MARK: The purge
+
+    private func purge() async throws(Abandoned) {
+        var isListed = false
+        try await topic.eventually(.wrongAnswer, "has its act purged") {
+            guard let acts = await acts() else { return "its acts are not listed" }
+            isListed = isListed || !acts.isEmpty
+            guard let act = acts.last(where: { $0.summary.state == .kept }) else {
+                return isListed || mayBeFinal ? nil : "it has no act"
+            }
+            return "act \(act.summary.id) is kept: \(await calls.purge(act.summary))"
+        }
+        world.tell("the act of \(topic.name) is purged")
+        CoverageMark.actPurged.hit()
+        // An act that was final already has had no purge.
+        let erased = mistake == .deleteTopic ? topic.ledger.ends : starts
+        stage = .purged(erased: mayBeFinal ? [] : topic.ledger.names(below: erased))
+    }
+
+    // MARK: The end
+
+    /// Checks every replica once the faults are healed; returns the values that must be erased.
+    func audit() async throws(Abandoned) -> Set<String> {
+        if let successor {
+            try await successor.eventually(.acknowledgedRecordLost, "keeps its new records") {
+                listed in
+                let all = successor.ledger.ends.map { _ in Int64(0) }
+                let lost = await successor.difference(in: listed, from: all, onAllReplicas: true)
+                if let lost { return lost }
+                return await successor.difference(in: listed, positions: successor.ledger.positions)
+            }
+        }
+        guard case .purged(let erased) = stage else {
+            _ = try await undo(onAllReplicas: true)
+            return []
+        }
+        // The disk of a lost node cannot be erased until it is removed or replaced.
+        let mayWait = world.nodes.contains(where: \.isWiped)
+        try await topic.eventually(.notConverged, "is purged") {
+            guard let acts = await acts() else { return "its acts are not listed" }
+            if !mayWait, let act = acts.first(where: { $0.summary.state != .kept }) {
+                return "act \(act.summary.id) is purging: \(await calls.purge(act.summary))"
+            }
+            guard let all = await requests.topics() else { return "no node lists the topics" }
+            guard let listed = all.first(where: { $0.id == topicID }) else {
+                return mistake == .deleteTopic ? nil : "it is not listed"
+            }
+            guard mistake != .deleteTopic else { return "it is listed" }
+            return await differenceOfFinal(in: listed, true)
+        }
+        return mayWait ? [] : erased
+    }
+}

@@ -1,0 +1,47 @@
+import Bytes
+import KafkaWire
+import Platform
+import Testing
+
+@testable import ClusterSimulation
+
+extension ClusterSimulationTests {
+    @Test func `acts are undone beside a node with wrong settings and a wrong clock`() {
+        var plan = ClusterPlan(seed: 1, seconds: 4, faults: .wrongNode)
+        plan.hasUndo = true
+        let outcome = ClusterRun.play(plan)
+        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        #expect(outcome.troubles.map(\.name) == ["wrong-settings", "wrong-clock"])
+        let acts = UndoRound.Mistake.allCases.map(CoverageMark.made)
+        #expect(outcome.marks.filter { acts.contains($0.mark) }.reduce(0) { $0 + $1.count } >= 2)
+    }
+}
+
+@Suite struct UndoLedgerTests {
+    private var ledger: UndoLedger {
+        var ledger = UndoLedger(id: .zero, partitions: 2)
+        ledger.acknowledge(["a", "b"], in: 0, at: 0)
+        ledger.acknowledge(["d"], in: 0, at: 3)
+        return ledger
+    }
+
+    @Test func `only an acknowledged record from the start on is missed`() {
+        #expect(ledger.ends == [4, 0])
+        #expect(ledger.firstMissing(in: [1: "b", 3: "d"], of: 0, from: 0) == 0)
+        #expect(ledger.firstMissing(in: [1: "b", 3: "d"], of: 0, from: 1) == nil)
+        #expect(ledger.names(below: [2, 0]) == ["a", "b"])
+    }
+
+    @Test func `a record is wrong at another's offset, and where nobody sent it`() {
+        #expect(ledger.firstWrong(in: [0: "a", 2: "c"], of: 0, unacknowledged: ["c"]) == nil)
+        #expect(ledger.firstWrong(in: [0: "a", 1: "c"], of: 0, unacknowledged: ["c"]) == 1)
+        #expect(ledger.firstWrong(in: [0: "a", 2: "b"], of: 0, unacknowledged: ["c"]) == 2)
+    }
+
+    @Test func `values are found anywhere in a file`() {
+        let values = ["t:1", "t:12"].map { UndoLedger.value(named: $0).array }
+        let file = values[0] + Array("uu".utf8) + values[1] + Array("undo".utf8)
+        #expect(UndoLedger.names(in: file) == ["t:1", "t:12"])
+        #expect(UndoLedger.names(in: []) == [])
+    }
+}
