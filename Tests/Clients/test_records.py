@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 from kafka import codec as codecs
 
 import record_batches
+from command import Chronik
 from raw_requests import ask, first_partition_error, produce
 
 SECONDS = 60
@@ -146,3 +147,27 @@ def test_an_idempotent_producer_outlives_its_topic(broker, topic):
         assert read(broker, topic, 20) == [(None, n, value) for n, value in enumerate(values)]
         admin.delete_topics([topic])[topic].result(SECONDS)
         create(broker, topic)
+
+
+def test_an_idempotent_producer_goes_on_when_its_first_topic_returns(broker, topic):
+    chronik = Chronik(CHRONIK_BROKERS=broker.address, CHRONIK_ADMIN=broker.admin_address)
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": broker.address, "enable.idempotence": True, "batch.num.messages": 1}
+    )
+
+    def write(life):
+        values, errors = [f"{life}-{n}".encode() for n in range(20)], []
+        for value in values:
+            producer.produce(topic, value, on_delivery=lambda e, _: errors.append(e))
+        assert producer.flush(SECONDS) == 0 and errors == [None] * 20
+        return values
+
+    written = []
+    for life in range(2):
+        admin = create(broker, topic)
+        written.append(write(life))
+        admin.delete_topics([topic])[topic].result(SECONDS)
+    first = min(act["id"] for act in chronik.json("undo", "list", "--topic", topic))
+    chronik.run("undo", "topic", topic, "--act", first, "--yes")
+    values = written[0] + write(2)
+    assert read(broker, topic, 40) == [(None, n, value) for n, value in enumerate(values)]
