@@ -15,6 +15,16 @@ final class TrimmedLeaders: PartitionObserver {
 
     init(loop: EventLoop) { self.loop = loop }
 
+    /// An undo has revealed records that this replica dropped when its disk was full.
+    func hidingChanged(in partition: Partition) {
+        let log = partition.log
+        guard log.trimmed == nil, log.hidden.droppedBefore > log.hidden.end,
+            log.hidden.droppedBefore == log.logStartOffset
+        else { return }
+        log.markTrimmed(now: partition.events.shard.environment.clusterClock.now)
+        leadershipChanged(of: partition, to: partition.leaderEpoch)
+    }
+
     func leadershipChanged(of partition: Partition, to epoch: Int32?) {
         guard let epoch, partition.log.trimmed != nil else { return }
         let shard = partition.events.shard
