@@ -68,6 +68,6 @@ package struct ObjectStoreHealth: Sendable {
         return
             "the bucket has lost offsets \(offsets.lowerBound) to \(offsets.upperBound - 1) of \(id), and no"
             + " replica has uploaded them again (\(error)); put a copy back, or give them"
-            + " up with `chronik topic truncate`"
+            + " up with `chronik topic truncate` and `chronik undo purge`"
     }
 }

@@ -211,7 +211,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         environment.log.warning(
             "compaction keeps records that have no key or cannot be read, and all tombstones after"
                 + " an unreadable batch; to remove them, use DeleteRecords under"
-                + " cleanup.policy=compact,delete",
+                + " cleanup.policy=compact,delete, and then `chronik undo purge`",
             [
                 "partition": "\(partition.id)", "keyless-records": "\(counts.keylessRecords)",
                 "unreadable-batches": "\(counts.unreadableBatches)",
