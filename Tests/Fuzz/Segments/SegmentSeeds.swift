@@ -9,7 +9,7 @@ import Simulator
 /// What an input's first byte selects.
 enum Parser: UInt8, CaseIterable {
     case checkpoint, compaction, segment, snapshot, batch, aborted
-    case remoteLog, extent, recoveryRoot, recoveryPart, manifest, eviction, shares
+    case remoteLog, extent, recoveryRoot, recoveryPart, manifest, eviction, shares, hiding
 }
 
 /// Inputs made of what a log really writes and sends.
@@ -44,6 +44,8 @@ enum SegmentSeeds {
                 [0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 7]
             ),
             seed("shares", .shares, ForgedShareCommands.seed),
+            seed("hiding-commands", .hiding, ForgedHiding.commandSeed),
+            seed("hiding-stored", .hiding, ForgedHiding.storedSeed),
             seed("aborted-intact", .aborted, [0, 9, 0, 20, 0, 90, 0, 40]),
             seed("aborted-long-transaction", .aborted, [0, 0, 0, 3, 0, 9, 0, 5, 0x5d, 0xce, 0]),
         ]

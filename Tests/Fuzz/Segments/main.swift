@@ -11,6 +11,7 @@ FuzzProgram.run(seeds: SegmentSeeds.all) { bytes in
     case .aborted: ForgedAbortedFile.check(&input)
     case .eviction: ForgedEviction.check(&input)
     case .shares: ForgedShareCommands.check(&input)
+    case .hiding: ForgedHiding.check(&input)
     case .remoteLog: UploadDecisions.check(&input)
     case .extent: ForgedExtent.check(&input)
     case .recoveryRoot: ForgedRecoveryPoint.checkRoot(&input)

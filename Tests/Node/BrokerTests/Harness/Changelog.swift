@@ -133,7 +133,7 @@ struct Changelog {
     func read(from machine: Machine) throws -> [String]? {
         func text(_ bytes: ByteSlice) -> String { String(decoding: bytes.array, as: UTF8.self) }
         var found: [String] = []
-        var next = try inspect(machine) { $0.log.logStartOffset.rawValue } ?? 0
+        var next = try inspect(machine) { $0.log.visibleStartOffset.rawValue } ?? 0
         while true {
             let request = FetchRequest(Self.topic, 0, from: next)
             let response = try cluster.ask(request, version: 11, of: machine)

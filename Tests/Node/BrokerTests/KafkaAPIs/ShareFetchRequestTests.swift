@@ -123,6 +123,38 @@ extension ShareAcknowledgeRequest {
         return cluster
     }
 
+    @Test(arguments: [false, true])
+    func `hidden jobs that are not settled return with an undo, and else expire`(
+        undoes: Bool
+    ) throws {
+        let cluster = try start()
+        let member = try Member(cluster, on: cluster.machine(1))
+        #expect(try member.acquire() == [0, 1, 2])
+        #expect(try member.acknowledge(0...0, 2) == [])
+        try cluster.truncate("jobs", before: 3)
+        #expect(try member.acknowledge(1...2, 1, 2) == [])
+        #expect(try member.acquire() == [])
+        if undoes {
+            try cluster.undoHiding(try #require(cluster.hidingActs().first))
+        } else {
+            try cluster.finalizeHiding()
+        }
+        _ = cluster.simulation.run(for: .seconds(5))
+        member.request.maxWaitMs = 500
+        member.request.minBytes = 1
+        #expect(try member.acquire() == (undoes ? [0, 2] : []))
+        let shards = try #require(cluster.machine(1).node).admin.shards
+        let expired = try cluster.perform { _ in
+            var all: [Int64] = []
+            for shard in shards {
+                all += await shard.readEach { $0.log.shares.groups["g"]?.totals.expired }.values
+                    .compactMap { $0 }
+            }
+            return all
+        }
+        #expect(expired == [undoes ? 0 : 2])
+    }
+
     private func leader(
         of topic: String,
         in cluster: NodeCluster,

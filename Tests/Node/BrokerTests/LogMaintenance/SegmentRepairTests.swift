@@ -117,6 +117,7 @@ import Testing
         var request = DeleteRecordsRequest()
         request.topics = [topic]
         _ = try cluster.nodes.ask(request, version: 2, of: cluster[cluster.leader])
+        try cluster.nodes.finalizeHiding()
         for machine in cluster.nodes.machines {
             try cluster.wait(machine.id, for: \.segmentsRepaired, toReach: 1)
             #expect(try cluster.damage(machine.id).isEmpty)

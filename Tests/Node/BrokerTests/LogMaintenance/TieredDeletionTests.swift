@@ -19,6 +19,7 @@ import Testing
             "remote.storage.enable": "true", "retention.ms": "30000", "local.retention.ms": "1000",
         ]
         try #require(cluster.alter(Self.topic, configs) == nil)
+        try cluster.nodes.finalizeHiding()
         try cluster.produce(20, bytes: 1_000)
         try cluster.wait("the records are uploaded") { try cluster.remote().end == Offset(20) }
         try cluster.flush()
@@ -36,6 +37,7 @@ import Testing
         #expect(try cluster.served(by: 3) == cluster.produced())
 
         try #require(cluster.alter(Self.topic, ["retention.ms": "30000"]) == nil)
+        try cluster.nodes.finalizeHiding()
         try cluster.wait("retention deletes the records") {
             try cluster.remote().start == Offset(20)
         }

@@ -220,6 +220,7 @@ extension TieredCluster {
         (request.topics, request.timeoutMs) = ([topic], 10_000)
         let response = try cluster.nodes.ask(request, version: 2, of: cluster[try cluster.leader()])
         #expect(response.topics.first?.partitions.first?.lowWatermark == offset)
+        try cluster.nodes.finalizeHiding()
         cluster.store.condition = .healthy
         try cluster.waitUploaded()
         try cluster.waitStart(offset)

@@ -1,0 +1,41 @@
+import Testing
+
+@testable import LogStorage
+@testable import ShareDelivery
+
+/// A queue whose log hides records, and may show them again.
+@Suite struct WithheldRecordsTests {
+    /// Of the hidden offsets below 20, those below 2 are accepted and 2 and 3 are released.
+    private func makeRig() throws -> QueueRig {
+        var rig = QueueRig()
+        rig.windowLimit = 8
+        for _ in 0..<6 { rig.append(count: 4) }
+        _ = rig.fetch(records: 4)
+        rig.queue.withhold(before: 20, rig.progress)
+        try rig.acknowledge(0..<2, .accept)
+        try rig.acknowledge(2..<4, .release)
+        #expect(rig.fetch().offsets == [20, 21, 22, 23])
+        try rig.acknowledge(20..<24, .accept)
+        return rig
+    }
+
+    @Test func `a successor delivers exactly the withheld records`() throws {
+        var rig = try makeRig()
+        #expect(rig.progress.totals.expired == 0)
+        rig.failOver()
+        rig.windowLimit = 100
+        let delivery = rig.fetch()
+        #expect(delivery.offsets == Array(2..<20))
+        #expect(delivery.deliveries.prefix(3) == [2, 2, 1])
+    }
+
+    @Test func `withheld records expire as the log drops them`() throws {
+        var rig = try makeRig()
+        for start: Int64 in [6, 20] {
+            rig.queue.expire(before: start, rig.progress)
+            rig.commit()
+            #expect(rig.progress.totals.expired == start - 2)
+        }
+        #expect(rig.progress.start == 24 && rig.queue.withheld.isEmpty)
+    }
+}
