@@ -66,7 +66,18 @@ actor BucketEraser: LoopActor {
         return erased
     }
 
-    /// Begins the next step for acts that no disk holds any more; returns what is awaited.
+    /// The acts whose records may be in the bucket; the others count as erased from now on.
+    func tieredActs(among acts: [UndoAct]) async -> [UndoAct] {
+        let known = Set(pass?.acts.map(\.id) ?? [])
+        let others = acts.filter { !$0.wasTiered && !known.contains($0.id) }
+        guard !others.isEmpty else { return acts }
+        // One node's default may have tiered them. A store that fails must not hold them up.
+        let roots = bucket.failure == nil ? (try? await bucket.intactPoints()) ?? [] : []
+        erased.formUnion(others.filter { !roots.haveRecords(of: $0.erasedTopicID) }.map(\.id))
+        return acts.filter { !erased.contains($0.id) }
+    }
+
+    /// Begins the next step for tiered acts that no disk holds any more; returns what is awaited.
     func erase(_ acts: [UndoAct], evacuate: @escaping Evacuation) -> String {
         let due = acts.filter { !erased.contains($0.id) }
         guard !isStepping, !due.isEmpty else {
@@ -102,6 +113,10 @@ actor BucketEraser: LoopActor {
                     return pass
                 }
                 let left = used.sorted() + pending.dropFirst(Self.objectsPerCall)
+                // A copy that a partition refuses is made again with each call.
+                if left.count == pending.count {
+                    pass.retryAt = loop.clock.monotonicNanoseconds + .seconds(1)
+                }
                 pass.stage =
                     left.isEmpty ? .collecting(suspects) : .evacuating(suspects, pending: left)
                 pass.awaited =
@@ -141,14 +156,10 @@ actor BucketEraser: LoopActor {
 
     /// `nil` if no object can hold the records.
     private func search(for acts: [UndoAct]) async throws -> SuspectObjects? {
-        // A store that fails must not hold up topics that are not known to have used it.
-        let roots = acts.allSatisfy(\.wasTiered) ? [] : (try? await bucket.intactPoints()) ?? []
-        let topics = acts.filter { $0.wasTiered || roots.haveRecords(of: $0.erasedTopicID) }
-        guard !topics.isEmpty else { return nil }
         let listed = try await SuspectObjects.list(in: bucket)
         let suspects = try await SuspectObjects(
             among: listed,
-            of: Set(topics.map(PurgedTopic.init)),
+            of: Set(acts.map(PurgedTopic.init)),
             newest: try await RecoveryPoint.read(try await takePoint(), from: bucket.reader),
             in: bucket,
             decodingOn: storage.uploadWorker
