@@ -26,6 +26,8 @@ CHANGES = {
     "subject/delete": {"subject": "sweep-value"},
     "topic/delete": {"topic": "sweep"},
     "group/delete": {"group": "sweep"},
+    "undo/restore": {"group": "sweep"},
+    "undo/purge": {"topic": "sweep"},
     "user/set-password": {"user": "sweep", "password": "sweep-password"},
     "user/delete": {"user": "sweep"},
     "acl/create": ACL,

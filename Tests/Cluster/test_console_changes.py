@@ -163,7 +163,7 @@ def test_a_topic_is_created_configured_grown_and_deleted(office):
                    fill={"Name": "parcels", "Partitions": "2", "Configuration": "retention.ms=7d"})
     office.perform("topics/parcels?tab=configuration", "Edit retention.ms",
                    ("alterConfigs", topic), "Apply", fill={"Value": "1h"}, shot="topic-configure",
-                   plan=["from 604800000 to 3600000", "does not restore them"])
+                   plan=["becomes 1 hour, was 7 days", "0 records would go", "undone for 1 day"])
     admin = AdminClient(office.kafka)
     described, = admin.describe_configs([ConfigResource("topic", "parcels")]).values()
     assert described.result(SECONDS)["retention.ms"].value == "3600000"
@@ -177,6 +177,36 @@ def test_a_topic_is_created_configured_grown_and_deleted(office):
     assert "parcels" not in admin.list_topics(timeout=SECONDS).topics
     for path in ["create", "configure", "add-partitions", "delete"]:
         office.audited(f"topic/{path}", "topic:parcels")
+
+
+@topics
+def test_an_act_is_undone_and_another_is_purged(office):
+    topic = ("topic", "letters")
+    office.do("topic/create", topic="letters")
+    office.write("letters", {"value": "dear"})
+    command = office.do("topic/delete", topic="letters")["undo"]
+    [act] = office.admin.get("undo", topic="letters")["acts"]
+    assert command == f"chronik undo topic letters --act {act['id']}"
+    office.show("undo?search=letters")
+    office.browser.wait("Delete topic", "User:admin", "1 record", within="table")
+    inspect(office.browser, "undo")
+    creator = office.acl("create", ("topic", "*"))
+    office.do("acl/create", **creator)
+    office.perform("undo?search=letters", f"Undo act {act['id']} of letters", ("delete", topic),
+                   "Undo", fill={"Topic name": "mail"}, plan=["as 'mail'"], shot="undo-plan")
+    office.do("acl/delete", **creator)
+    assert office.read("mail", 1) == [(None, b"dear", None)]
+    office.audited("undo/restore", "topic:letters")
+
+    lengthened = [{"name": "retention.ms", "value": "30d"}]
+    assert "undo" not in office.do("topic/configure", topic="mail", configuration=lengthened)
+    office.commit("postman", "mail", 1)
+    assert office.admin.reset(group="postman", topic="mail", to="start")[1]["undo"]
+    [act] = office.admin.get("undo", group="postman")["acts"]
+    office.perform("undo?search=postman", f"Purge act {act['id']} of postman",
+                   ("delete", ("group", "postman")), "Purge", plan=["this is final"])
+    assert office.admin.get("undo", group="postman")["acts"] == []
+    office.audited("undo/purge", "group:postman")
 
 
 @topics
@@ -392,7 +422,7 @@ def test_no_change_passes_without_its_acl_a_login_or_its_current_plan(office):
         for caller in others:
             for dry_run in [True, False]:
                 assert caller.request("POST", route, body | {"dry_run": dry_run})[0] == 403, path
-        if "delete" in path or path == "topic/configure":
+        if "delete" in path or "undo" in path or path == "topic/configure":
             assert office.admin.request("POST", route, body | {"dry_run": False})[0] == 409, path
         office.do(path, **body)
 
