@@ -20,7 +20,7 @@ from load import ProducerLoad, create_topic
 from tiering import KIB, SECONDS, bounds, consume, wait_until_only_remote
 
 PARTITIONS = 2
-RECORDS = 60
+RECORDS = 12
 KEYS = 3
 KINDS = {
     "deleted": "delete_topic",
@@ -30,7 +30,7 @@ KINDS = {
     "compacted": "enable_compaction",
 }
 CONFIG = {
-    "internal.segment.bytes": str(64 * KIB),
+    "internal.segment.bytes": str(20 * KIB),
     "retention.ms": "86400000",
     "min.cleanable.dirty.ratio": "0.01",
 }
@@ -124,8 +124,8 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
     def at(offset, *acts):
         return {(t, p): offset + p for t in topics(*acts) for p in range(PARTITIONS)}
 
-    positions = {"reader": at(10, "deleted", "reused"), "reset": at(20, "truncated"),
-                 "dropped": at(30, "truncated")}
+    positions = {"reader": at(2, "deleted", "reused"), "reset": at(4, "truncated"),
+                 "dropped": at(6, "truncated")}
     for group, offsets in positions.items():
         operator.seek(group, offsets)
     load.wait_acknowledged(20)
@@ -134,13 +134,13 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
     operator.create(topics("reused"), CONFIG)
     successors = operator.fill(topics("reused"), count=2)
     wait(admin.delete_records([TopicPartition(*place, offset)
-                               for place, offset in at(45, "truncated").items()]))
+                               for place, offset in at(7, "truncated").items()]))
     wait(admin.delete_records([TopicPartition("load", p, 5) for p in range(PARTITIONS)]))
     for topic in topics("shortened"):
         operator.configure(topic, "retention.ms", "7")
     for topic in topics("compacted"):
         operator.configure(topic, "cleanup.policy", "compact")
-    operator.seek("reset", at(50, "truncated"))
+    operator.seek("reset", at(10, "truncated"))
     wait(admin.delete_consumer_groups(["dropped"]))
 
     # Clients see what they would see on Kafka.
@@ -151,7 +151,7 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
         eventually(lambda t=topic: len(operator.read(t)) < len(written[t]),
                    f"{topic} is compacted", SECONDS)
     for topic in topics("truncated"):
-        assert operator.read(topic) == [one for one in written[topic] if one[1] >= 45 + one[0]]
+        assert operator.read(topic) == [one for one in written[topic] if one[1] >= 7 + one[0]]
     assert not set(topics("deleted")) & set(admin.list_topics(timeout=SECONDS).topics)
     assert operator.positions("reader") == operator.positions("dropped") == {}
 
