@@ -131,7 +131,9 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
     load.wait_acknowledged(20)
 
     wait(admin.delete_topics(topics("deleted", "reused")))
-    operator.create(topics("reused"), CONFIG)
+    operator.create([*topics("reused"), "private"], CONFIG)
+    operator.fill(["private"], count=1)
+    wait(admin.delete_topics(["private"]))
     successors = operator.fill(topics("reused"), count=2)
     wait(admin.delete_records([TopicPartition(*place, offset)
                                for place, offset in at(7, "truncated").items()]))
@@ -158,6 +160,10 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
     lost = cluster.wait_leader()
     asked = cluster.others(lost)[0]
     lost.kill()
+    survivor = Chronik(CHRONIK_BROKERS=asked.address)
+    cluster.wait_leader()
+    unfinished = survivor.run("undo", "purge", "--topic", "private", "--yes", "--wait", 0, code=1)
+    assert f"node {lost.number}" in unfinished.stderr.split("has not finished")[1]
     lost.wipe()
     replace = f"/admin/cluster/replace-node/{lost.number}"
     eventually(lambda: asked.ask(replace, "POST")[0] == 200, "the disk is given up")
@@ -188,6 +194,7 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
         assert operator.read(topic) == records
     for group, offsets in positions.items():
         assert operator.positions(group) == {(names[t], p): o for (t, p), o in offsets.items()}
+    eventually(lambda: not chronik.json("undo", "list", "--topic", "private"), "the purge is done")
     # Without compaction their retention applies again, which is an act itself.
     left = [(act["topic"], act["kind"]) for act in chronik.json("undo", "list") if act["topic"]]
     assert set(left) == {(topic, "shorten_retention") for topic in topics("compacted")}
