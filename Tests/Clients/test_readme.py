@@ -119,6 +119,7 @@ UNLISTED = {"chronik.version", "internal.segment.bytes"}
 UNLISTED |= {"group.version", "metadata.version", "transaction.version"}
 # The keys of groups, and the keys of brokers that exist only as dynamic values.
 UNLISTED |= {
+    "clock.accepted.time",
     "consumer.assignment.interval.ms",
     "consumer.heartbeat.interval.ms",
     "consumer.session.timeout.ms",
