@@ -1,0 +1,134 @@
+import Bytes
+import Testing
+
+@testable import ControlPlane
+@testable import NodeCore
+
+@Suite struct TrustedTimeTests {
+    private static let (minute, hour, day): (Int64, Int64, Int64) = (60_000, 3_600_000, 86_400_000)
+    private static let start: Int64 = 1_750_000_000_000
+
+    /// The true time, and by how much the reference is ahead of it.
+    private var (now, error): (Int64, Int64) = (Self.start, 0)
+    private var trusted = TrustedTime(reference: Self.start)
+
+    private mutating func run(for length: Int64, error: Int64? = nil) {
+        (now, self.error) = (now + length, error ?? self.error)
+        trusted.advance(by: length, to: now + self.error)
+    }
+
+    private mutating func restart(after length: Int64 = 1_000, error: Int64? = nil) throws {
+        var writer = ByteWriter(capacity: 64)
+        trusted.write(to: &writer)
+        var reader = ByteReader(writer.finishContiguous())
+        trusted = try TrustedTime(from: &reader)
+        (now, self.error) = (now + length, error ?? self.error)
+        trusted.resume(at: now + self.error)
+    }
+
+    @Test(arguments: [-400 * day, -2 * hour, 2 * hour, 400 * day])
+    mutating func `a jump outlasts restarts and time, and ends when the clock is set right`(
+        jump: Int64
+    ) throws {
+        run(for: 1_000, error: jump)
+        for _ in 0..<3 {
+            try restart(after: 20 * Self.minute)
+            run(for: 500 * Self.day)
+            #expect(trusted.hasJumped && trusted.time == now)
+        }
+        var stopped = self
+        try stopped.restart(error: 0)
+        #expect(stopped.trusted.isSettled && stopped.trusted.time == stopped.now)
+        run(for: 1_000, error: 0)
+        #expect(trusted.isSettled && trusted.time == now)
+        // What was stamped meanwhile seems older than it is only if the clock was behind.
+        #expect((trusted.agesFrom == now) == (jump < 0))
+    }
+
+    @Test mutating func `a small jump ahead ages nothing by more than a tenth`() {
+        run(for: 0, error: 30 * Self.minute)
+        run(for: 10 * Self.minute)
+        #expect(trusted.isSettled && trusted.time == now + Self.minute)
+        run(for: 5 * Self.hour)
+        #expect(trusted.time == now + error)
+    }
+
+    @Test mutating func `small jumps add up`() {
+        for step in 1...Int64(2) { run(for: 1_000, error: step * 40 * Self.minute) }
+        #expect(trusted.hasJumped)
+    }
+
+    @Test(arguments: [(23 * hour, false), (3 * day, true), (400 * day, true)])
+    mutating func `after a long downtime expiry waits for a day of running time`(
+        downtime: Int64,
+        waits: Bool
+    ) throws {
+        try restart(after: downtime)
+        run(for: 12 * Self.hour)
+        try restart()
+        run(for: 12 * Self.hour - 1)
+        #expect(trusted.isSettled == !waits && trusted.time == now)
+        run(for: 1)
+        #expect(trusted.isSettled)
+        #expect((trusted.agesFrom == now) == (downtime > 30 * Self.day))
+    }
+
+    @Test(arguments: [-400 * day, 10 * hour, 400 * day])
+    mutating func `a clock that is wrong at a start needs only to be set right`(jump: Int64) throws
+    {
+        try restart(after: 5 * Self.hour, error: jump)
+        run(for: Self.minute)
+        #expect(trusted.isSettled == (jump == 10 * Self.hour))
+        run(for: 1_000, error: 0)
+        #expect(trusted.isSettled && trusted.time == now)
+    }
+
+    @Test mutating func `an acceptance counts once, and only for the time that it names`() {
+        run(for: 1_000, error: 400 * Self.day)
+        let (right, wrong) = (now, now + error)
+        let outcomes = [trusted.accept(right), trusted.hasJumped, trusted.accept(wrong)]
+        #expect(outcomes == [false, true, true])
+        #expect(trusted.isSettled && trusted.time == wrong && trusted.agesFrom == wrong)
+        // The operator was mistaken.
+        run(for: 1_000, error: 0)
+        #expect(trusted.isSettled && trusted.time == now && trusted.agesFrom == now)
+        run(for: 1_000, error: 400 * Self.day)
+        _ = trusted.accept(wrong)
+        #expect(trusted.hasJumped)
+    }
+
+    @Test func `stored data can make a node without a record wait, and never sets its time`() {
+        for (age, waits) in [(-400 * Self.day, false), (Self.hour, false), (2 * Self.day, true)] {
+            let first = TrustedTime(reference: now, lastUse: now - age)
+            #expect(first.time == now && first.wait == (waits ? Self.hour : 0))
+        }
+    }
+
+    private func agreement(
+        _ peers: [(offset: Int64, trusted: TrustedTime?)],
+        of count: Int = 3
+    ) -> ClockAgreement? {
+        let readings = peers.map { ClockReading(wall: now + $0.offset, trusted: $0.trusted) }
+        return ClockAgreement(
+            of: readings.map { .init($0, age: 0, ownWall: now) },
+            nodeCount: count
+        )
+    }
+
+    @Test func `the cluster's time is that of a majority of the clocks`() {
+        #expect(agreement([(200, nil), (Self.day, nil)])?.offset == 0)
+        #expect(agreement([(-Self.day, nil), (-Self.day, nil)])?.offset == -Self.day)
+        #expect(agreement([(Self.day, nil)]) == nil)
+        #expect(agreement([(Self.day, nil), (-Self.day, nil)]) == nil)
+        #expect(agreement([(0, nil)], of: 5) == nil)
+    }
+
+    @Test func `a new node does not vouch for clocks that have jumped together`() throws {
+        var jumped = TrustedTime(reference: now - 400 * Self.day)
+        jumped.advance(by: 0, to: now)
+        let mixed = agreement([(0, jumped), (0, trusted)])
+        let found = try #require(mixed)
+        #expect(found.model == jumped && found.witness(for: jumped) == nil)
+        #expect(agreement([(0, trusted), (0, trusted)])?.witness(for: jumped) == trusted)
+    }
+}

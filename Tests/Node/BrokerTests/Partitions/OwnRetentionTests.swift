@@ -1,0 +1,150 @@
+import Admin
+import Bytes
+import ClusterMetadata
+import KafkaMessages
+import KafkaProtocol
+import LogStorage
+import Platform
+import Raft
+import Simulator
+import Testing
+
+@testable import Broker
+@testable import NodeCore
+@testable import Operations
+@testable import Partitions
+
+/// One node's settings delete only its own replicas' records.
+@Suite struct OwnRetentionTests {
+    private static let untiered = ["remote.storage.enable": "false"]
+
+    /// Node 1 leads five records.
+    private func makeCluster(_ configs: [String: String] = [:]) throws -> TieredCluster {
+        let cluster = try TieredCluster(3)
+        try cluster.waitForLevel4()
+        try cluster.createTopic(TieredCluster.topic, Self.untiered.merging(configs) { $1 })
+        try cluster.produce(5)
+        return cluster
+    }
+
+    private func fetch(
+        _ offset: Int64,
+        in cluster: TieredCluster
+    ) throws -> FetchResponse.PartitionData {
+        let request = FetchRequest(TieredCluster.topic, 0, from: offset)
+        return try cluster.nodes.ask(request, version: 11, of: cluster[cluster.leader()])
+            .responses[0].partitions[0]
+    }
+
+    private func earliest(in cluster: TieredCluster) throws -> Int16 {
+        var partition = ListOffsetsRequest.ListOffsetsPartition()
+        partition.timestamp = -2
+        var topic = ListOffsetsRequest.ListOffsetsTopic()
+        (topic.name, topic.partitions) = (TieredCluster.topic, [partition])
+        var request = ListOffsetsRequest()
+        (request.replicaId, request.topics) = (-1, [topic])
+        return try cluster.nodes.ask(request, version: 5, of: cluster[cluster.leader()])
+            .topics[0].partitions[0].errorCode
+    }
+
+    @Test func `a leader keeps what its own retention would delete`() throws {
+        let cluster = try makeCluster()
+        for node: Int32 in [1, 2] { try cluster.alterBroker(node, "log.retention.ms", "7") }
+        cluster.run(seconds: 3)
+        #expect(try cluster.starts() == [0, 5, 0])
+    }
+
+    @Test func `a trimmed replica is not chosen, and hands over if it is elected`() throws {
+        let cluster = try makeCluster()
+        cluster[1].kill()
+        _ = try cluster.leader()
+        try cluster.restart(1, configs: ["log.retention.ms": "7"])
+        try cluster.wait("node 1 trims") { try cluster.starts() == [5, 0, 0] }
+        cluster.run(seconds: 2)
+        try cluster.restart(1, configs: [:])
+        let terms = try cluster.nodes.terms(of: TieredCluster.topic)
+        cluster.run(seconds: 30)
+        #expect(try cluster.nodes.terms(of: TieredCluster.topic) == terms)
+        #expect(try cluster.on(1) { $0.log.trimmed?.clusterStart } == .zero)
+
+        let admin = try #require(cluster[2].node).admin
+        _ = try cluster.nodes.perform { _ in
+            await admin.transferLeadership(topic: TieredCluster.topic, partition: 0, to: 1)
+        }
+        cluster.run(seconds: 2)
+        #expect(try cluster.nodes.terms(of: TieredCluster.topic) != terms)
+        #expect(try cluster.leader() != 1 && fetch(0, in: cluster).errorCode == 0)
+    }
+
+    @Test func `a trimmed leader never shows its start as the cluster's`() throws {
+        let cluster = try makeCluster()
+        for node: Int32 in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
+        try cluster.wait("the followers trim") { try cluster.starts() == [0, 5, 5] }
+        cluster[1].kill()
+        cluster.run(seconds: 10)
+        let retry = ErrorCode.notLeaderOrFollower.rawValue
+        #expect(try fetch(0, in: cluster).errorCode == retry && earliest(in: cluster) == retry)
+        let end = try fetch(5, in: cluster)
+        #expect(end.errorCode == 0 && end.logStartOffset == 0)
+        let leader = cluster[try cluster.leader()]
+        let deletion = try cluster.nodes.truncate(TieredCluster.topic, before: 3, on: leader)
+        #expect(deletion.map(\.errorCode) == [retry])
+        let id = try #require(leader.topic(TieredCluster.topic)).id
+        let jobs = ShareFetchRequest(opening: "g", topics: [id])
+        let shared = try cluster.nodes.ask(jobs, version: 2, of: leader)
+        #expect(shared.responses.flatMap(\.partitions).map(\.errorCode) == [retry])
+
+        try cluster.restart(1)
+        try cluster.wait("node 1 leads") { try cluster.leader() == 1 }
+        #expect(try cluster.served(by: 1) == cluster.produced())
+    }
+
+    @Test func `once every replica is trimmed, the leader's start is the cluster's`() throws {
+        let cluster = try makeCluster()
+        for node: Int32 in [1, 2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
+        try cluster.wait("the followers trim") { try cluster.starts() == [0, 5, 5] }
+        // Otherwise the leadership would return to the complete replica.
+        _ = try cluster.nodes.reassign(TieredCluster.topic, to: [2, 3])
+        try cluster.nodes.waitPlaced(TieredCluster.topic, on: [2, 3])
+        try cluster.wait("the start is served") { try earliest(in: cluster) == 0 }
+        #expect(try fetch(0, in: cluster).errorCode == ErrorCode.offsetOutOfRange.rawValue)
+    }
+
+    @Test func `what an act keeps is not trimmed`() throws {
+        let cluster = try makeCluster()
+        try cluster.nodes.truncate(TieredCluster.topic, before: 3, on: cluster[1])
+        try cluster.alterBroker(2, "log.retention.ms", "7")
+        cluster.run(seconds: 3)
+        #expect(try cluster.starts() == [0, 0, 0])
+    }
+
+    @Test func `one node's cleanup policy neither compacts nor trims`() throws {
+        let cluster = try makeCluster()
+        try cluster.alterBroker(1, "log.cleanup.policy", "compact")
+        try cluster.restart(2, configs: ["log.cleanup.policy": "compact"])
+        cluster.run(seconds: 2)
+        for node: Int32 in [1, 2] { #expect(try cluster.on(node) { !$0.isCompacted }) }
+
+        try cluster.alterBroker(nil, "undo.retention.ms", "0")
+        try cluster.alterBroker(nil, "log.cleanup.policy", "compact")
+        try cluster.alterBroker(3, "log.cleanup.policy", "delete")
+        try cluster.alterBroker(3, "log.retention.ms", "7")
+        try cluster.alterBroker(3, "log.cleaner.delete.retention.ms", "1")
+        cluster.run(seconds: 3)
+        #expect(try cluster.starts() == [0, 0, 0])
+        let compaction = try cluster.on(3) { $0.configuration.compaction }
+        #expect(compaction?.deleteRetentionMilliseconds == 86_400_000)
+    }
+
+    @Test func `the dynamic values of a cluster's only broker are the cluster's`() throws {
+        let cluster = try TieredCluster(1)
+        try cluster.waitForLevel4()
+        try cluster.createTopic(TieredCluster.topic, Self.untiered)
+        try cluster.produce(5)
+        try cluster.alterBroker(1, "log.retention.ms", "7")
+        try cluster.wait("the records are hidden") {
+            try cluster.on(1) { $0.log.visibleStartOffset } == Offset(5)
+        }
+        #expect(try cluster.starts() == [0] && cluster.nodes.hidingActs().count == 1)
+    }
+}
