@@ -27,17 +27,16 @@ struct MirrorRetention {
 
     private var log: PartitionLog { partition.log }
 
-    private var clock: any Clock { shard.loop.clock }
+    private var clock: ClusterClock { shard.environment.clusterClock }
 
     /// A node whose clock is in doubt takes no record for expired.
     private var maxAge: Int64 {
-        milliseconds >= 0 ? milliseconds : -1
+        milliseconds >= 0 && clock.mayExpire(after: milliseconds) ? milliseconds : -1
     }
 
     /// Where the log would start without its expired segments.
     var segmentStart: Int64 {
-        log.visibleStart(retainingBytes: bytes, milliseconds: maxAge, now: clock.wallMilliseconds)
-            .rawValue
+        log.visibleStart(retainingBytes: bytes, milliseconds: maxAge, now: clock.now).rawValue
     }
 
     /// Whether a log with other segments could have expired all below `start`; `nil` if ours cannot
@@ -50,7 +49,7 @@ struct MirrorRetention {
         let firstRetained = await shard.offset(
             of: partition.id,
             group: partition.groupID,
-            .time(max(0, max(0, clock.wallMilliseconds) - milliseconds + skew)),
+            .time(max(0, max(0, clock.now) - milliseconds + skew)),
             clientEpoch: -1,
             until: shard.loop.clock.monotonicNanoseconds + Self.lookupTimeout
         )

@@ -17,7 +17,7 @@ final class StartFollower: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
 
     /// A restore raises a Chronik cluster's leader epochs by 100,000, less the elections since its
-    /// recovery point. No run of elections comes near that.
+    /// recovery point; no run of elections comes near that.
     private static let restoreEpochRise: Int64 = 50_000
     /// A smaller rise is not worth an entry.
     private static let recordedEpochRise: Int64 = 1_000
@@ -172,7 +172,9 @@ final class StartFollower: @unchecked Sendable {
         retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
     }
 
-    /// Checked again after each wait. During an undo, a new act would hide what is about to return.
+    /// Checked again after each wait.
+    ///
+    /// During an undo, a new act would hide what is about to return.
     private func mayMove(on shard: PartitionShard) -> Bool {
         let acts = shard.environment.published.read { $0.undo.acts(of: partition.topicID) }
         return writer.leads && writer.checkpoint?.stage == .copying
