@@ -96,7 +96,8 @@ private struct SourceIdentity: ConnectionCheck {
         guard found.clusterId != clusterID else { return }
         throw .unsupported(
             "\(connection.address) belongs to cluster \((found.clusterId ?? "").quotedInput), but"
-                + " the link's source is \(clusterID.quotedInput); correct the link's addresses"
+                + " the link's source is \(clusterID.quotedInput); correct the link's addresses, or"
+                + " fail the link over if its source is gone"
         )
     }
 }
