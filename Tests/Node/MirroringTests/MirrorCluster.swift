@@ -6,6 +6,7 @@ import LogStorage
 import Platform
 import Raft
 import RaftRuntime
+import Security
 import Simulator
 import Testing
 import WriteAheadLog
@@ -28,6 +29,9 @@ final class MirrorCluster: @unchecked Sendable {
     var linkID = KafkaUUID(high: 9, low: 9)
     var startTime: Int64?
     var configs: [String: String] = [:]
+    /// Undo begins with level 4.
+    var level = FeatureLevel.level3
+    let acts = CountedActs()
     /// `nil` for topics that never were mirrors.
     var state: MirrorConfiguration.State? {
         didSet { for node in up { node.reconfigure() } }
@@ -118,6 +122,17 @@ final class MirrorCluster: @unchecked Sendable {
     }
 }
 
+/// Makes a new act for each request.
+final class CountedActs: MetadataWriter, @unchecked Sendable {
+    // Unchecked: the simulation runs on one thread.
+    private(set) var count: Int64 = 0
+
+    func write(_ command: MetadataCommand, for client: ClientIdentity?) -> MetadataAnswer {
+        count += 1
+        return .act(count)
+    }
+}
+
 extension TopicPartition {
     static func named(_ topic: String) -> TopicPartition { .init(topic: topic, partition: 0) }
 }
@@ -159,7 +174,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
     var statuses: [MirrorStatus] { mirrors?.statuses(of: nil) ?? [] }
 
     func offsets(of topic: String = "a") -> Range<Int64>? {
-        partitions[topic].map { $0.log.logStartOffset.rawValue..<$0.log.logEndOffset.rawValue }
+        partitions[topic].map { $0.log.visibleStartOffset.rawValue..<$0.log.logEndOffset.rawValue }
     }
 
     func send(_ frame: PeerFrame, to peer: ReplicaID) {
@@ -177,6 +192,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
         (self.platform, lives) = (platform, lives + 1)
         let recovered = RecoveredGroups(replica: id)
         let environment = try environment(on: platform, recovered)
+        environment.deletionActs.connect(cluster.acts)
         let loop = platform.loops[0]
         loop.execute { [self] in
             let shard = PartitionShard(loop: loop, environment: environment)
@@ -234,7 +250,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
             generator: platform.makeGenerator()
         ) { record, payload, position in try recovered.take(record, payload, at: position) }
         let published = PublishedImage()
-        published.publish(try MetadataImage(log: [.featureLevel(.level3)]))
+        published.publish(try MetadataImage(log: [.featureLevel(cluster.level)]))
         return ShardEnvironment(
             files: disk,
             dataDirectory: "/data",
@@ -251,6 +267,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
             cacheBytesPerLoop: 4 << 20,
             leaders: LeaderTable(nodeID: id.node),
             published: published,
+            clusterClock: ClusterClock(trusting: platform.clock),
             retentionNanoseconds: .seconds(1),
             producerMilliseconds: 86_400_000,
             log: Logger("test"),

@@ -1,0 +1,159 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import Mirroring
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+import Testing
+
+/// How a mirror follows its source's log start, and when it does not.
+struct StartTests {
+    private static let hour: Int64 = 3_600_000
+
+    /// Ten records, of which the first `old` are two hours old; the retention is an hour.
+    private func start(
+        old: Int64 = 0,
+        level: FeatureLevel = .level4,
+        _ configs: [String: String] = ["retention.ms": "\(hour)"]
+    ) throws -> MirrorCluster {
+        let cluster = try MirrorCluster {
+            ($0.level, $0.configs) = (level, configs)
+            $0.source["a"].batches = (Int64(0)..<10).map {
+                let age = $0 < old ? 2 * Self.hour : 0
+                return .records(at: $0, timestamp: RecordBatch.now - age, valueBytes: 1_000)
+            }
+        }
+        try cluster.waitFor(0..<10)
+        return cluster
+    }
+
+    private func physicalStarts(_ cluster: MirrorCluster) -> [Int64?] {
+        cluster.nodes.map { $0.partitions["a"]?.log.logStartOffset.rawValue }
+    }
+
+    private func undo(_ act: Int64, in cluster: MirrorCluster) throws {
+        let command = PartitionCommand.hiding(.reveal(acts: [act]))
+        let partition = try #require(cluster.leader().partitions["a"])
+        try cluster.leader().on { _, _ in
+            _ = try await partition.replica.proposeAndWait(RaftPayload(command.encoded()))
+        }
+    }
+
+    /// As a restore leaves the source, with the records from `start` on.
+    private func restore(_ cluster: MirrorCluster, from start: Int64) {
+        cluster.source["a"].epochs += Array(repeating: 10, count: 100_000)
+        cluster.source["a"].start = start
+        // A restarted leader asks for the source's epoch again.
+        cluster.state = .stopped
+        cluster.state = .mirroring
+    }
+
+    @Test(arguments: [
+        ["retention.ms": "\(hour)"], ["retention.ms": "-1", "retention.bytes": "6000"],
+    ])
+    func `the source's steady retention makes no act`(configs: [String: String]) throws {
+        let cluster = try start(old: 4, configs)
+        for start: Int64 in [2, 4] {
+            cluster.source["a"].start = start
+            try cluster.waitFor(start..<10)
+        }
+        #expect(cluster.acts.count == 0 && physicalStarts(cluster) == [4, 4, 4])
+    }
+
+    @Test(arguments: [
+        ["retention.ms": "\(hour)"], ["retention.ms": "-1", "retention.bytes": "6000"],
+    ])
+    func `a jump beyond the retention hides the records`(configs: [String: String]) throws {
+        let cluster = try start(old: 4, configs)
+        cluster.source["a"].start = 7
+        try cluster.waitFor(7..<10)
+        #expect(cluster.acts.count == 1 && physicalStarts(cluster) == [0, 0, 0])
+        #expect(cluster.status()?.logStart == 7)
+    }
+
+    @Test func `what an undo has brought back is not hidden again, by any leader`() throws {
+        let cluster = try start()
+        cluster.source["a"].start = 7
+        try cluster.waitFor(7..<10)
+        try undo(1, in: cluster)
+        for start: Int64 in [7, 8, 9] {
+            cluster.source["a"].start = start
+            cluster.run(seconds: 3)
+            try cluster.changeLeader()
+            try cluster.waitFor(0..<10)
+        }
+        cluster.source["a"].batches.append(.records(at: 10))
+        try cluster.waitFor(0..<11)
+        #expect(cluster.acts.count == 1)
+    }
+
+    @Test func `after an undo on both sides the next deletion is followed`() throws {
+        let cluster = try start()
+        for act: Int64 in [1, 2] {
+            cluster.source["a"].start = 7
+            try cluster.waitFor(7..<10)
+            try undo(act, in: cluster)
+            cluster.source["a"].start = 0
+            cluster.run(seconds: 2)
+            try cluster.waitFor(0..<10)
+        }
+    }
+
+    @Test(arguments: [FeatureLevel.level3, .level4])
+    func `a source that is restored without its records erases nothing, even on a resume`(
+        level: FeatureLevel
+    ) throws {
+        let cluster = try start(level: level)
+        restore(cluster, from: 10)
+        #expect(try cluster.waitForFailure().kind == .restored)
+        cluster.source["a"].batches.append(.records(at: 10, epoch: 100_000))
+        cluster.state = .stopped
+        try cluster.changeLeader()
+        cluster.state = .mirroring
+        #expect(try cluster.waitForFailure().kind == .restored)
+        try cluster.waitFor(0..<10)
+        #expect(cluster.acts.count == 0)
+    }
+
+    @Test func `a source that is restored with its records is followed as before`() throws {
+        let cluster = try start()
+        restore(cluster, from: 0)
+        cluster.run(seconds: 3)
+        try cluster.changeLeader()
+        cluster.source["a"].start = 10
+        try cluster.waitFor(10..<10)
+        #expect(cluster.status()?.failure == nil)
+    }
+
+    @Test func `a resume after a divergence leaves the earlier records to retention`() throws {
+        let cluster = try start()
+        cluster.source["a"].batches.removeLast(3)
+        #expect(try cluster.waitForFailure().kind == .truncated)
+        cluster.source["a"].batches += (7..<12).map { .records(at: $0) }
+        cluster.source["a"].start = 9
+        cluster.state = .stopped
+        cluster.run(seconds: 1)
+        try cluster.changeLeader()
+        cluster.state = .mirroring
+        try cluster.waitFor(0..<12)
+        cluster.run(seconds: 3)
+        try cluster.waitFor(0..<12)
+        #expect(cluster.acts.count == 0)
+    }
+
+    @Test func `a source whose epoch stays below that of the copied records fails the topic`()
+        throws
+    {
+        let cluster = try MirrorCluster {
+            ($0.source["a"].epochs, $0.source["a"].batches) = ([0, 0], [.records(3, epoch: 1)])
+        }
+        try cluster.waitFor(0..<3)
+        cluster.source["a"].epochs = [0]
+        try cluster.changeLeader()
+        cluster.run(seconds: 60)
+        #expect(cluster.status()?.failure == nil && cluster.status()?.delay != nil)
+        #expect(try cluster.waitForFailure().kind == .truncated)
+    }
+}
