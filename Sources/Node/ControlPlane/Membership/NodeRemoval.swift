@@ -65,12 +65,7 @@ package struct NodeRemoval: Sendable {
             kept == image.loads[id]?.replicas,
             await setDraining(true, of: id) == .done
         else { return false }
-        // The caller may be on any loop, and a timer is set only from its own.
-        await Task(executorPreference: cluster.loop) { [cluster] in
-            await cluster.published.wait(on: cluster.loop, nanoseconds: Self.timeout / 8) {
-                $0.loads[id]?.replicas ?? 0 == 0
-            }
-        }.value
+        await wait(Self.timeout / 8) { $0.loads[id]?.replicas ?? 0 == 0 }
         return true
     }
 
@@ -92,11 +87,19 @@ package struct NodeRemoval: Sendable {
         }
         let begun = await write(.setBrokerStatus(id: id, .leaving))
         guard begun == .done else { return image.broker(id) == nil ? .done : begun }
-        await cluster.published.wait(on: cluster.loop, nanoseconds: Self.timeout) {
-            $0.broker(id) == nil
-        }
+        await wait(Self.timeout) { $0.broker(id) == nil }
         return image.broker(id) == nil
             ? .done : .unavailable(reason: "node \(id) is being removed; ask again")
+    }
+
+    /// The caller may be on any loop, and a timer is set only from its own.
+    private func wait(
+        _ nanoseconds: Int64,
+        until holds: @escaping @Sendable (MetadataImage) -> Bool
+    ) async {
+        await Task(executorPreference: cluster.loop) { [cluster] in
+            await cluster.published.wait(on: cluster.loop, nanoseconds: nanoseconds, until: holds)
+        }.value
     }
 
     /// Whether it votes on the metadata, or is to, as far as this node has its log.
