@@ -15,6 +15,8 @@ import Testing
     @Test(arguments: [1, 2] as [UInt64])
     func `nodes start from a log that begins with a snapshot`(seed: UInt64) throws {
         let cluster = try NodeCluster(seed: seed, metadataSnapshotRecords: 40)
+        // Kept topics would make the snapshot, and so the log, larger.
+        try cluster.keepNothingForUndo()
         try cluster.createTopic("kept", on: [[1, 2, 3], [2, 3, 1]])
         let away = cluster.machine(3)
         for number in 0..<20 {

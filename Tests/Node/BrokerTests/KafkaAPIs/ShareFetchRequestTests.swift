@@ -385,6 +385,28 @@ extension ShareAcknowledgeRequest {
         #expect(partitions.map(\.errorCode) == [0, ErrorCode.unknownTopicId.rawValue])
     }
 
+    @Test func `a kept topic writes no dead letter, and comes back with its delivery state`() throws
+    {
+        let cluster = try start()
+        let (machine, keys) = (cluster.machine(1), "errors.deadletterqueue.")
+        try configure(cluster, type: 32, "g", [keys + "topic.name": "dlq.jobs"])
+        let member = try Member(cluster, on: machine)
+        #expect(try member.acquire() == [0, 1, 2])
+        #expect(try member.acknowledge(0...1, 1, 3) == [])
+        let act = try cluster.deleteAndKeep("jobs")
+        try cluster.createTopic("dlq.jobs", on: [[1]])
+        try configure(cluster, type: 2, "dlq.jobs", [keys + "group.enable": "true"])
+        func letters() throws -> Int64 {
+            _ = cluster.simulation.run(for: .seconds(5))
+            let request = FetchRequest("dlq.jobs", 0, from: 0)
+            return try cluster.ask(request, version: 12).responses[0].partitions[0].highWatermark
+        }
+        #expect(try letters() == 0)
+        try cluster.bringBack(act, as: "jobs")
+        #expect(try letters() == 1)
+        #expect(try Member(cluster, on: machine, "next").acquire() == [2])
+    }
+
     @Test func `scenario 53: after a failover while archiving, the letter is written`() throws {
         let cluster = try start(3)
         let keys = "errors.deadletterqueue."

@@ -217,6 +217,8 @@ import Testing
         try producer.send("open", to: "t")
         let act = try cluster.deleteAndKeep("t")
         try producer.end(commits: commits)
+        // As in Kafka, a marker that is still under way would also reach the next topic of the name.
+        try producer.wait(for: commits ? "CompleteCommit" : "CompleteAbort")
         try cluster.createTopic("t", on: [[1, 2, 3]])
         let next = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
         try next.send("later", to: "t")
