@@ -13,6 +13,7 @@ from confluent_kafka.admin import (
     NewTopic,
 )
 
+import group_offsets
 import record_batches
 from cluster import eventually
 from command import Chronik
@@ -126,6 +127,9 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
 
     positions = {"reader": at(2, "deleted", "reused"), "reset": at(4, "truncated"),
                  "dropped": at(6, "truncated")}
+    # librdkafka's admin client stops looking for a coordinator after three attempts.
+    assert group_offsets.committed(cluster.node(1).address, "reader") == {}
+    cluster.wait_healthy()
     for group, offsets in positions.items():
         operator.seek(group, offsets)
     load.wait_acknowledged(20)
