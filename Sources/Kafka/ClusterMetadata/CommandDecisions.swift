@@ -19,9 +19,12 @@ extension MetadataController {
         origin = Origin(principal: command.principal, time: time)
         let before = decided
         var decision = carryOut(command)
-        // A restore brings back the configurations that the data was kept by.
-        if case .bucket = command.request { return decision }
-        decision.records += acts(for: decision.records, since: before) + yieldToActLimit()
+        switch command.request {
+        // A restore and an undo bring back the configurations that the data was kept by.
+        case .bucket, .undo: break
+        default: decision.records += acts(for: decision.records, since: before)
+        }
+        decision.records += yieldToActLimit()
         return decision
     }
 

@@ -98,7 +98,7 @@ final class StartFollower: @unchecked Sendable {
         if mustKeep(before: target, undoRetention: undoRetention) {
             retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
             if !hasHidden { delete(before: min(target, retention(on: shard).segmentStart)) }
-        } else if undoRetention == 0 {
+        } else if shard.environment.published.read({ $0.featureLevel < .level4 }) {
             delete(before: target)
         } else if mayMove(on: shard) {
             isMoving = true

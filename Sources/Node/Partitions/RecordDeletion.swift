@@ -42,7 +42,7 @@ extension PartitionShard {
             ?? .refused(.notLeaderOrFollower)
     }
 
-    /// Hides the records under an act; with act 0 they are deleted for good.
+    /// Hides the records under an act; with act 0 they are deleted, unless others are hidden.
     package func deleteRecords(
         of id: TopicPartition,
         group: UInt64,
@@ -68,6 +68,8 @@ extension Partition {
         }
         CoverageMark.recordsDeleted.hit()
         let (first, end) = (Offset(offsets.lowerBound), Offset(offsets.upperBound))
+        // An outright deletion would take what earlier acts keep, and their undo would not know.
+        let act = act == 0 ? log.hidden.entries.last?.act ?? 0 : act
         let command: PartitionCommand =
             act == 0
             ? .deleteRecords(before: end.rawValue) : .hiding(.hide(act: act, offsets: first..<end))

@@ -51,7 +51,11 @@ struct TopicPlanner {
         case .compaction: await addCompaction(to: &plan)
         case .recordDeletion, .mirrorStart, .retention: addRecords(of: acts, to: &plan, partitions)
         }
-        plan.details += acts.reversed().flatMap(\.previousValues).map(Self.describe)
+        plan.details += acts.reversed().flatMap(image.values(restoredBy:)).map(Self.describe)
+        if case let others = acts.filter({ $0.id != act.id }), !others.isEmpty {
+            let later = String.listing(others.map(\.id))
+            plan.warnings.append("The later acts on the topic are undone with it: \(later).")
+        }
         if let name { await addReturn(as: name, to: &plan) }
         return plan
     }
@@ -60,7 +64,8 @@ struct TopicPlanner {
         if case .undoing = act.state {
             throw .init(.invalidRequest, "act \(act.id) is being undone; delete the data again")
         }
-        var plan = await begin(with: image.undo.purged(with: act)).plan
+        let acts = image.undo.purged(with: act)
+        var plan = await begin(with: acts).plan
         let amount = plan.act.records.map { String.counted($0, "record") } ?? "the records"
         plan.summary =
             "Erase \(amount) of topic '\(topicName)' that act \(act.id) keeps; this is final."
@@ -68,6 +73,13 @@ struct TopicPlanner {
             plan.warnings.append("It takes acts \(String.listing(plan.acts)) together.")
         }
         plan.warnings += await parts.eraser.consequences(of: act)
+        for other in acts where other.id != act.id {
+            guard case .compaction = other.kind else { continue }
+            plan.warnings.append(
+                "The copy that act \(other.id) keeps holds these records too, and is erased whole:"
+                    + " what compaction has removed is then gone. Undo that act first to keep it."
+            )
+        }
         return plan
     }
 
@@ -95,9 +107,20 @@ struct TopicPlanner {
         if plan.name != act.topic, partitions.contains(where: { $0?.hasOpenTransactions == true }) {
             plan.details.append("It returns once its open transactions have ended.")
         }
-        let earlier = image.undo.acts(of: act.topicID).filter { $0.id < act.id && !$0.isPurging }
-        guard !earlier.isEmpty else { return }
-        plan.details.append("Its earlier acts stay: \(String.listing(earlier.map(\.id))).")
+        let others = image.undo.acts(of: act.topicID).filter { !$0.isPurging }.map(\.id)
+        if case let earlier = others.filter({ $0 < act.id }), !earlier.isEmpty {
+            plan.details.append("Its earlier acts stay: \(String.listing(earlier)).")
+        }
+        if case let later = others.filter({ $0 > act.id }), !later.isEmpty {
+            plan.missing.append(
+                "What a change of the defaults has deleted since; undo acts \(String.listing(later))"
+                    + " next."
+            )
+        }
+        guard let topic = image.storedTopic(act.topicID),
+            case let age = image.clusterConfiguration(of: topic).retentionMilliseconds, age >= 0
+        else { return }
+        plan.details.append("Its retention of \(String.duration(milliseconds: age)) has gone on.")
     }
 
     private func addCompaction(to plan: inout UndoPlan) async {
@@ -112,7 +135,7 @@ struct TopicPlanner {
         } else if found.isCompacted {
             plan.missing.append(
                 "The records that compaction has removed. To get them back as a new topic, give"
-                    + " its name with --as; otherwise they are deleted for good."
+                    + " its name with --as, now or until the act is final."
             )
         }
     }
@@ -144,9 +167,10 @@ struct TopicPlanner {
         if expired > 0 {
             plan.details.append("\(expired) more would have expired by now without the act.")
         }
-        guard acts.count > 1 else { return }
-        let later = String.listing(acts.dropFirst().map(\.id))
-        plan.warnings.append("The later acts on the topic are undone with it: \(later).")
+        for other in image.undo.acts(of: act.topicID) where other.state == .kept {
+            guard case .compaction = other.kind else { continue }
+            plan.warnings.append("They may have been compacted: undo act \(other.id) next.")
+        }
     }
 
     /// The positions and the readers that a topic has once it has a name again.

@@ -108,36 +108,40 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         return await finish(acts.filter { awaited[$0.id] == nil }) && awaited.isEmpty
     }
 
+    /// Hidden records come first, since a compaction's copy takes its start from its source.
     private func undoActs(of topicID: KafkaUUID) async -> Bool {
         let image = cluster.image
-        var revealed: [UndoAct] = []
-        var isDone = true
-        for act in image.undo.acts(of: topicID) {
-            guard case .undoing(let name) = act.state else { continue }
-            if act.movesStart {
-                revealed.append(act)
-            } else if await prepareReturn(of: act, as: name, in: image) {
-                if await !finish([act]) { isDone = false }
-            } else {
-                isDone = false
-            }
-        }
-        guard !revealed.isEmpty else { return isDone }
-        if let topic = image.storedTopic(topicID) {
+        let acts = image.undo.acts(of: topicID).filter { $0.state != .kept && !$0.isPurging }
+        let revealed = acts.filter(\.movesStart)
+        if let topic = image.storedTopic(topicID), !revealed.isEmpty {
             guard await parts.records.reveal(revealed.map(\.id), in: topic) else { return false }
         }
-        return await finish(revealed) && isDone
+        var isDone = await finish(revealed)
+        for act in acts where !act.movesStart {
+            if await !complete(act, in: image) { isDone = false }
+        }
+        return isDone
+    }
+
+    private func complete(_ act: UndoAct, in image: MetadataImage) async -> Bool {
+        guard let topic = act.keptTopicID.flatMap({ image.storedTopic($0) }) else {
+            return await finish([act])
+        }
+        if case .undoing(let name?) = act.state {
+            guard await prepareReturn(of: topic, for: act, as: name) else { return false }
+            return await finish([act])
+        }
+        // A copy that gets no name is dropped only if its source has lost nothing.
+        guard let found = await parts.copies.describe(act) else { return false }
+        return await write(found.isCompacted ? .keepCopy(act: act.id) : .finish(act: act.id))
     }
 
     /// The positions come first: a consumer that found the topic without them would reset its own.
     private func prepareReturn(
-        of act: UndoAct,
-        as name: String?,
-        in image: MetadataImage
+        of topic: MetadataImage.Topic,
+        for act: UndoAct,
+        as name: String
     ) async -> Bool {
-        guard let name, let topic = act.keptTopicID.flatMap({ image.storedTopic($0) }) else {
-            return true
-        }
         if case .compaction = act.kind {
             guard await parts.copies.finish(act) else { return false }
         } else if name != act.topic {

@@ -80,7 +80,11 @@ package struct UndoService: Sendable {
         switch subject {
         case .topic(let topic):
             let found = image.undo.all.last { act in
-                image.name(of: act) == topic && (id.map { $0 == "\(act.id)" } ?? !act.isPurging)
+                guard image.name(of: act) == topic else { return false }
+                if let id { return id == "\(act.id)" }
+                // The other acts of a deleted topic wait until it is back.
+                let isReachable = act.kind == .topicDeletion || image.topic(act.topicID) != nil
+                return isReachable && !act.isPurging
             }
             guard let found else { throw Self.noAct(id, of: "topic", topic, in: image) }
             return try await TopicPlanner(act: found, image: image, parts: parts).undo(as: name)
@@ -183,8 +187,22 @@ package struct UndoService: Sendable {
         }
         try await cluster.metadata.write(MetadataCommand(.undo(.begin(act: id, name: plan.name))))
             .requireDone()
-        if await hasEnded(plan, from: id, within: timeout) { return .done }
-        return .pending(["a partition's leader, a group coordinator, or an open transaction"])
+        guard await hasEnded(plan, from: id, within: timeout) else {
+            return .pending(["a partition's leader, a group coordinator, or an open transaction"])
+        }
+        let undo = cluster.image.undo
+        guard undo[id] == nil || !plan.missing.isEmpty else {
+            throw .init(
+                .invalidRequest,
+                "compaction is off again, but has removed records since the plan was made; undo"
+                    + " act \(id) again with --as to get them back as a new topic"
+            )
+        }
+        guard !undo.recentlyEnded.contains(where: { $0.act.id == id && $0.ending != .undone })
+        else {
+            throw .init(.resourceNotFound, "act \(id) became final before its undo had ended")
+        }
+        return .done
     }
 
     /// Begins the purges of all these plans, and then waits for them together.
@@ -219,12 +237,16 @@ package struct UndoService: Sendable {
         return try await act(plan.act.id, of: group, in: cluster.image)
     }
 
-    /// An act that is being undone or purged leaves the metadata only when that is done.
+    /// Waits until no act of the plan is being undone or purged any more.
     private func hasEnded(_ plan: UndoPlan, from id: Int64, within timeout: Int64) async -> Bool {
         let (loop, ids) = (cluster.loop, plan.acts.compactMap { Int64($0) })
         let deadline = loop.clock.monotonicNanoseconds + timeout
+        func isCopyKept(_ act: UndoAct) -> Bool {
+            act.id == id && act.state == .kept && plan.act.kind == .enableCompaction
+                && plan.name == nil
+        }
         func isOver(_ undo: UndoState) -> Bool {
-            id < undo.nextID && undo[id] == nil && ids.allSatisfy { undo[$0] == nil }
+            id < undo.nextID && ids.allSatisfy { undo[$0].map(isCopyKept) ?? true }
         }
         while !isOver(cluster.image.undo) {
             guard loop.clock.monotonicNanoseconds < deadline else { return false }

@@ -208,11 +208,52 @@ import Testing
         #expect(cluster.run(.undo(.begin(act: 3, name: nil))).code == .invalidRequest)
     }
 
+    @Test mutating func `an undo never lowers a limit that was raised since, and makes no act`() {
+        set("retention.ms", "7")
+        set("retention.ms", "-1")
+        undo(1)
+        #expect(cluster.image.topic("t")?.configs == ["retention.ms": "-1"])
+        set("cleanup.policy", "compact")
+        set("retention.ms", "7")
+        undo(2)
+        #expect(cluster.image.topic("t")?.configs == ["retention.ms": "-1"] && acts.isEmpty)
+    }
+
+    @Test mutating func `a copy keeps what a shortened retention only hides`() throws {
+        set("retention.ms", "7")
+        cluster.now += 1
+        set("cleanup.policy", "compact,delete")
+        let copy = try #require(
+            configuration?.copies.first.flatMap { cluster.image.storedTopic($0) }
+        )
+        #expect(cluster.image.clusterConfiguration(of: copy).retentionMilliseconds == 7 * Self.day)
+    }
+
+    @Test mutating func `one request that compacts and shortens is undone as one`() {
+        let changes: [MetadataCommand.ConfigAlteration] = [
+            .init("cleanup.policy", .set("compact,delete")), .init("retention.ms", .set("7")),
+        ]
+        cluster.run(.alterTopicConfigs(topic: "t", changes, validateOnly: false))
+        cluster.run(.undo(.begin(act: 2, name: "before")))
+        #expect(
+            cluster.image.undo.all.map(\.state) == [.undoing(name: nil), .undoing(name: "before")]
+        )
+        #expect(cluster.image.topic("t")?.configs == [:])
+    }
+
+    @Test mutating func `a deletion is not final while a copy of its topic is returning`() {
+        set("cleanup.policy", "compact")
+        cluster.run(.undo(.begin(act: 1, name: "before")))
+        cluster.run(.deleteTopics([Cluster.id(1)]))
+        cluster.run(.undo(.yield(act: 2)))
+        #expect(acts == [1, 2])
+    }
+
     @Test func `commands keep their principal, and those without one their old bytes`() throws {
         let commands: [UndoCommand] = [
             .deleteRecords(topicID: Cluster.id(1), node: 2, isMirror: true), .expire,
             .begin(act: 1, name: "t"), .begin(act: 1, name: nil), .purge(act: 2), .finish(act: 3),
-            .yield(act: 4),
+            .yield(act: 4), .keepCopy(act: 5),
         ]
         for undo in commands {
             var command = MetadataCommand(.undo(undo))

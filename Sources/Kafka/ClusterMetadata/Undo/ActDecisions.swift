@@ -130,32 +130,38 @@ extension MetadataController {
         func isLower(_ limit: Int64, than earlier: Int64) -> Bool {
             limit >= 0 && (earlier < 0 || limit < earlier)
         }
+        let beginsCompaction = was.compaction == nil && now.compaction != nil
         var records: [MetadataRecord] = []
         if isLower(now.retentionMilliseconds, than: was.retentionMilliseconds)
             || isLower(now.retentionBytes, than: was.retentionBytes)
         {
-            records += add(.retention(previous: changed), on: new)
+            let previous = changed.filter { !beginsCompaction || $0.isLimit }
+            records += add(.retention(previous: previous), on: new)
         }
-        if was.compaction == nil, now.compaction != nil {
-            let copy = KafkaUUID(high: id.high, low: id.low &+ UInt64(decided.undo.nextID))
-            records += add(.compaction(previous: changed, copy: copy), on: new)
-            records += makeCopy(copy, of: old, with: all)
+        guard beginsCompaction else { return records }
+        let copy = KafkaUUID(high: id.high, low: id.low &+ UInt64(decided.undo.nextID))
+        // With the limits: they may be changed while they have no effect, and get one by the undo.
+        records += add(.compaction(previous: all, copy: copy), on: new)
+        var configs = old.configs
+        for previous in all { configs[previous.key] = previous.value }
+        if let kept = before.undoConfiguration(of: old).retention {
+            (configs["retention.ms"], configs["retention.bytes"]) = (
+                "\(kept.milliseconds)", "\(kept.bytes)"
+            )
         }
-        return records
+        return records + makeCopy(copy, of: old, configs: configs)
     }
 
-    /// The copy keeps the earlier values as its own, so that no later default reaches it.
+    /// The copy has all that decides its retention in `configs`, so that no later default reaches it.
     private mutating func makeCopy(
         _ id: KafkaUUID,
         of source: MetadataImage.Topic,
-        with values: [UndoAct.PreviousValue]
+        configs: [String: String]
     ) -> [MetadataRecord] {
         guard decided.partitionCount + source.partitions.count <= settings.maxPartitions,
             decided.storedTopic(id) == nil
         else { return [] }
-        var configs = source.configs
-        for previous in values { configs[previous.key] = previous.value }
-        configs[SchemasTopic.key] = nil
+        let configs = configs.filter { $0.key != SchemasTopic.key }
         let records =
             [topicRecord(id: id, name: MetadataImage.keptName(of: id), directoryFor: source.name)]
             + partitionRecords(source.partitions.map(\.assignment.target), of: id, from: 0)
@@ -176,7 +182,9 @@ extension MetadataController {
 
     /// Ends an act, and those that it takes along; what they keep is deleted.
     mutating func finalize(_ act: UndoAct, _ ending: UndoEnding) -> [MetadataRecord] {
-        guard let act = decided.undo[act.id], !act.isPurging else { return [] }
+        guard let act = decided.undo[act.id], !act.isPurging, !decided.undo.awaitsUndo(act) else {
+            return []
+        }
         return decided.undo.finalized(with: act).flatMap {
             decide(undo: [.end(act: $0.id, ending)]) + removeKeptTopic(of: $0)
         }
@@ -192,7 +200,9 @@ extension MetadataController {
         var excess = decided.partitionCount + more - settings.maxPartitions
         var yielding: [UndoAct] = []
         for act in excess > 0 ? decided.undo.all : [] where excess > 0 && act.state == .kept {
-            guard let kept = act.keptTopicID.flatMap({ decided.storedTopic($0) }) else { continue }
+            guard let kept = act.keptTopicID.flatMap({ decided.storedTopic($0) }),
+                !decided.undo.awaitsUndo(act)
+            else { continue }
             excess -= kept.partitions.count
             yielding.append(act)
         }

@@ -28,6 +28,8 @@ package struct UndoAct: Sendable, Equatable {
         package let value: String
         /// False if the value was a default.
         package let wasSet: Bool
+
+        var isLimit: Bool { key.hasPrefix("retention.") }
     }
 
     /// Rises from 1, and is never used again.
@@ -105,7 +107,7 @@ package enum UndoCommand: Sendable, Equatable {
     /// Makes the act under which a node hides records, or finds one to join; the response is
     /// ``MetadataAnswer/act(_:)``.
     case deleteRecords(topicID: KafkaUUID, node: Int32, isMirror: Bool)
-    /// Begins an undo. A deleted topic needs a `name`; a compaction's copy without one is dropped.
+    /// Begins an undo. A deleted topic needs a `name`, and so does a compaction's copy that is to return.
     case begin(act: Int64, name: String?)
     case purge(act: Int64)
     /// The rest of the cluster has done its part of an undo or a purge.
@@ -114,4 +116,6 @@ package enum UndoCommand: Sendable, Equatable {
     case expire
     /// Makes an act final because a disk is low on free space.
     case yield(act: Int64)
+    /// Ends an undo that was to drop a compaction's copy, because the copy is still needed.
+    case keepCopy(act: Int64)
 }

@@ -67,6 +67,9 @@ extension UndoCommand {
         case .yield(let id):
             writer.write(UInt8(6))
             writer.write(id)
+        case .keepCopy(let id):
+            writer.write(UInt8(7))
+            writer.write(id)
         }
     }
 
@@ -83,6 +86,7 @@ extension UndoCommand {
         case 4: self = .finish(act: try reader.read())
         case 5: self = .expire
         case 6: self = .yield(act: try reader.read())
+        case 7: self = .keepCopy(act: try reader.read())
         case let other: throw .unsupportedVersion(Int16(other))
         }
     }

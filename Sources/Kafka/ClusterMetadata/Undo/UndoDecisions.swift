@@ -26,6 +26,10 @@ extension MetadataController {
             case .begin(let id, let name): records = try it.beginUndo(of: try it.act(id), as: name)
             case .purge(let id): records = try it.purge(try it.act(id))
             case .finish(let id): records = it.decided.undo[id].map { it.finish($0) } ?? []
+            case .keepCopy(let id):
+                var act = it.decided.undo[id].flatMap { $0.state == .undoing(name: nil) ? $0 : nil }
+                act?.state = .kept
+                records = act.map { it.decide(undo: [.act($0)]) } ?? []
             case .expire: records = it.expire()
             case .yield(let id):
                 let act = it.decided.undo[id].flatMap { $0.state == .kept ? $0 : nil }
@@ -56,8 +60,8 @@ extension MetadataController {
         try decided.checkUndo(of: act, as: name)
         var records: [MetadataRecord] = []
         for var each in decided.undo.undone(with: act).reversed() where each.state == .kept {
-            records += restore(each.previousValues, of: each.topicID)
-            each.state = .undoing(name: name)
+            records += restore(decided.values(restoredBy: each), of: each.topicID)
+            each.state = .undoing(name: each.id == act.id ? name : nil)
             records += decide(undo: [.act(each)])
         }
         return records
@@ -125,6 +129,16 @@ extension MetadataController {
 }
 
 extension MetadataImage {
+    /// The previous values that an undo sets again; it never lowers a limit that was raised since.
+    package func values(restoredBy act: UndoAct) -> [UndoAct.PreviousValue] {
+        let lookup = clusterLookup(storedTopic(act.topicID)?.configs ?? [:])
+        return act.previousValues.filter { previous in
+            let current = lookup.value(of: .known(previous.key))
+            guard previous.isLimit else { return current != previous.value }
+            return !RetentionDefault.bytes.keepsAll(with: current, as: previous.value)
+        }
+    }
+
     /// The acts whose time is over, oldest first; with undo turned off, no clock is needed for that.
     package func expiredActs(at time: Int64) -> [UndoAct] {
         let retention = undoRetention

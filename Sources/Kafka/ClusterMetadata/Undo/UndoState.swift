@@ -40,11 +40,27 @@ package struct UndoState: Sendable {
     /// The act whose undo is about to give a topic this name.
     package func reservation(of name: String) -> Int64? { reservedNames[name] }
 
-    /// The acts that are undone with this one, itself first: a log start cannot move back past a
-    /// later deletion.
+    /// The acts that are undone with this one, oldest first.
+    ///
+    /// A log start cannot move back past a later deletion. The undo of a compaction restores the limits
+    /// too, and with them what shorter ones have hidden since.
     package func undone(with act: UndoAct) -> [UndoAct] {
-        guard act.movesStart else { return [act] }
-        return acts(of: act.topicID).filter { $0.movesStart && $0.id >= act.id && !$0.isPurging }
+        let all = acts(of: act.topicID).filter { !$0.isPurging }
+        var first = act.movesStart ? act.id : .max
+        if case .compaction = act.kind {
+            let shortened = all.first { other in
+                guard case .retention = other.kind else { return false }
+                return other.id > act.id || other.id == act.id - 1 && other.time == act.time
+            }
+            first = shortened?.id ?? .max
+        }
+        return all.filter { $0.id == act.id || $0.movesStart && $0.id >= first }
+    }
+
+    /// Whether it is the deletion of a topic on which an undo is still under way.
+    func awaitsUndo(_ act: UndoAct) -> Bool {
+        act.kind == .topicDeletion
+            && acts(of: act.topicID).contains { $0.state != .kept && !$0.isPurging }
     }
 
     /// The acts that become final with this one, oldest first.
