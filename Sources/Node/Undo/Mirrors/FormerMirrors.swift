@@ -56,7 +56,7 @@ package final class FormerMirrors: PartitionObserver, @unchecked Sendable {
     private func promote(_ partition: Partition, _ metadata: any MetadataStore) async -> Bool {
         guard let epoch = partition.leaderEpoch, let link = partition.mirror?.linkID,
             let image = try? await metadata.linearizableImage(),
-            image.links.mirror(of: partition.topicID) == nil,
+            image.featureLevel >= .level4, image.links.mirror(of: partition.topicID) == nil,
             image.storedTopic(partition.topicID) != nil, isLeftBehind(partition)
         else { return false }
         let writer = MirrorWriter(partition, linkID: link, epoch: epoch, clock: loop.clock)

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import Inspection
 import KafkaMessages
 import KafkaProtocol
@@ -23,7 +24,10 @@ import Testing
     private func repaired(
         after commands: [PartitionCommand]
     ) throws -> (sections: CheckpointSections, producers: Int) {
-        let cluster = try NodeCluster(1, seed: 82) { $0.cluster = nil }
+        // From level 4 on, a mirror's log that no link explains is promoted.
+        let cluster = try NodeCluster(1, seed: 82) {
+            ($0.cluster, $0.broker.maxFeatureLevel) = (nil, .level3)
+        }
         let machine = cluster.machine(1)
         try cluster.makeTopics(["t"], on: [[1]])
         var request = ProduceRequest(ByteSlice(), to: "t", 0)
