@@ -316,7 +316,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
     }
 
     private func uploadingTerm(_ partition: Partition, evacuating: Bool = false) -> Int32? {
-        partition.writesObjects(evacuating: evacuating) ? partition.leaderEpoch : nil
+        RemoteExtent.isWritable(by: partition, evacuating: evacuating) ? partition.leaderEpoch : nil
     }
 
     private func cleansBucket(_ partition: Partition) -> Bool {

@@ -19,7 +19,7 @@ extension RemoteExtent {
         completion: @escaping (Result<ByteSlice, RaftError>) -> Void
     ) -> Bool {
         let (log, replica) = (partition.log, partition.replica)
-        guard partition.writesObjects(evacuating: isEvacuated),
+        guard Self.isWritable(by: partition, evacuating: isEvacuated),
             replica.takesProposals(in: Term(UInt64(term)))
         else {
             return false
@@ -34,14 +34,13 @@ extension RemoteExtent {
         replica.propose(RaftPayload(PartitionCommand.uploaded(command).encoded()), completion)
         return true
     }
-}
 
-extension Partition {
-    /// Whether its leader may put extents into the bucket.
+    /// Whether the partition's leader may put extents into the bucket.
     ///
     /// `remote.log.copy.disable` must not keep the purged records of another topic there.
-    func writesObjects(evacuating: Bool) -> Bool {
-        isUploading
-            || (evacuating && log.remote.isTiered && configuration.tiering.mode != .deletingRemote)
+    static func isWritable(by partition: Partition, evacuating: Bool) -> Bool {
+        let keepsObjects =
+            partition.log.remote.isTiered && partition.configuration.tiering.mode != .deletingRemote
+        return partition.isUploading || evacuating && keepsObjects
     }
 }
