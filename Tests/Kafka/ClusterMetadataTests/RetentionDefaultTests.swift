@@ -99,8 +99,10 @@ import Testing
         #expect(image.featureLevel < .level3 && days(own: 1, Self.tiered) == 1)
     }
 
-    @Test func `each default is the broker key of a topic's key`() {
+    @Test func `each default but those of acts and offsets is the broker key of a topic's key`() {
         let keys = Set(TopicConfigurationKey.all.compactMap(\.brokerKey))
-        #expect(keys.isSuperset(of: RetentionDefault.allCases.map(\.brokerKey)))
+        #expect(
+            RetentionDefault.allCases.filter { !keys.contains($0.brokerKey) } == [.undo, .offsets]
+        )
     }
 }

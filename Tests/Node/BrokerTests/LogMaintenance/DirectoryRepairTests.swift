@@ -213,8 +213,10 @@ private final class StoppedNode {
             let damaged = node.contents
             let findings = try node.findings()
             #expect(node.contents == damaged, "\(path)")
-            // Some files of the WAL hold nothing that is needed.
-            if !path.hasPrefix("/data/wal/") { #expect(!findings.isEmpty, "\(path)") }
+            // Some files of the WAL hold nothing that is needed, and a start writes the clock's anew.
+            if !path.hasPrefix("/data/wal/"), path != "/data/" + DirectoryLayout.clockName {
+                #expect(!findings.isEmpty, "\(path)")
+            }
             let losses = try node.repair()
             let after = node.contents
             for (path, bytes) in damaged where after[path] != bytes {
