@@ -106,6 +106,8 @@ import Testing
     @Test(arguments: [false, true])
     func `a pending offset survives snapshots of the groups and a restart`(bumpsEpoch: Bool) throws
     {
+        // So each commit is one record.
+        try cluster.keepNothingForUndo()
         let producer = try TransactionalProducer(cluster, bumpsEpoch: bumpsEpoch)
         for offset in Int64(1)...3 { try commitPlain(offset, partition: 0) }
         #expect(try commit(9, by: producer) == ErrorCode.none)
