@@ -160,13 +160,18 @@ import Testing
         let cluster = try start()
         try cluster.nodes.truncate(Self.topic, before: 30, on: cluster[cluster.leader()])
         try cluster.produce(1)
-        try cluster.waitStarts(visible: 30, stored: 0)
+        try cluster.wait("node 3 has a batch to flush") {
+            try cluster.on(3) { $0.log.unflushedBytes } > 0
+        }
         cluster[3].disk.failure = { operation, path in
             operation == .write && path.hasSuffix(".log") ? .noSpace : nil
         }
         let partition = try cluster.on(3) { $0 }
         let shard = partition.events.shard
         try cluster.nodes.perform { _ in await shard.requestFlush(partition) }
+        try cluster.wait("its disk is full") {
+            try cluster.nodes.perform { _ in await shard.status.isDiskFull }
+        }
         try cluster.wait("node 3 drops them") { try cluster.segmentFiles()[2] < 5 }
         #expect(try cluster.on(3) { KeptPartition($0.log).hasDroppedEarly })
         cluster[3].disk.failure = nil
