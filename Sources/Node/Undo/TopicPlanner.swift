@@ -72,6 +72,8 @@ struct TopicPlanner {
         if plan.acts.count > 1 {
             plan.warnings.append("It takes acts \(String.listing(plan.acts)) together.")
         }
+        // It expires recovery points, which hold every other topic too.
+        if acts.contains(where: parts.eraser.isTiered) { plan.needs.append((.alter, .cluster)) }
         plan.warnings += await parts.eraser.consequences(of: act)
         for other in acts where other.id != act.id {
             guard case .compaction = other.kind else { continue }

@@ -19,6 +19,10 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     private static let retryInterval = Int64.milliseconds(400)
     /// The longest time between two looks, so that a change of the clock is noticed.
     private static let maxInterval = Int64.seconds(30)
+    /// Markers that are owed to a partition reach it within this time, once it has a leader.
+    private static let owedMarkerTimeout = Int64.seconds(10)
+    /// Above the default of `transaction.max.timeout.ms`.
+    private static let transactionTimeout = Int64.seconds(16 * 60)
 
     package nonisolated let loop: EventLoop
     private let cluster: ClusterState
@@ -26,6 +30,8 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     private var isLeader = false
     private var isStopped = false
     private var running: Set<Job> = []
+    /// By act, since when all partitions of its topic respond, and one has an open transaction.
+    private var openSince: [Int64: Int64] = [:]
     private var timer: LoopTimer?
 
     package init(cluster: ClusterState, parts: UndoParts) {
@@ -144,12 +150,31 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     ) async -> Bool {
         if case .compaction = act.kind {
             guard await parts.copies.finish(act) else { return false }
-        } else if name != act.topic {
-            // The markers of its transactions are addressed to the old name.
-            let partitions = await parts.records.describe([topic])[topic.id] ?? [nil]
-            guard partitions.allSatisfy({ $0?.hasOpenTransactions == false }) else { return false }
+        } else {
+            guard await hasItsMarkers(topic, of: act, keepsName: name == act.topic) else {
+                return false
+            }
         }
         return await parts.positions.restore(act, as: name)
+    }
+
+    /// Markers find a deleted topic only through its act, unless it returns under its own name.
+    ///
+    /// The wait is bounded: a transaction that hangs can be aborted only once the topic is back.
+    private func hasItsMarkers(
+        _ topic: MetadataImage.Topic,
+        of act: UndoAct,
+        keepsName: Bool
+    ) async -> Bool {
+        let partitions = await parts.records.describe([topic])[topic.id] ?? [nil]
+        let now = loop.clock.monotonicNanoseconds
+        let since = openSince.removeValue(forKey: act.id) ?? now
+        guard !partitions.contains(where: { $0 == nil }) else { return false }
+        guard partitions.contains(where: { $0?.hasOpenTransactions == true }),
+            now - since < (keepsName ? Self.owedMarkerTimeout : Self.transactionTimeout)
+        else { return true }
+        openSince[act.id] = since
+        return false
     }
 
     private func finish(_ acts: [UndoAct]) async -> Bool {

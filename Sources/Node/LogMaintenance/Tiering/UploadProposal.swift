@@ -26,9 +26,12 @@ extension RemoteExtent {
         }
         // The command moves the start of every replica.
         guard partition.startRefusal == nil else { return false }
+        // What this replica alone has dropped for its full disk is still kept for an act.
+        let hasDropped = log.hidden.droppedBefore >= log.logStartOffset
+        let tieredStart = hasDropped ? log.remote.start ?? .zero : log.logStartOffset
         let command = UploadCommand(
             term: LeaderEpoch(term),
-            logStart: log.remote.isTiered ? log.logStartOffset : log.localStartOffset,
+            logStart: log.remote.isTiered ? tieredStart : log.localStartOffset,
             extents: [self]
         )
         replica.propose(RaftPayload(PartitionCommand.uploaded(command).encoded()), completion)

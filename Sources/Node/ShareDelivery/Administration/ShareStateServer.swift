@@ -97,7 +97,8 @@ struct ShareStateServer: NodeCallHandler {
         in groupID: UInt64,
         on shard: isolated ShareShard
     ) async -> (ErrorCode, ShareProgress?) {
-        guard let led = try? shard.partition(ofGroup: groupID), await led.partition.confirmsLead()
+        guard let led = try? shard.partition(ofGroup: groupID, includingKept: true),
+            await led.partition.confirmsLead()
         else { return (.notLeaderOrFollower, nil) }
         return (.none, led.partition.log.shares.groups[group])
     }
@@ -117,7 +118,8 @@ struct ShareStateServer: NodeCallHandler {
         at place: Int,
         on shard: isolated ShareShard
     ) async -> ErrorCode {
-        guard let led = try? shard.partition(ofGroup: request.groupIDs[place]) else {
+        guard let led = try? shard.partition(ofGroup: request.groupIDs[place], includingKept: true)
+        else {
             return .notLeaderOrFollower
         }
         let (partition, group) = (led.partition, request.group)

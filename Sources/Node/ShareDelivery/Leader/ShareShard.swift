@@ -93,12 +93,16 @@ package actor ShareShard: LoopActor {
         }
     }
 
-    func partition(ofGroup groupID: UInt64) throws(ShareError) -> LedPartition {
-        if let known = led[groupID], !known.partition.isKept { return known }
+    /// `includingKept` is for a group's administration; nothing is delivered from a kept partition.
+    func partition(
+        ofGroup groupID: UInt64,
+        includingKept: Bool = false
+    ) throws(ShareError) -> LedPartition {
+        if let known = led[groupID], includingKept || !known.partition.isKept { return known }
         guard let found = context.partition(ofGroup: groupID), let epoch = found.leaderEpoch else {
             throw ShareError(.notLeaderOrFollower)
         }
-        guard !found.isKept else { throw ShareError(.unknownTopicId) }
+        guard includingKept || !found.isKept else { throw ShareError(.unknownTopicId) }
         if let refusal = found.startRefusal { throw ShareError(refusal) }
         let partition = LedPartition(found, leaderEpoch: epoch, context)
         led[groupID] = partition

@@ -55,8 +55,7 @@ package struct Eraser: NodeCallHandler {
                     + " compacted, and so have its recovery points."
             )
         }
-        let isTiered = cluster.image.mayHaveObjects(act.erasedTopicID, staticBroker: staticConfigs)
-        sentences += await bucket?.consequences(of: act, isTiered: isTiered) ?? []
+        sentences += await bucket?.consequences(of: act, isTiered: isTiered(act)) ?? []
         for (node, response) in await askAll(.survey(acts: [act.id])) {
             let remarks = response.flatMap { try? Remarks(decoding: $0) }
             sentences +=
@@ -64,6 +63,10 @@ package struct Eraser: NodeCallHandler {
                 ?? ["Node \(node) does not respond; the purge ends once it is back, or removed."]
         }
         return sentences
+    }
+
+    func isTiered(_ act: UndoAct) -> Bool {
+        cluster.image.mayHaveObjects(act.erasedTopicID, staticBroker: staticConfigs)
     }
 
     /// Advances the erasure of acts that are being purged; any node may call it, at any time.
