@@ -407,6 +407,8 @@ package final class Partition: @unchecked Sendable {
         )
     }
 
+    func shareTrimmedLog(_ isAllowed: Bool) { stateMachine.mayShareTrimmedLog = isAllowed }
+
     /// Checks whether a consumer may read here: below the high watermark of any replica (KIP-392).
     ///
     /// `mayFollow`: the client knows that it may read from a follower.

@@ -29,6 +29,8 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     /// What was kept of the log for a snapshot did not fit: the next comes whole.
     var wantsWholeSnapshots = false
+    /// Whether a leader with ``TrimmedRecords`` may send snapshots; ``TrimmedLeaders`` decides.
+    var mayShareTrimmedLog = false
     private let clock: any Clock
     private let place: SnapshotPlace
 
@@ -116,6 +118,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     /// What the segments hold; the Raft log has what came after.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource {
+        guard log.trimmed == nil || mayShareTrimmedLog else { throw SnapshotWithheld() }
         let format = place.shard?.environment.logFormat() ?? .initial
         return PartitionSnapshotSource(log.snapshot(format: format), place)
     }

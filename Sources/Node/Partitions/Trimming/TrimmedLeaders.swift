@@ -6,11 +6,20 @@ import Platform
 import Raft
 import RaftRuntime
 
+/// A trimmed leader's snapshot would take from its receiver what the leader lacks; Raft asks again.
+struct SnapshotWithheld: Error {}
+
 /// Has a leader with ``TrimmedRecords`` hand over to a replica that has more of the log.
 ///
 /// If no replica has more, this one's start is the cluster's, and its mark ends. Leadership moves
 /// only to a lower start, so it comes to rest.
+///
+/// Meanwhile it sends no snapshot, so nothing is committed without a replica that has the trimmed
+/// records. Otherwise the others could lose them in turn, each when it lags.
 final class TrimmedLeaders: PartitionObserver {
+    /// If all replicas respond for so long and none takes over, none can without a snapshot.
+    fileprivate static let handoverTimeout = Int64.seconds(20)
+
     private let loop: EventLoop
 
     init(loop: EventLoop) { self.loop = loop }
@@ -26,11 +35,13 @@ final class TrimmedLeaders: PartitionObserver {
     }
 
     func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+        partition.shareTrimmedLog(false)
         guard let epoch, partition.log.trimmed != nil else { return }
         let shard = partition.events.shard
         Task(executorPreference: loop) { [loop] in
             var pause = Int64.milliseconds(100)
-            while await shard.compareStarts(of: partition, in: epoch) {
+            var since = loop.clock.monotonicNanoseconds
+            while await shard.compareStarts(of: partition, in: epoch, allRespondSince: &since) {
                 await loop.sleep(nanoseconds: pause)
                 pause = min(2 * pause, .seconds(2))
             }
@@ -40,7 +51,11 @@ final class TrimmedLeaders: PartitionObserver {
 
 extension PartitionShard {
     /// - Returns: Whether to try again.
-    fileprivate func compareStarts(of partition: Partition, in epoch: Int32) async -> Bool {
+    fileprivate func compareStarts(
+        of partition: Partition,
+        in epoch: Int32,
+        allRespondSince since: inout Int64
+    ) async -> Bool {
         var isDue: Bool { partition.leaderEpoch == epoch && partition.log.trimmed != nil }
         guard isDue else { return false }
         let members = partition.replica.status.membership
@@ -62,6 +77,11 @@ extension PartitionShard {
             requestFlush(partition)
             return false
         }
+        let now = loop.clock.monotonicNanoseconds
+        if starts.count < peers.count { since = now }
+        // Without any response, a replica that returns would get the snapshot before it is asked.
+        let isHarmless = fuller.isEmpty && !starts.isEmpty
+        partition.shareTrimmedLog(isHarmless || now - since >= TrimmedLeaders.handoverTimeout)
         for (peer, _) in fuller.sorted(by: {
             ($0.start.offset, $0.peer) < ($1.start.offset, $1.peer)
         }) {
