@@ -6,12 +6,15 @@ import Platform
 /// What a node's own replica of a partition holds, whoever leads it.
 enum ReplicaView {
     /// Log start and high watermark; `nil` when there was no answer, or no replica.
+    ///
+    /// A trimmed replica responds only from its `own` start on, and reports the cluster's.
     static func watermarks(
         _ client: KafkaClient,
         _ node: Int32,
-        _ place: TopicPartition
+        _ place: TopicPartition,
+        from own: Int64 = 0
     ) async -> (low: Int64, high: Int64)? {
-        var request = PartitionReader.request(place, 0, waitMilliseconds: 0, maxBytes: 1)
+        var request = PartitionReader.request(place, own, waitMilliseconds: 0, maxBytes: 1)
         request.maxBytes = 1
         guard
             let answer = await client.ask(node, request, version: 11, within: .seconds(5)),
@@ -20,7 +23,7 @@ enum ReplicaView {
         switch ErrorCode(rawValue: part.errorCode) {
         case .some(.none), .offsetOutOfRange, .notLeaderOrFollower:
             guard part.highWatermark >= 0, part.logStartOffset >= 0 else { return nil }
-            return (part.logStartOffset, part.highWatermark)
+            return (max(own, part.logStartOffset), part.highWatermark)
         default: return nil
         }
     }
@@ -29,9 +32,10 @@ enum ReplicaView {
     static func batches(
         _ client: KafkaClient,
         _ node: Int32,
-        _ place: TopicPartition
+        _ place: TopicPartition,
+        from own: Int64 = 0
     ) async -> (low: Int64, high: Int64, batches: [ByteSlice])? {
-        guard let marks = await watermarks(client, node, place) else { return nil }
+        guard let marks = await watermarks(client, node, place, from: own) else { return nil }
         var batches: [ByteSlice] = []
         var position = marks.low
         while position < marks.high {

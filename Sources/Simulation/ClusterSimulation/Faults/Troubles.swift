@@ -303,6 +303,7 @@ final class Troubles {
             guard node.isUp, node.disk.capacity == .max else { return }
             tell("node \(node.id)'s disk is full")
             node.disk.capacity = node.disk.usedBytes + generator.below(64 << 10)
+            world.filledDisks.insert(node.id)
             world.diskFullUntil = simulation.clock.now + .seconds(12)
             after(draw(.seconds(1), .seconds(12))) { [self] in
                 node.disk.capacity = .max

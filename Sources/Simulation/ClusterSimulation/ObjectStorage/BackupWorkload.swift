@@ -236,7 +236,7 @@ final class BackupWorkload: @unchecked Sendable {
         return OwnerListing.lines(of: claim).last != newest?.description
     }
 
-    /// Acts keep objects that no point names. With a short `undo.retention.ms` they expire instead.
+    /// Acts keep objects that no point names; with a short `undo.retention.ms` they expire instead.
     private func purgeActs() -> Bool {
         guard world.shape.undoRetention == nil || world.clocks == .jumped else { return true }
         let (calls, isDone) = (UndoCalls(client: KafkaClient("purger", in: world)), Flag())

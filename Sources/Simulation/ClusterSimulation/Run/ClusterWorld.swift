@@ -134,6 +134,8 @@ final class ClusterWorld: @unchecked Sendable {
     var trimmedNode: Int32?
     /// The latest time at which a disk may be full; what is kept for an undo yields then.
     var diskFullUntil: Int64?
+    /// The nodes whose disk was full.
+    var filledDisks: Set<Int32> = []
     /// Nothing is looked at any more.
     var isOver = false
     /// Below these offsets, records were acknowledged with `acks=all`.
@@ -171,6 +173,10 @@ final class ClusterWorld: @unchecked Sendable {
             )
         faultSeconds = faults.contains(.restores) ? plan.seconds - plan.seconds / 3 : plan.seconds
         var shape = ClusterShape.draw(&generator, for: plan)
+        // A partition waits for a lost node if its leader is trimmed and its third replica lags.
+        if faults.contains(.wipes), !shape.keepsLittle.allSatisfy(\.self) {
+            shape.keepsLittle = [false]
+        }
         shape.objectStorage = storeFaults.map { ObjectStoragePlan(plan, $0, &storeGenerator) }
         bucket = shape.objectStorage.map { [simulation] in AuditedBucket(simulation, $0) }
         origin = nil

@@ -4,6 +4,7 @@ import ClusterMetadata
 import KafkaHistory
 import KafkaMessages
 import KafkaProtocol
+import LogStorage
 import Operations
 import Platform
 
@@ -112,7 +113,7 @@ final class Finale: @unchecked Sendable {
         for partition in first where !partition.place.topic.hasPrefix("__chronik") {
             for node in partition.replicas {
                 let place = partition.place
-                guard let found = await ReplicaView.watermarks(client, node, place) else {
+                guard let found = await view(place, on: node, ReplicaView.watermarks) else {
                     odd = place
                     return "node \(node) does not show \(place)"
                 }
@@ -158,7 +159,7 @@ final class Finale: @unchecked Sendable {
         for round in 1... {
             var found: [Replica] = []
             for node in partition.replicas {
-                guard let held = await ReplicaView.batches(client, node, place) else { continue }
+                guard let held = await view(place, on: node, ReplicaView.batches) else { continue }
                 found.append((node, held.low, held.high, held.batches))
             }
             let isWhole = found.count == partition.replicas.count
@@ -182,6 +183,19 @@ final class Finale: @unchecked Sendable {
             for event in events { world.record(event) }
             return checkStarts(of: found, partition)
         }
+    }
+
+    /// Asks a replica from offset 0 on; one that its node has trimmed, from where it really starts.
+    private func view<Value>(
+        _ place: TopicPartition,
+        on node: Int32,
+        _ ask: (KafkaClient, Int32, TopicPartition, Int64) async -> Value?
+    ) async -> Value? {
+        if let value = await ask(client, node, place, 0) { return value }
+        guard let admin = world.nodes.first(where: { $0.id == node })?.node?.admin,
+            let start = await admin.storageOfReplicas()[place]?.start.rawValue, start > 0
+        else { return nil }
+        return await ask(client, node, place, start)
     }
 
     /// The history's rules excuse whatever lies below a replica's start.

@@ -125,7 +125,7 @@ final class LedgerTopic: @unchecked Sendable {
     /// What the listed topic lacks, from these offsets on; `nil` if nothing.
     ///
     /// Without `starts`, records may be missing, and those that are there must be right. A node's
-    /// own retention may have trimmed its follower.
+    /// own retention or its full disk may have trimmed its follower.
     func difference(
         in topic: UndoRequests.Topic,
         from starts: [Int64]?,
@@ -135,6 +135,7 @@ final class LedgerTopic: @unchecked Sendable {
             let followers = world.nodes.filter {
                 onAllReplicas && topic.replicas[partition].contains($0.id) && $0.id != leader
                     && !$0.isWiped && $0.id != world.trimmedNode
+                    && !world.filledDisks.contains($0.id)
             }
             for node in [leader] + followers.map(\.id) {
                 let replica = "\(topic.place(partition)) on node \(node)"

@@ -1,7 +1,8 @@
+import Admin
 import Broker
 import ClusterMetadata
 import KafkaHistory
-import KafkaWire
+import ObjectStorage
 import Operations
 import Platform
 import Simulator
@@ -47,21 +48,43 @@ struct UndoCalls {
     }
 
     func undo(_ act: ActSummary, as name: String?, acceptingMissing: Bool) async -> Outcome {
-        await change { [world] service throws(MetadataProblem) in
-            let plan = try await service.planUndo(of: act.subject, act: act.id, as: name)
-            _ = try await service.undo(plan, acceptingMissing: acceptingMissing, within: Self.wait)
-            if !plan.missing.isEmpty, !acceptingMissing {
-                world.report(.wrongAnswer, "act \(act.id) is undone although \(plan.missing)")
+        await call { [world] node -> Outcome in
+            do throws(MetadataProblem) {
+                let service = node.undo
+                let plan = try await service.planUndo(of: act.subject, act: act.id, as: name)
+                _ = try await service.undo(
+                    plan,
+                    acceptingMissing: acceptingMissing,
+                    within: Self.wait
+                )
+                if !plan.missing.isEmpty, !acceptingMissing {
+                    world.report(.wrongAnswer, "act \(act.id) is undone although \(plan.missing)")
+                }
+                return .begun(missing: plan.missing)
+            } catch {
+                return .failed("\(error)")
             }
-            return plan.missing
-        }
+        } ?? .failed("no response")
     }
 
-    func purge(_ act: ActSummary) async -> Outcome {
-        await change { service throws(MetadataProblem) in
-            _ = try await service.purge(try await service.planPurge(act: act.id), within: Self.wait)
-            return []
-        }
+    /// Returns how far it has come, in words.
+    func purge(act id: String) async -> String {
+        await call { node -> String in
+            do throws(MetadataProblem) {
+                let plan = try await node.undo.planPurge(act: id)
+                return "\(try await node.undo.purge(plan, within: Self.wait))"
+            } catch {
+                return "\(error)"
+            }
+        } ?? "no response"
+    }
+
+    /// A restored cluster erases nothing of its predecessor's until it has taken the bucket over.
+    func takeOverBucket() async {
+        guard world.origin != nil,
+            world.bucket?.store.objects[Bucket.ownerKey(world.incarnation)] == nil
+        else { return }
+        _ = await call { await $0.admin.takeOverBucket() }
     }
 
     /// Returns once no act of a topic, or of any, is kept; the bytes may not be erased yet.
@@ -71,24 +94,9 @@ struct UndoCalls {
                 $0.state == .kept && $0.topic == name ?? $0.topic
             }
             guard let id = kept.first?.id else { return }
-            _ = await change { service throws(MetadataProblem) in
-                _ = try await service.purge(try await service.planPurge(act: "\(id)"), within: 0)
-                return []
-            }
+            _ = await purge(act: "\(id)")
             await client.pause(upTo: .milliseconds(50))
         }
-    }
-
-    private func change(
-        _ body: @escaping @Sendable (UndoService) async throws(MetadataProblem) -> [String]
-    ) async -> Outcome {
-        await call { node -> Outcome in
-            do throws(MetadataProblem) {
-                return .begun(missing: try await body(node.undo))
-            } catch {
-                return .failed("\(error)")
-            }
-        } ?? .failed("no response")
     }
 
     /// `nil` without a response: a call into a node that is killed never returns.

@@ -274,7 +274,11 @@ final class UndoRound: @unchecked Sendable {
                 return nil
             }
             if case .promised = stage { return reason }
-            if mistake.isOfGroup, let act = acts.first { return "\(reason); \(await undo(act))" }
+            if mistake.isOfGroup, let act = acts.first,
+                await topic.difference(in: listed, positions: topic.ledger.positions) != nil
+            {
+                return "\(reason); \(await undo(act))"
+            }
             return mayBeFinal ? await differenceOfFinal(in: listed, onAllReplicas) : reason
         }
         return whole
@@ -334,7 +338,7 @@ final class UndoRound: @unchecked Sendable {
             guard let act = acts.last(where: { $0.summary.state == .kept }) else {
                 return isListed || mayBeFinal ? nil : "it has no act"
             }
-            return "act \(act.summary.id) is kept: \(await calls.purge(act.summary))"
+            return "act \(act.summary.id) is kept: \(await calls.purge(act: act.summary.id))"
         }
         world.tell("the act of \(topic.name) is purged")
         CoverageMark.actPurged.hit()
@@ -365,7 +369,8 @@ final class UndoRound: @unchecked Sendable {
         try await topic.eventually(.notConverged, "is purged") {
             guard let acts = await acts() else { return "its acts are not listed" }
             if !mayWait, let act = acts.first(where: { $0.summary.state != .kept }) {
-                return "act \(act.summary.id) is purging: \(await calls.purge(act.summary))"
+                await calls.takeOverBucket()
+                return "act \(act.summary.id) is purging: \(await calls.purge(act: act.summary.id))"
             }
             guard let all = await requests.topics() else { return "no node lists the topics" }
             guard let listed = all.first(where: { $0.id == topicID }) else {
