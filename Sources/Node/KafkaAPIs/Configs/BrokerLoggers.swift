@@ -10,7 +10,7 @@ enum BrokerLoggers {
     static let names = [
         "audit", "broker", "cluster", "groups", "links", "log", "metadata", "mirror", "network",
         "object-store", "oidc", "raft-calls", "raft-transport", "recovery-points", "restore", root,
-        "s3", "server", "tls",
+        "s3", "server", "tls", "undo",
     ]
 
     private static let log = Logger("broker")
