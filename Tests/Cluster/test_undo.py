@@ -199,9 +199,7 @@ def test_every_act_is_undone_after_a_disk_is_replaced(clusters, history, verify)
     for group, offsets in positions.items():
         assert operator.positions(group) == {(names[t], p): o for (t, p), o in offsets.items()}
     eventually(lambda: not chronik.json("undo", "list", "--topic", "private"), "the purge is done")
-    # Without compaction their retention applies again, which is an act itself.
-    left = [(act["topic"], act["kind"]) for act in chronik.json("undo", "list") if act["topic"]]
-    assert set(left) == {(topic, "shorten_retention") for topic in topics("compacted")}
+    assert [act for act in chronik.json("undo", "list") if act["topic"]] == []
     load.finish()
     assert [bounds(cluster, "load", p)[0] for p in range(PARTITIONS)] == [0] * PARTITIONS
     verify(cluster, "load", PARTITIONS)
