@@ -90,9 +90,11 @@ class Operator:
         assert not any(one.error for one in result.topic_partitions)
 
     def positions(self, group):
-        request = [ConsumerGroupTopicPartitions(group)]
-        [result] = wait(self.admin.list_consumer_group_offsets(request))
-        return {(one.topic, one.partition): one.offset for one in result.topic_partitions}
+        # librdkafka's admin client crashes if the coordinator that it knows has moved.
+        committed = group_offsets.committed(self.cluster.node(1).address, group)
+        places = {name: name.rpartition("-") for name in committed}
+        return {(topic, int(index)): committed[name][0]
+                for name, (topic, _, index) in places.items()}
 
 
 def held_by(node, topic):
