@@ -79,6 +79,18 @@ struct UndoCalls {
         } ?? "no response"
     }
 
+    /// Deletes the entries of the quarantine that a purge says it waits for, as an operator would.
+    func clearQuarantine(namedIn progress: String) {
+        for node in world.nodes {
+            let prefix = "node \(node.id): "
+            for sentence in progress.split(separator: "\"") where sentence.hasPrefix(prefix) {
+                let path = sentence.dropFirst(prefix.count).prefix { $0 != " " }
+                guard path.hasPrefix("/data/quarantine/") else { continue }
+                try? node.disk.removeTree(String(path))
+            }
+        }
+    }
+
     /// A restored cluster erases nothing of its predecessor's until it has taken the bucket over.
     func takeOverBucket() async {
         guard world.origin != nil,

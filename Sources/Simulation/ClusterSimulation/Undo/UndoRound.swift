@@ -370,7 +370,9 @@ final class UndoRound: @unchecked Sendable {
             guard let acts = await acts() else { return "its acts are not listed" }
             if !mayWait, let act = acts.first(where: { $0.summary.state != .kept }) {
                 await calls.takeOverBucket()
-                return "act \(act.summary.id) is purging: \(await calls.purge(act: act.summary.id))"
+                let progress = await calls.purge(act: act.summary.id)
+                calls.clearQuarantine(namedIn: progress)
+                return "act \(act.summary.id) is purging: \(progress)"
             }
             guard let all = await requests.topics() else { return "no node lists the topics" }
             guard let listed = all.first(where: { $0.id == topicID }) else {

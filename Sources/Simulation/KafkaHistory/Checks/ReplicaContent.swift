@@ -73,9 +73,12 @@ struct ReplicaContent {
     }
 
     /// Whether the offsets ascend within the batch, and fill it unless compaction has thinned it.
+    /// A purge removes the records below the log's start from the batch that holds it.
     private func fits(_ offsets: [Offset], _ batch: RecordBatch) -> Bool {
-        batch.lastOffsetDelta >= 0
-            && (isCompacted || offsets.count == Int(batch.lastOffsetDelta) + 1)
+        let first = max(low, batch.baseOffset.rawValue)
+        let due = max(0, batch.lastOffset.rawValue + 1 - first)
+        return batch.lastOffsetDelta >= 0
+            && (isCompacted || offsets.count { $0.rawValue >= first } == due)
             && zip(offsets, offsets.dropFirst()).allSatisfy { $0 < $1 }
             && offsets.allSatisfy { batch.baseOffset <= $0 && $0 <= batch.lastOffset }
     }
