@@ -73,6 +73,7 @@ struct ReplicaContent {
     }
 
     /// Whether the offsets ascend within the batch, and fill it unless compaction has thinned it.
+    ///
     /// A purge removes the records below the log's start from the batch that holds it.
     private func fits(_ offsets: [Offset], _ batch: RecordBatch) -> Bool {
         let first = max(low, batch.baseOffset.rawValue)
