@@ -121,7 +121,10 @@ final class UndoRound: @unchecked Sendable {
             // Nothing expires by time while no majority of the clocks agrees.
             let isByTime = !world.faults.contains(.clocks) && client.generator.chance(1, in: 2)
             try await configure(isByTime ? ("retention.ms", "7") : ("retention.bytes", "1"))
-            if awaitsEffect { try await awaitStarts(atLeast: starts.map { _ in 1 }) }
+            guard awaitsEffect else { break }
+            // Retention by size drops only segments, and an idle log may be in memory alone.
+            if !isByTime { try await configure(("segment.ms", "300")) }
+            try await awaitStarts(atLeast: starts.map { _ in 1 })
         case .enableCompaction:
             try await configure(("cleanup.policy", "compact"))
             if awaitsEffect { try await awaitCompaction() }
