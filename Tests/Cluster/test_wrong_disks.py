@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 from confluent_kafka import Producer
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
-from cluster import SECONDS, eventually
+from cluster import METADATA, SECONDS, eventually
 from test_cluster_commands import run
 
 SMALL = ["--set", "wal.file.bytes=1MiB"]
@@ -41,11 +41,23 @@ def mount(node, volume):
     shutil.move(volume, node.data_dir)
 
 
-def own_branch(node):
-    """The id of the last branch of the lineage in its generation file."""
+def lineage(node):
+    """The id and the generation of each branch in its generation file, after its floor."""
     record = (node.data_dir / "wal/generation").read_bytes()
-    count = int.from_bytes(record[40:44])
-    return record[44 + 16 * (count - 1):][:8]
+    places = range(44, 44 + 16 * int.from_bytes(record[40:44]), 16)
+    return [(None, int.from_bytes(record[32:40]))] + [
+        (record[at:at + 8], int.from_bytes(record[at + 8:at + 16])) for at in places
+    ]
+
+
+def own_branch(node):
+    return lineage(node)[-1][0]
+
+
+def has_advanced(node):
+    """Only then does its next start begin a branch that a copy lacks."""
+    (_, before), (_, last) = lineage(node)[-2:]
+    return last > before + 1
 
 
 def wait_witnessed(node, witnesses):
@@ -59,6 +71,7 @@ def wait_witnessed(node, witnesses):
 def snapshot(cluster, node):
     """Copies the stopped node's directory, and lets the running nodes see its next start."""
     wait_witnessed(node, [other for other in cluster.up if other is not node])
+    eventually(lambda: has_advanced(node), f"the generation of {node} has risen")
     node.terminate()
     copy = shutil.copytree(node.data_dir, node.directory / "snapshot")
     node.start().wait_ready()
@@ -223,6 +236,11 @@ def test_records_that_an_undetected_copy_undid_are_kept_and_reported(cluster_fac
     absent.terminate()
     copy = snapshot(cluster, old)
     write(cluster, "orders", 20, b"acknowledged")
+    # More changes than the other history gets, so that no two logs end in the same index and term.
+    admin = AdminClient({"bootstrap.servers": holder.address})
+    for size in range(1_000_000, 1_000_040):
+        change = ConfigResource("topic", "orders", {"max.message.bytes": str(size)})
+        admin.alter_configs([change])[change].result(SECONDS)
     eventually(lambda: end_on(holder, "orders") == 21, "the holder knows them as committed")
     holder.terminate()
     old.kill()
@@ -235,7 +253,7 @@ def test_records_that_an_undetected_copy_undid_are_kept_and_reported(cluster_fac
         write(cluster, "orders", 1)
     holder.start()
     eventually(lambda: "is an old copy" in old.log(), "the copy is detected")
-    # Its metadata has forked too, so it may exit before it has given its votes.
+    # Its metadata has forked too, so it exits, and may do so before it has given its votes.
     eventually(lambda: (holder.is_running or holder.start()) and old.ask("/readyz")[0] == 200,
                "the copy is refilled")
     eventually(lambda: "Its records are kept in" in holder.log(whole=True), "the fork is found")
@@ -243,6 +261,12 @@ def test_records_that_an_undetected_copy_undid_are_kept_and_reported(cluster_fac
                for segment in holder.data_dir.rglob("orders-0/*.log"))
     eventually(lambda: "old_copy_served" in [r["kind"] for r in absent.health()["reasons"]],
                "the health names the cause")
+
+    # The leader registers it all the same; it must not wait for that record to arrive.
+    assert holder.wait_exit() == 1
+    assert holder.start().wait_exit() == 1
+    assert "has forked from the cluster's" in holder.log()
+    assert len(list(holder.data_dir.glob(f"quarantine/*/topics/{METADATA}-0"))) == 1
 
 
 def test_a_directory_that_no_record_explains_is_quarantined(cluster_factory):

@@ -16,6 +16,9 @@ import WriteAheadLog
 
 /// The part of a start that ends when the cluster has registered the node and it may serve.
 struct ClusterEntry {
+    /// For how long a node whose metadata has forked stays up: other partitions may need its votes.
+    private static let votingTime = Int64.seconds(3)
+
     let gate: ProduceGate
     let follower: TopologyFollower
     private let boot: NodeBoot
@@ -71,6 +74,29 @@ struct ClusterEntry {
 
     /// Takes part in the metadata's group, registers as a broker, and starts what is placed here.
     func run(listeners: [ListenerSettings]) async throws {
+        do {
+            try await enter(listeners: listeners)
+        } catch {
+            try await checkMetadataReplica()
+            throw error
+        }
+        try await checkMetadataReplica()
+    }
+
+    /// An offline replica follows nothing, so the node would never have the current users and ACLs.
+    private func checkMetadataReplica() async throws(NodeProblem) {
+        guard let fault = await metadata.fault else { return }
+        if fault is UnreadableMetadata || fault is WrittenByLaterVersion {
+            throw .unreadableMetadata("\(fault)")
+        }
+        guard case .logConflict = fault as? RaftError else {
+            throw .offlineMetadata(boot.nodeID, fault)
+        }
+        await boot.loop.sleep(nanoseconds: Self.votingTime)
+        throw .forkedMetadata(boot.nodeID)
+    }
+
+    private func enter(listeners: [ListenerSettings]) async throws {
         let mayBeOld = try await startMetadata()
         let changes = MetadataChangeLog(clock: boot.platform.clock)
         await startPartitions(mayBeOld: mayBeOld, changes)
@@ -218,7 +244,7 @@ struct ClusterEntry {
         if settings.broker.isSecured || settings.firstUsers != nil
             || published.current.broker(boot.nodeID)?.registration != registration
         {
-            await waitUntilCurrent()
+            try await waitUntilCurrent()
         }
         await settings.firstUsers?.store(in: metadata, published: published)
         await PolicyFollower(
@@ -253,10 +279,11 @@ struct ClusterEntry {
 
     /// Registering gives up waiting for its own record, so the node may still have users and ACLs
     /// that were deleted while it was down.
-    private func waitUntilCurrent() async {
+    private func waitUntilCurrent() async throws {
         settings.startup.enter(.catchingUp)
         let waiting = LastingCondition(clock: boot.platform.clock)
         while !(await metadata.isCurrent()) {
+            if let fault = await metadata.fault { throw fault }
             waiting.holds {
                 boot.log.warning(
                     "the node serves no clients until it has the current users and ACLs"

@@ -8,6 +8,8 @@ package enum NodeProblem: Error, CustomStringConvertible {
     case noBootstrapUser(MetadataProblem)
     /// With the cause and the remedy.
     case unreadableMetadata(String)
+    case forkedMetadata(Int32)
+    case offlineMetadata(Int32, any Error)
     case logGone(String)
     case logGoneOf(Int32, String)
     case belongsToCluster(String)
@@ -52,6 +54,18 @@ package enum NodeProblem: Error, CustomStringConvertible {
                 + " is lost for good, replace it first: `chronik cluster replace \(id)`"
         case .joinRefused(let member, let reason): "\(member) does not let the node join: \(reason)"
         case .unreadableMetadata(let reason): reason
+        case .forkedMetadata(let id):
+            """
+            the metadata of node \(id) has forked from the cluster's, whose leader lacks records that \
+            this node knows as committed. If the other nodes have no leader without its votes, start \
+            it again. Then save what you need from its quarantine, and start it with an empty data \
+            directory after `chronik cluster replace \(id)`
+            """
+        case .offlineMetadata(let id, let error):
+            """
+            node \(id) cannot read or write its log of the metadata: \(error). Fix the disk and start \
+            the node again; if that fails too, run `chronik-server inspect`
+            """
         case .noBootstrapUser(let problem):
             "the user of bootstrap.user.file cannot be created: \(problem.message)"
         case .featureLevel(let finalized, let id, let supported):

@@ -37,7 +37,9 @@ package final class Partition: @unchecked Sendable {
     package private(set) var leaderEpoch: Int32?
     /// It serves only in later epochs: clients ignore a leader below an epoch they know of the name.
     private var epochFloor: Int32
-    package private(set) var hasFailed = false
+    /// What has taken the replica offline.
+    package private(set) var fault: (any Error)?
+    package var hasFailed: Bool { fault != nil }
     package private(set) var isRemoved = false
     private let inSync: InSyncTable
     /// How many voters must have a batch before acks=all is answered; 0 where a majority is enough.
@@ -554,7 +556,7 @@ extension Partition: ReplicaDelegate {
     }
 
     package func replica(_ replica: PartitionReplica, failedWith error: any Error) {
-        hasFailed = true
+        fault = error
         leadershipChanged(nil)
         events.failed(self, with: error)
     }

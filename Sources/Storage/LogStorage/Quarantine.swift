@@ -65,6 +65,29 @@ package final class Quarantine: Sendable {
         }
     }
 
+    /// The newest entry with this directory, if it links all of its files that have the suffix.
+    ///
+    /// Two files count as one if both have several links, equally many, and the same size.
+    package func entry(linking directory: String, filesEndingWith suffix: String) -> String? {
+        let entries = roots.flatMap { root in
+            ((try? files.list(root)) ?? []).compactMap { name in
+                UInt32(name).map { (number: $0, path: "\(root)/\(name)") }
+            }
+        }
+        let newest = entries.filter { files.exists("\($0.path)/\(relative(directory))") }
+            .max { $0.number < $1.number }
+        guard let entry = newest?.path, let names = try? files.list(directory) else { return nil }
+        let linksAll = names.filter { $0.hasSuffix(suffix) }.allSatisfy { name in
+            let path = "\(directory)/\(name)"
+            guard let file = try? files.open(path, .read), let count = file.linkCount(), count > 1,
+                let link = try? files.open("\(entry)/\(relative(path))", .read),
+                let size = try? file.size()
+            else { return false }
+            return link.linkCount() == count && (try? link.size()) == size
+        }
+        return linksAll ? entry : nil
+    }
+
     private func relative(_ path: String) -> Substring {
         precondition(path.hasPrefix(dataDirectory + "/"), "\(path) is outside \(dataDirectory)")
         return path.dropFirst(dataDirectory.count + 1)

@@ -35,6 +35,22 @@ import Testing
         #expect(quarantine.bytes == 10)
     }
 
+    @Test func `an entry is found again only while it links the directory's segments`() throws {
+        let (files, directory) = (try disk(), "/data/topics/t-0")
+        let quarantine = Quarantine(dataDirectory: "/data", files: files)
+        func found() -> String? { quarantine.entry(linking: directory, filesEndingWith: ".log") }
+        try files.replaceAtomically(directory + "/0.log", with: ByteSlice("first"))
+        #expect(found() == nil)
+        let entry = try quarantine.preserve([directory])
+        try files.replaceAtomically(directory + "/checkpoint", with: ByteSlice("later"))
+        #expect(found() == entry)
+        try files.replaceAtomically(directory + "/0.log", with: ByteSlice("other"))
+        #expect(found() == nil)
+        #expect(try quarantine.preserve([directory]) == found())
+        try files.replaceAtomically(directory + "/5.log", with: ByteSlice("next"))
+        #expect(found() == nil)
+    }
+
     @Test(arguments: 1...24)
     func `a power cut during a move loses no file`(cut: Int) throws {
         let files = try disk(seed: UInt64(cut))

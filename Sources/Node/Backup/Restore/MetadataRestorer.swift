@@ -78,6 +78,9 @@ package struct MetadataRestorer: Sendable {
         defer { waiting.ended { logger.info("the restore no longer waits", ["seconds": $0]) } }
         var damaged = 0
         while let point = try pendingPoint() {
+            guard await metadata.fault == nil else {
+                throw RestoreError("this node's replica of the metadata is offline")
+            }
             do throws(Failure) {
                 try await restoreMetadata(from: point, damaged: &damaged)
             } catch {

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import NodeCore
 import Platform
 
@@ -31,6 +32,9 @@ package struct BrokerLifecycle: MetadataObserver {
                 let answer = try await metadata.write(command)
                 guard case .brokerEpoch(let epoch) = answer else { throw answer.problem }
                 metadata.registered(epoch: epoch)
+                guard !metadata.hasFailed else {
+                    throw MetadataProblem(.kafkaStorageError, "its metadata replica is offline")
+                }
                 guard !isOutrun(in: metadata.pipeline.committed.brokers) else { continue }
                 return waiting.ended { Self.log.info("the node is registered", ["seconds": $0]) }
             } catch {

@@ -66,12 +66,12 @@ final class MetadataLoader: StateLoader {
 }
 
 /// Committed metadata that has a valid checksum, and that this release cannot apply.
-enum UnreadableMetadata: Error, CustomStringConvertible {
+package enum UnreadableMetadata: Error, CustomStringConvertible {
     case featureLevel(FeatureLevel)
     case laterVersion(part: String)
     case malformed(part: String, cause: String)
 
-    var description: String {
+    package var description: String {
         switch self {
         case .featureLevel(let level):
             "feature level \(level) is finalized, but this release supports only"

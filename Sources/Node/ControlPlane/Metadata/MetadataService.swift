@@ -272,7 +272,8 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         if let epoch {
             pipeline.begin(term: UInt64(epoch))
         } else {
-            guard pipeline.isLeading else { return }
+            // A follower's replica may have failed.
+            guard pipeline.isLeading else { return resumeWaiting(end: appliedEnd) }
             pipeline.end()
         }
         resumeWaiting(end: appliedEnd)
@@ -308,7 +309,10 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
 
     var isLeading: Bool { pipeline.isLeading }
 
-    var hasFailed: Bool { partition?.hasFailed == true }
+    /// What has taken this node's replica of the metadata offline.
+    package var fault: (any Error)? { partition?.fault }
+
+    var hasFailed: Bool { fault != nil }
 
     /// Who leads the metadata, as far as this node knows.
     ///
@@ -512,7 +516,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         .init(result.error, result.message ?? "the metadata could not be committed")
     }
 
-    /// Returns once so much of the log is applied here, or at the deadline.
+    /// Returns once so much of the log is applied here, at the deadline, or when the replica fails.
     func waitForPosition(_ position: Int64, until deadline: Int64) async {
         await wait(before: deadline) { _, end in end >= position }
     }
@@ -541,7 +545,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
                 $0.resumeWaiting(end: $0.appliedEnd)
             }
         }
-        await wait { [clock] in isOver($0, $1) || clock.monotonicNanoseconds >= deadline }
+        await wait { [clock, weak partition] in
+            isOver($0, $1) || clock.monotonicNanoseconds >= deadline || partition?.hasFailed == true
+        }
         timer.cancel()
     }
 

@@ -43,9 +43,10 @@ package struct ReplicaDirectories: Sendable {
                 case .stale where !isStale(id): break
                 case .stale, .unknown, .unusable: entry = try place.move(to: quarantine)
                 case .contradicted:
-                    if place.files.exists(place.path) {
-                        entry = try quarantine.preserve([place.path])
-                    }
+                    guard place.files.exists(place.path) else { break }
+                    // Each start finds the fork again.
+                    entry = quarantine.entry(linking: place.path, filesEndingWith: ".log")
+                    if entry == nil { entry = try quarantine.preserve([place.path]) }
                 }
                 reason.report(id, keptIn: entry, to: environment)
                 return nil
