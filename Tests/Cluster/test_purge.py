@@ -47,7 +47,13 @@ def files_with(marker, cluster):
 
 
 def objects_with(marker, bucket):
-    return [key for key in bucket.sizes() if marker in bucket.get(key)]
+    found = []
+    for key in bucket.sizes():
+        # The collector may delete it after the listing.
+        with contextlib.suppress(bucket.client.exceptions.NoSuchKey):
+            if marker in bucket.get(key):
+                found.append(key)
+    return found
 
 
 def values(cluster, topic):
