@@ -66,7 +66,9 @@ def test_a_standby_undoes_what_it_has_followed(cluster_factory, mistake):
         eventually(lambda: any("retention" in act["kind"] for act in acts(standby)), "it is copied")
     has(standby, [])
     first = min(int(act["id"]) for act in acts(standby))
-    standby.chronik.run("undo", "topic", "orders", "--act", first, "--yes")
+    done = standby.chronik.run("undo", "topic", "orders", "--act", first, "--yes")
+    warns = "its link copies the source's configuration again" in done.stdout + done.stderr
+    assert warns == (mistake == "retention")
     has(standby, SENT)
     standby.cluster.kill_all()
     standby.start()

@@ -244,6 +244,7 @@ package struct MetadataImage: Sendable {
             if let old = undo[id] { index(old, isPresent: false) }
             undo.end(id, ending)
         case .nextID(let id): undo.raiseNextID(to: id)
+        case .deferredMarker(let id, let marker): undo.add(marker, to: id)
         case .topic(let id, let name, let directory): addTopic(id, name, directory: directory)
         case .rename(let id, let name): rename(id, to: name)
         }

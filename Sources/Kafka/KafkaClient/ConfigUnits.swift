@@ -44,10 +44,6 @@ package enum ConfigUnits {
         "\(key) becomes \(new.map { spoken($0, of: key) } ?? "the default"), "
             + "was \(old.map { spoken($0, of: key) } ?? "unset")"
     }
-
-    private static func counted(_ count: Int64, _ unit: String) -> String {
-        "\(count) \(unit)\(count == 1 ? "" : "s")"
-    }
 }
 
 extension ByteSize {

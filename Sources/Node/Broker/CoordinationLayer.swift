@@ -13,7 +13,7 @@ struct CoordinationLayer: Sendable {
     let groups: GroupService
     let transactions: TransactionService
     /// The transaction coordinators hold it weakly.
-    private let markers: MarkerWriter
+    let markers: MarkerWriter
 
     init(_ boot: NodeBoot, _ partitions: PartitionLayer, _ metadata: MetadataService) async {
         let (settings, platform) = (boot.settings, boot.platform)

@@ -29,6 +29,7 @@ struct UndoLayer: Sendable {
                 shares: coordination.shares,
                 calls: calls
             ),
+            markers: coordination.markers,
             copies: await CompactionCopies(
                 cluster: cluster,
                 maintenance: partitions.maintenance,

@@ -179,7 +179,7 @@ final class StartFollower: @unchecked Sendable {
         let acts = shard.environment.published.read { $0.undo.acts(of: partition.topicID) }
         return writer.leads && writer.checkpoint?.stage == .copying
             && writer.start >= history.divergedAt
-            && !acts.contains { $0.movesStart && $0.state != .kept && !$0.isPurging }
+            && !acts.contains { $0.movesStart && $0.isUndoing }
     }
 
     private func latestAct(on shard: PartitionShard) -> Int64? {

@@ -47,6 +47,8 @@ package struct ActSummary: Sendable, Equatable {
     package var bytes: Int64?
     /// `nil` for a topic.
     package var positions: Int?
+    /// Whether the bucket may hold what is kept.
+    package var isTiered = false
 
     /// The operations that the act took, and that a purge of it takes.
     package var destroying: [(operation: AclOperation, resource: AclResource)] {
@@ -55,6 +57,11 @@ package struct ActSummary: Sendable, Equatable {
             [(.alterConfigs, subject.resource), (.delete, subject.resource)]
         default: [(.delete, subject.resource)]
         }
+    }
+
+    /// What a purge takes besides: it expires recovery points, which hold every other topic too.
+    package var expiring: [(operation: AclOperation, resource: AclResource)] {
+        isTiered ? [(.alter, .cluster)] : []
     }
 }
 
@@ -100,6 +107,8 @@ extension ActSummary {
 
     /// Counts what the leaders of the act's kept topic, or else of its own, have reported.
     mutating func measure(_ act: UndoAct, in partitions: [KeptPartition?]?) {
+        // One node's default may have tiered it.
+        if partitions?.contains(where: { $0?.isTiered == true }) == true { isTiered = true }
         guard let known = partitions?.compactMap({ $0 }), known.count == partitions?.count else {
             return
         }

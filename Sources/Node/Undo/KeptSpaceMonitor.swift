@@ -86,7 +86,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         var chosen: [(id: Int64, bytes: Int)] = []
         var left = wanted
         for act in undo.all where left > 0 && act.state == .kept {
-            guard let bytes = localBytes[act.keptTopicID ?? act.topicID], bytes > 0 else {
+            guard let bytes = localBytes[act.holdingTopicID], bytes > 0 else {
                 continue
             }
             let share = act.movesStart ? bytes / undo.acts(of: act.topicID).count : bytes

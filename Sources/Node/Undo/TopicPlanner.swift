@@ -1,25 +1,29 @@
 import ClusterMetadata
+import Coordination
+import KafkaClient
 import KafkaProtocol
 import KafkaWire
 import NodeCore
+import Platform
 import Security
 
 /// The parts of the cluster that keep something for acts.
 package struct UndoParts: Sendable {
     let records: KeptRecords
     let positions: SavedPositions
+    let markers: MarkerWriter
     let copies: CompactionCopies
     let eraser: Eraser
 
     package init(
         records: KeptRecords,
         positions: SavedPositions,
+        markers: MarkerWriter,
         copies: CompactionCopies,
         eraser: Eraser
     ) {
-        (self.records, self.positions, self.copies, self.eraser) = (
-            records, positions, copies, eraser
-        )
+        (self.records, self.positions, self.markers) = (records, positions, markers)
+        (self.copies, self.eraser) = (copies, eraser)
     }
 }
 
@@ -51,7 +55,14 @@ struct TopicPlanner {
         case .compaction: await addCompaction(to: &plan)
         case .recordDeletion, .mirrorStart, .retention: addRecords(of: acts, to: &plan, partitions)
         }
-        plan.details += acts.reversed().flatMap(image.values(restoredBy:)).map(Self.describe)
+        let values = acts.reversed().flatMap(image.values(restoredBy:))
+        plan.details += values.map(Self.describe)
+        if !values.isEmpty, image.links.mirror(of: act.topicID) != nil {
+            plan.warnings.append(
+                "The topic is a mirror, so its link copies the source's configuration again, as a"
+                    + " new act. Correct it at the source first, or pause the link."
+            )
+        }
         if case let others = acts.filter({ $0.id != act.id }), !others.isEmpty {
             let later = String.listing(others.map(\.id))
             plan.warnings.append("The later acts on the topic are undone with it: \(later).")
@@ -61,20 +72,20 @@ struct TopicPlanner {
     }
 
     func purge() async throws(MetadataProblem) -> UndoPlan {
-        if case .undoing = act.state {
+        if act.isUndoing {
             throw .init(.invalidRequest, "act \(act.id) is being undone; delete the data again")
         }
         let acts = image.undo.purged(with: act)
         var plan = await begin(with: acts).plan
-        let amount = plan.act.records.map { String.counted($0, "record") } ?? "the records"
+        let amount = plan.act.records.map { counted($0, "record") } ?? "the records"
         plan.summary =
             "Erase \(amount) of topic '\(topicName)' that act \(act.id) keeps; this is final."
         if plan.acts.count > 1 {
             plan.warnings.append("It takes acts \(String.listing(plan.acts)) together.")
         }
-        // It expires recovery points, which hold every other topic too.
-        if acts.contains(where: parts.eraser.isTiered) { plan.needs.append((.alter, .cluster)) }
-        plan.warnings += await parts.eraser.consequences(of: act)
+        if acts.contains(where: parts.eraser.isTiered) { plan.act.isTiered = true }
+        plan.needs += plan.act.expiring
+        plan.warnings += await parts.eraser.consequences(of: act, isTiered: plan.act.isTiered)
         for other in acts where other.id != act.id {
             guard case .compaction = other.kind else { continue }
             plan.warnings.append(
@@ -90,7 +101,7 @@ struct TopicPlanner {
     ) async -> (plan: UndoPlan, partitions: [KeptPartition?]) {
         var summary = ActSummary(act, in: image)
         var partitions: [KeptPartition?] = []
-        if let topic = image.storedTopic(act.keptTopicID ?? act.topicID) {
+        if let topic = image.storedTopic(act.holdingTopicID) {
             let unknown = [KeptPartition?](repeating: nil, count: topic.partitions.count)
             partitions = await parts.records.describe([topic])[topic.id] ?? unknown
             summary.measure(act, in: partitions)
@@ -101,13 +112,19 @@ struct TopicPlanner {
     }
 
     private func addTopic(to plan: inout UndoPlan, _ partitions: [KeptPartition?]) {
-        let amount = plan.act.records.map { " and " + String.counted($0, "record") } ?? ""
+        let amount = plan.act.records.map { " and " + counted($0, "record") } ?? ""
         let name = plan.name == act.topic ? "" : " as '\(plan.name ?? "")'"
         plan.summary =
             "Bring back topic '\(act.topic)'\(name), with"
-            + " \(String.counted(partitions.count, "partition"))\(amount)."
+            + " \(counted(partitions.count, "partition"))\(amount)."
         if plan.name != act.topic, partitions.contains(where: { $0?.hasOpenTransactions == true }) {
             plan.details.append("It returns once its open transactions have ended.")
+        }
+        if image.undo.deferredMarkers(of: act.id).count >= DeferredMarker.limit {
+            plan.missing.append(
+                "The outcomes of some transactions that ended while a partition was offline; such a"
+                    + " transaction may hang, or get its producer's next outcome."
+            )
         }
         let others = image.undo.acts(of: act.topicID).filter { !$0.isPurging }.map(\.id)
         if case let earlier = others.filter({ $0 < act.id }), !earlier.isEmpty {
@@ -122,7 +139,8 @@ struct TopicPlanner {
         guard let topic = image.storedTopic(act.topicID),
             case let age = image.clusterConfiguration(of: topic).retentionMilliseconds, age >= 0
         else { return }
-        plan.details.append("Its retention of \(String.duration(milliseconds: age)) has gone on.")
+        let retention = ConfigUnits.spoken(milliseconds: age)
+        plan.details.append("Its retention of \(retention) has gone on.")
     }
 
     private func addCompaction(to plan: inout UndoPlan) async {
@@ -159,13 +177,13 @@ struct TopicPlanner {
                 continue
             }
             plan.missing.append(
-                "\(String.counted(gone, "record")) of partition \(index), below offset"
+                "\(counted(gone, "record")) of partition \(index), below offset"
                     + " \(partition.offsets.lowerBound): its leader had to drop them."
             )
         }
         let bound = partitions.contains { $0 == nil } ? "at least " : ""
         plan.summary =
-            "Bring back \(bound)\(String.counted(returning, "record")) of topic '\(topicName)'."
+            "Bring back \(bound)\(counted(returning, "record")) of topic '\(topicName)'."
         if expired > 0 {
             plan.details.append("\(expired) more would have expired by now without the act.")
         }
@@ -180,7 +198,7 @@ struct TopicPlanner {
         if let (groups, missing) = await parts.positions.groups(of: act) {
             plan.missing += missing
             if !groups.isEmpty {
-                let count = String.counted(groups.count, "group")
+                let count = counted(groups.count, "group")
                 plan.details.append("The positions of \(count) return with it.")
             }
         } else {
@@ -220,7 +238,7 @@ struct TopicPlanner {
         if let number = Int64(value), number < 0 {
             value += " (no limit)"
         } else if previous.key.hasSuffix(".ms"), let number = Int64(value) {
-            value += " (\(String.duration(milliseconds: number)))"
+            value += " (\(ConfigUnits.spoken(milliseconds: number)))"
         }
         return "\(previous.key) is \(value) again."
     }

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import ControlPlane
+import Coordination
 import KafkaWire
 import NodeCore
 import Partitions
@@ -19,8 +20,6 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     private static let retryInterval = Int64.milliseconds(400)
     /// The longest time between two looks, so that a change of the clock is noticed.
     private static let maxInterval = Int64.seconds(30)
-    /// Markers that are owed to a partition reach it within this time, once it has a leader.
-    private static let owedMarkerTimeout = Int64.seconds(10)
     /// Above the default of `transaction.max.timeout.ms`.
     private static let transactionTimeout = Int64.seconds(16 * 60)
 
@@ -117,7 +116,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     /// Hidden records come first, since a compaction's copy takes its start from its source.
     private func undoActs(of topicID: KafkaUUID) async -> Bool {
         let image = cluster.image
-        let acts = image.undo.acts(of: topicID).filter { $0.state != .kept && !$0.isPurging }
+        let acts = image.undo.acts(of: topicID).filter(\.isUndoing)
         let revealed = acts.filter(\.movesStart)
         if let topic = image.storedTopic(topicID), !revealed.isEmpty {
             guard await parts.records.reveal(revealed.map(\.id), in: topic) else { return false }
@@ -134,8 +133,11 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
             return await finish([act])
         }
         if case .undoing(let name?) = act.state {
-            guard await prepareReturn(of: topic, for: act, as: name) else { return false }
-            return await finish([act])
+            let markers = image.undo.deferredMarkers(of: act.id)
+            guard await parts.markers.deliver(markers, to: topic),
+                await prepareReturn(of: topic, for: act, as: name)
+            else { return false }
+            return await write(.finish(act: act.id, markers: Int32(markers.count)))
         }
         // A copy that gets no name is dropped only if its source has lost nothing.
         guard let found = await parts.copies.describe(act) else { return false }
@@ -170,8 +172,8 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         let now = loop.clock.monotonicNanoseconds
         let since = openSince.removeValue(forKey: act.id) ?? now
         guard !partitions.contains(where: { $0 == nil }) else { return false }
-        guard partitions.contains(where: { $0?.hasOpenTransactions == true }),
-            now - since < (keepsName ? Self.owedMarkerTimeout : Self.transactionTimeout)
+        guard !keepsName, partitions.contains(where: { $0?.hasOpenTransactions == true }),
+            now - since < Self.transactionTimeout
         else { return true }
         openSince[act.id] = since
         return false

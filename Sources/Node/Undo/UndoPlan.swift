@@ -30,22 +30,9 @@ package enum UndoProgress: Sendable, Equatable {
 }
 
 extension String {
-    static func counted(_ count: some BinaryInteger, _ noun: String) -> String {
-        "\(count) \(noun)\(count == 1 ? "" : "s")"
-    }
-
     /// The first few of many names.
     static func listing(_ names: [some CustomStringConvertible]) -> String {
         let shown = names.prefix(8).map(\.description).joined(separator: ", ")
         return names.count > 8 ? "\(shown) and \(names.count - 8) more" : shown
-    }
-
-    /// The duration in the largest unit that divides it.
-    static func duration(milliseconds: Int64) -> String {
-        let units: [(length: Int64, name: String)] = [
-            (86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"), (1_000, "second"),
-        ]
-        let unit = units.first { milliseconds > 0 && milliseconds % $0.length == 0 }
-        return counted(milliseconds / (unit?.length ?? 1), unit?.name ?? "millisecond")
     }
 }

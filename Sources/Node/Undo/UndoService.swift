@@ -36,13 +36,12 @@ package struct UndoService: Sendable {
         let image = current ?? cluster.image
         let acts = image.undo.all.filter { subject == nil || subject == .topic(image.name(of: $0)) }
         var seen: Set<KafkaUUID> = []
-        let topics = (withSizes ? acts : []).compactMap {
-            image.storedTopic($0.keptTopicID ?? $0.topicID)
-        }
+        let topics = (withSizes ? acts : []).compactMap { image.storedTopic($0.holdingTopicID) }
         let sizes = await parts.records.describe(topics.filter { seen.insert($0.id).inserted })
         var summaries = acts.map { act in
             var summary = ActSummary(act, in: image)
-            if !act.isPurging { summary.measure(act, in: sizes[act.keptTopicID ?? act.topicID]) }
+            summary.isTiered = parts.eraser.isTiered(act)
+            if !act.isPurging { summary.measure(act, in: sizes[act.holdingTopicID]) }
             return summary
         }
         guard subject == nil else { return (summaries, current != nil) }
@@ -101,7 +100,7 @@ package struct UndoService: Sendable {
         in image: MetadataImage
     ) async throws(MetadataProblem) -> UndoPlan {
         let undo = try await parts.positions.plan(act)
-        let count = String.counted(undo.changes.count, "position")
+        let count = counted(undo.changes.count, "position")
         var plan = UndoPlan(
             act: ActSummary(act, in: image),
             summary: "Bring back \(count) of group '\(act.group)'.",
@@ -217,7 +216,8 @@ package struct UndoService: Sendable {
                 try await parts.positions.purge(try await groupAct(of: plan))
                 continue
             }
-            try await cluster.metadata.write(MetadataCommand(.undo(.purge(act: id)))).requireDone()
+            let command = MetadataCommand(.undo(.purge(act: id, isTiered: plan.act.isTiered)))
+            try await cluster.metadata.write(command).requireDone()
             begun.append((plan, id))
         }
         let clock = cluster.loop.clock

@@ -249,11 +249,42 @@ import Testing
         #expect(acts == [1, 2])
     }
 
+    private static func marker(of producer: Int64) -> DeferredMarker {
+        let identity = ProducerIdentity(id: producer, epoch: 3)
+        let marker = TransactionMarker(producer: identity, outcome: .commit, coordinatorEpoch: 9)
+        return DeferredMarker(marker, bumpsEpoch: true, partitions: [0, 2])
+    }
+
+    @Test mutating func `an undo ends only once it has delivered every deferred marker`() throws {
+        cluster.run(.deleteTopics([Cluster.id(1)]))
+        for _ in 0..<2 { cluster.run(.undo(.deferMarker(act: 1, Self.marker(of: 7)))) }
+        cluster.run(.undo(.begin(act: 1, name: "t")))
+        cluster.run(.undo(.deferMarker(act: 1, Self.marker(of: 8))))
+        try checkReplay()
+        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let restored = try MetadataImage(log: snapshot).undo.deferredMarkers(of: 1)
+        #expect(restored == [7, 8].map(Self.marker))
+        cluster.run(.undo(.finish(act: 1, markers: 1)))
+        #expect(acts == [1])
+        cluster.run(.undo(.finish(act: 1, markers: 2)))
+        #expect(acts == [] && cluster.image.undo.deferredMarkers(of: 1) == [])
+        // Its coordinator must find the topic under its name instead.
+        #expect(cluster.run(.undo(.deferMarker(act: 1, Self.marker(of: 9)))).outcome != .done)
+    }
+
+    @Test mutating func `the first deferred markers stay at their limit`() {
+        cluster.run(.deleteTopics([Cluster.id(1)]))
+        let markers = (0...Int64(DeferredMarker.limit)).map(Self.marker)
+        for marker in markers { cluster.run(.undo(.deferMarker(act: 1, marker))) }
+        #expect(cluster.image.undo.deferredMarkers(of: 1) == markers.dropLast())
+    }
+
     @Test func `commands keep their principal, and those without one their old bytes`() throws {
         let commands: [UndoCommand] = [
             .deleteRecords(topicID: Cluster.id(1), node: 2, isMirror: true), .expire,
             .begin(act: 1, name: "t"), .begin(act: 1, name: nil), .purge(act: 2), .finish(act: 3),
-            .yield(act: 4), .keepCopy(act: 5),
+            .yield(act: 4), .keepCopy(act: 5), .purge(act: 2, isTiered: true),
+            .finish(act: 3, markers: 2), .deferMarker(act: 6, Self.marker(of: 7)),
         ]
         for undo in commands {
             var command = MetadataCommand(.undo(undo))

@@ -117,3 +117,8 @@ private enum Quantity {
         return product / scale
     }
 }
+
+/// `1 move`, `2 moves`.
+package func counted(_ count: some BinaryInteger, _ noun: String) -> String {
+    "\(count) \(noun)\(count == 1 ? "" : "s")"
+}

@@ -65,8 +65,8 @@ package struct UndoAct: Sendable, Equatable {
         }
     }
 
-    /// The topic of which a purge erases the deleted records, or all.
-    package var erasedTopicID: KafkaUUID { keptTopicID ?? topicID }
+    /// The topic that holds the records which the act keeps.
+    package var holdingTopicID: KafkaUUID { keptTopicID ?? topicID }
 
     package var previousValues: [PreviousValue] {
         switch kind {
@@ -76,6 +76,7 @@ package struct UndoAct: Sendable, Equatable {
     }
 
     package var isPurging: Bool { if case .purging = state { true } else { false } }
+    package var isUndoing: Bool { if case .undoing = state { true } else { false } }
 }
 
 /// Why an act has left the metadata; the numbers are stored.
@@ -100,6 +101,7 @@ package enum UndoRecord: Sendable, Equatable {
     case rename(topicID: KafkaUUID, to: String)
     /// Of snapshots alone.
     case nextID(Int64)
+    case deferredMarker(act: Int64, DeferredMarker)
 }
 
 /// It needs ``FeatureLevel/level4``.
@@ -109,13 +111,17 @@ package enum UndoCommand: Sendable, Equatable {
     case deleteRecords(topicID: KafkaUUID, node: Int32, isMirror: Bool)
     /// Begins an undo. A deleted topic needs a `name`, and so does a compaction's copy that is to return.
     case begin(act: Int64, name: String?)
-    case purge(act: Int64)
+    /// `isTiered`: a replica has objects in the bucket, whatever the metadata leader's defaults say.
+    case purge(act: Int64, isTiered: Bool = false)
     /// The rest of the cluster has done its part of an undo or a purge.
-    case finish(act: Int64)
+    ///
+    /// An undo is refused if the act has more deferred markers than the `markers` that were delivered.
+    case finish(act: Int64, markers: Int32 = 0)
     /// Makes the acts final whose time is over.
     case expire
     /// Makes an act final because a disk is low on free space.
     case yield(act: Int64)
     /// Ends an undo that was to drop a compaction's copy, because the copy is still needed.
     case keepCopy(act: Int64)
+    case deferMarker(act: Int64, DeferredMarker)
 }

@@ -25,6 +25,10 @@ extension UndoRecord {
         case .nextID(let id):
             writer.write(UInt8(5))
             writer.write(id)
+        case .deferredMarker(let id, let marker):
+            writer.write(UInt8(6))
+            writer.write(id)
+            marker.write(to: &writer)
         }
     }
 
@@ -40,6 +44,7 @@ extension UndoRecord {
             )
         case 4: self = .rename(topicID: try reader.readUUID(), to: try reader.readText())
         case 5: self = .nextID(try reader.read())
+        case 6: self = .deferredMarker(act: try reader.read(), try DeferredMarker(from: &reader))
         case let other: throw .unsupportedVersion(Int16(other))
         }
     }
@@ -57,12 +62,14 @@ extension UndoCommand {
             writer.write(UInt8(2))
             writer.write(id)
             writer.write(optionalText: name)
-        case .purge(let id):
+        case .purge(let id, let isTiered):
             writer.write(UInt8(3))
             writer.write(id)
-        case .finish(let id):
+            writer.write(flag: isTiered)
+        case .finish(let id, let markers):
             writer.write(UInt8(4))
             writer.write(id)
+            writer.write(markers)
         case .expire: writer.write(UInt8(5))
         case .yield(let id):
             writer.write(UInt8(6))
@@ -70,6 +77,10 @@ extension UndoCommand {
         case .keepCopy(let id):
             writer.write(UInt8(7))
             writer.write(id)
+        case .deferMarker(let id, let marker):
+            writer.write(UInt8(8))
+            writer.write(id)
+            marker.write(to: &writer)
         }
     }
 
@@ -82,11 +93,12 @@ extension UndoCommand {
                 isMirror: try reader.readFlag()
             )
         case 2: self = .begin(act: try reader.read(), name: try reader.readOptionalText())
-        case 3: self = .purge(act: try reader.read())
-        case 4: self = .finish(act: try reader.read())
+        case 3: self = .purge(act: try reader.read(), isTiered: try reader.readFlag())
+        case 4: self = .finish(act: try reader.read(), markers: try reader.read())
         case 5: self = .expire
         case 6: self = .yield(act: try reader.read())
         case 7: self = .keepCopy(act: try reader.read())
+        case 8: self = .deferMarker(act: try reader.read(), try DeferredMarker(from: &reader))
         case let other: throw .unsupportedVersion(Int16(other))
         }
     }

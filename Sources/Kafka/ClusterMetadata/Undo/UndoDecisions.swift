@@ -21,11 +21,18 @@ extension MetadataController {
             case .deleteRecords(let topicID, let node, let isMirror):
                 return try it.deleteRecords(of: topicID, on: node, isMirror: isMirror)
             case .begin(let id, _) where isRetry && it.hasEnded(id, as: .undone),
-                .purge(let id) where isRetry && it.hasEnded(id, as: .purged):
+                .purge(let id, _) where isRetry && it.hasEnded(id, as: .purged):
                 records = []
             case .begin(let id, let name): records = try it.beginUndo(of: try it.act(id), as: name)
-            case .purge(let id): records = try it.purge(try it.act(id))
-            case .finish(let id): records = it.decided.undo[id].map { it.finish($0) } ?? []
+            case .purge(let id, let isTiered):
+                records = try it.purge(try it.act(id), isTiered: isTiered)
+            case .finish(let id, let markers):
+                let act = it.decided.undo[id]
+                if act?.isUndoing == true, it.decided.undo.deferredMarkers(of: id).count > markers {
+                    throw .init(.concurrentTransactions, "act \(id) has undelivered markers")
+                }
+                records = act.map { it.finish($0) } ?? []
+            case .deferMarker(let id, let marker): records = it.add(marker, to: try it.act(id))
             case .keepCopy(let id):
                 var act = it.decided.undo[id].flatMap { $0.state == .undoing(name: nil) ? $0 : nil }
                 act?.state = .kept
@@ -51,6 +58,12 @@ extension MetadataController {
     }
 
     // MARK: Undo
+
+    private mutating func add(_ marker: DeferredMarker, to act: UndoAct) -> [MetadataRecord] {
+        let known = decided.undo.deferredMarkers(of: act.id)
+        guard known.count < DeferredMarker.limit, !known.contains(marker) else { return [] }
+        return decide(undo: [.deferredMarker(act: act.id, marker)])
+    }
 
     private mutating func beginUndo(
         of act: UndoAct,
@@ -103,7 +116,10 @@ extension MetadataController {
 
     // MARK: Purge and expiry
 
-    private mutating func purge(_ act: UndoAct) throws(MetadataProblem) -> [MetadataRecord] {
+    private mutating func purge(
+        _ act: UndoAct,
+        isTiered: Bool
+    ) throws(MetadataProblem) -> [MetadataRecord] {
         guard !act.isPurging else { return [] }
         let acts = decided.undo.purged(with: act)
         guard acts.allSatisfy({ $0.state == .kept }) else {
@@ -113,10 +129,9 @@ extension MetadataController {
         let image = decided
         for var each in acts {
             each.state = .purging(since: origin.time)
-            each.wasTiered = image.mayHaveObjects(
-                each.erasedTopicID,
-                staticBroker: settings.brokerConfigs
-            )
+            each.wasTiered =
+                isTiered
+                || image.mayHaveObjects(each.holdingTopicID, staticBroker: settings.brokerConfigs)
             records += decide(undo: [.act(each)]) + removeKeptTopic(of: each)
         }
         return records

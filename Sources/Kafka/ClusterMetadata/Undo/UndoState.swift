@@ -18,6 +18,7 @@ package struct UndoState: Sendable {
     private(set) var byTopic = PersistentMap<KafkaUUID, [UndoAct]>()
     private var topics = PersistentMap<Int64, KafkaUUID>()
     private var reservedNames: [String: Int64] = [:]
+    private var markers = PersistentMap<Int64, [DeferredMarker]>()
     package private(set) var nextID: Int64 = 1
     /// The last acts that ended, oldest first, for the log; a snapshot has none.
     package private(set) var recentlyEnded: [(act: UndoAct, ending: UndoEnding)] = []
@@ -33,6 +34,9 @@ package struct UndoState: Sendable {
 
     /// Oldest first.
     package func acts(of topicID: KafkaUUID) -> [UndoAct] { byTopic[topicID] ?? [] }
+
+    /// Oldest first.
+    package func deferredMarkers(of id: Int64) -> [DeferredMarker] { markers[id] ?? [] }
 
     /// Whether nothing of the act has to be kept; an outdated image errs only towards keeping.
     package func isFinal(_ id: Int64) -> Bool { id < nextID && self[id]?.isPurging ?? true }
@@ -59,8 +63,7 @@ package struct UndoState: Sendable {
 
     /// Whether it is the deletion of a topic on which an undo is still under way.
     func awaitsUndo(_ act: UndoAct) -> Bool {
-        act.kind == .topicDeletion
-            && acts(of: act.topicID).contains { $0.state != .kept && !$0.isPurging }
+        act.kind == .topicDeletion && acts(of: act.topicID).contains(where: \.isUndoing)
     }
 
     /// The acts that become final with this one, oldest first.
@@ -89,7 +92,17 @@ package struct UndoState: Sendable {
     }
 
     /// What a snapshot holds.
-    var records: [UndoRecord] { nextID > 1 ? [.nextID(nextID)] + all.map { .act($0) } : [] }
+    var records: [UndoRecord] {
+        guard nextID > 1 else { return [] }
+        return [.nextID(nextID)]
+            + all.flatMap { act in
+                [.act(act)] + deferredMarkers(of: act.id).map { .deferredMarker(act: act.id, $0) }
+            }
+    }
+
+    mutating func add(_ marker: DeferredMarker, to id: Int64) {
+        if topics[id] != nil { markers[id] = deferredMarkers(of: id) + [marker] }
+    }
 
     mutating func put(_ act: UndoAct) {
         _ = remove(act.id)
@@ -103,6 +116,7 @@ package struct UndoState: Sendable {
 
     mutating func end(_ id: Int64, _ ending: UndoEnding) {
         guard let act = remove(id) else { return }
+        markers.remove(id)
         if recentlyEnded.count == Self.rememberedEndings { recentlyEnded.removeFirst() }
         recentlyEnded.append((act, ending))
     }

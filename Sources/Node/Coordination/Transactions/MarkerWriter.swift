@@ -12,6 +12,8 @@ import Synchronization
 /// node arrive in order, and each names the leader epoch it is meant for, so an attempt is appended
 /// before the attempt that replaced it, or never.
 package final class MarkerWriter: Sendable {
+    private static let maxConfirmedProducers = 10_000
+
     private let nodeID: Int32
     private let loop: EventLoop
     private let appender: MarkerAppender
@@ -19,8 +21,9 @@ package final class MarkerWriter: Sendable {
     private let published: PublishedImage
     private let leaders: LeaderTable
     private let batcher: CallBatcher<MarkerRequest>
-    private let owed = OwedMarkers()
-    private let isRetryingOwed = Atomic(false)
+    private let outages = MarkerOutages()
+    /// By producer id, the coordinator epoch in which this node's metadata was found to be current.
+    private let confirmedEpochs = Mutex<[Int64: Int32]>([:])
     private let log: Logger
 
     package init(shards: [PartitionShard], metadata: MetadataService, published: PublishedImage) {
@@ -75,71 +78,99 @@ package final class MarkerWriter: Sendable {
         _ bumpsEpoch: Bool,
         in image: MetadataImage
     ) async -> Set<TopicPartition> {
-        var targets: [(former: TopicPartition, kept: OwedMarkers.Target)] = []
-        for id in partitions {
-            for topic in image.keptTopics(formerlyNamed: id.topic) {
-                guard topic.partitions[checked: id.partition] != nil,
-                    let act = image.act(keeping: topic)
-                else { continue }
-                let kept = TopicPartition(topic: topic.name, partition: id.partition)
-                targets.append((id, .init(act: act.id, partition: kept)))
-            }
+        let partitions = partitions.filter { !image.keptTopics(formerlyNamed: $0.topic).isEmpty }
+        guard !partitions.isEmpty, await knowsDeferredMarkers(before: marker) else {
+            return Set(partitions)
         }
-        guard !targets.isEmpty else { return [] }
-        let producer = marker.producer.id
-        targets.removeAll { owed.owes(producer, to: $0.kept) }
-        let errors = await send(marker, to: targets.map(\.kept.partition), bumpsEpoch, in: image)
-        let attempt = OwedMarkers.Marker(marker: marker, bumpsEpoch: bumpsEpoch)
         var retried: Set<TopicPartition> = []
-        for (former, kept) in targets {
-            if Self.endsTransaction(errors[kept.partition]) {
-                owed.delivered(to: kept, of: producer)
-            } else if owed.failed(attempt, at: kept, now: loop.clock.monotonicNanoseconds) {
-                retryOwed(since: former)
-            } else {
-                retried.insert(former)
+        for name in Set(partitions.map(\.topic)).sorted() {
+            for topic in image.keptTopics(formerlyNamed: name) {
+                let indexes = partitions.filter { $0.topic == name }.map(\.partition)
+                    .filter { topic.partitions[checked: $0] != nil }
+                for index in await write(marker, toKept: topic, indexes, bumpsEpoch, in: image) {
+                    retried.insert(TopicPartition(topic: name, partition: index))
+                }
             }
         }
         return retried
     }
 
-    private static func endsTransaction(_ result: ErrorCode?) -> Bool {
-        result == ErrorCode.none || result == .invalidProducerEpoch
-    }
-
-    private func retryOwed(since former: TopicPartition) {
-        guard !isRetryingOwed.exchange(true, ordering: .sequentiallyConsistent) else { return }
-        log.warning(
-            "a deleted topic's partition is offline, and transactions end without it. If this node"
-                + " restarts before it is back, an undo may leave one for `chronik txn abort`",
-            ["partition": "\(former)"]
-        )
-        Task(executorPreference: loop) { [weak self, loop] in
-            repeat {
-                await loop.sleep(nanoseconds: .seconds(1))
-            } while await self?.sendOwed() == true
+    /// Whether this node's metadata has what the producer's earlier coordinators have deferred.
+    private func knowsDeferredMarkers(before marker: TransactionMarker) async -> Bool {
+        let (producer, epoch) = (marker.producer.id, marker.coordinatorEpoch)
+        if confirmedEpochs.withLock({ $0[producer] == epoch }) { return true }
+        guard await metadata.isCurrent() else { return false }
+        confirmedEpochs.withLock {
+            if $0.count >= Self.maxConfirmedProducers { $0.removeAll() }
+            $0[producer] = epoch
         }
+        return true
     }
 
-    /// - Returns: Whether another round is needed.
-    private func sendOwed() async -> Bool {
-        for (target, markers) in owed.pending(in: published.current) {
-            for each in markers {
-                let id = target.partition
-                let errors = await send(
-                    each.marker,
-                    to: [id],
-                    each.bumpsEpoch,
-                    in: published.current
-                )
-                guard Self.endsTransaction(errors[id]) else { break }
-                owed.delivered(to: target, of: each.marker.producer.id)
+    /// - Returns: The partitions for which the marker is neither written nor deferred.
+    private func write(
+        _ marker: TransactionMarker,
+        toKept topic: MetadataImage.Topic,
+        _ indexes: [Int32],
+        _ bumpsEpoch: Bool,
+        in image: MetadataImage
+    ) async -> [Int32] {
+        guard let act = image.act(keeping: topic) else { return [] }
+        let deferred = published.current.undo.deferredMarkers(of: act.id)
+        let skipped = Set(
+            deferred.filter { $0.marker.producer.id == marker.producer.id }.flatMap(\.partitions)
+        )
+        let targets = indexes.filter { !skipped.contains($0) }.map {
+            TopicPartition(topic: topic.name, partition: $0)
+        }
+        let errors = await send(marker, to: targets, bumpsEpoch, in: image)
+        var (retried, overdue) = ([Int32](), [Int32]())
+        for id in targets {
+            if Self.endsTransaction(errors[id]) {
+                outages.succeeded(at: id)
+            } else if outages.failed(at: id, now: loop.clock.monotonicNanoseconds)
+                || deferred.contains(where: { $0.partitions.contains(id.partition) })
+            {
+                overdue.append(id.partition)
+            } else {
+                retried.append(id.partition)
             }
         }
-        // In this order, so that a marker that is added meanwhile finds or starts a round.
-        isRetryingOwed.store(false, ordering: .sequentiallyConsistent)
-        return !owed.pending(in: published.current).isEmpty
-            && !isRetryingOwed.exchange(true, ordering: .sequentiallyConsistent)
+        guard !overdue.isEmpty else { return retried }
+        let late = DeferredMarker(marker, bumpsEpoch: bumpsEpoch, partitions: overdue)
+        return await store(late, with: act) ? retried : retried + overdue
+    }
+
+    /// True only once this node's metadata has the marker, so that the producer's next one sees it.
+    private func store(_ marker: DeferredMarker, with act: UndoAct) async -> Bool {
+        _ = try? await metadata.write(MetadataCommand(.undo(.deferMarker(act: act.id, marker))))
+        let stored = published.current.undo.deferredMarkers(of: act.id)
+        if stored.first == marker {
+            log.warning(
+                "a deleted topic's partition is offline; transactions end without it, and an undo"
+                    + " writes their markers",
+                ["topic": act.topic, "act": "\(act.id)"]
+            )
+        }
+        return stored.contains(marker) || stored.count >= DeferredMarker.limit
+    }
+
+    /// Writes deferred markers to their kept topic, in order; false if one is to be retried.
+    package func deliver(_ markers: [DeferredMarker], to topic: MetadataImage.Topic) async -> Bool {
+        for each in markers {
+            let ids = each.partitions.map { TopicPartition(topic: topic.name, partition: $0) }
+            let errors = await send(each.marker, to: ids, each.bumpsEpoch, in: published.current)
+            guard
+                errors.values.allSatisfy({
+                    Self.endsTransaction($0) || $0 == .transactionCoordinatorFenced
+                })
+            else { return false }
+        }
+        return true
+    }
+
+    private static func endsTransaction(_ result: ErrorCode?) -> Bool {
+        result == ErrorCode.none || result == .invalidProducerEpoch
     }
 
     private func send(

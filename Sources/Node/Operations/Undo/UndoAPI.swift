@@ -102,10 +102,13 @@ extension ActSummary {
     fileprivate func json(for rights: UndoRights) -> JSONValue {
         let resource = subject.resource
         let isTopic = resource.type == .topic
-        let mayPurge =
+        let mayChange =
             state == .kept && rights.caller.readOnlyReason == nil
             && destroying.allSatisfy { rights.may($0.operation, on: $0.resource, for: kind) }
-        let mayUndo = mayPurge && rights.may(isTopic ? .create : .read, on: resource)
+        let mayPurge =
+            mayChange
+            && expiring.allSatisfy { rights.may($0.operation, on: $0.resource, for: kind) }
+        let mayUndo = mayChange && rights.may(isTopic ? .create : .read, on: resource)
         return .object([
             "id": .string(id), "kind": .string(kind.rawValue),
             "topic": .wire(isTopic ? resource.name : nil),

@@ -71,9 +71,10 @@ actor BucketEraser: LoopActor {
         let known = Set(pass?.acts.map(\.id) ?? [])
         let others = acts.filter { !$0.wasTiered && !known.contains($0.id) }
         guard !others.isEmpty else { return acts }
-        // One node's default may have tiered them. A store that fails must not hold them up.
+        // A partition without a leader could not report its objects. A store that fails must not
+        // hold up the purge of every untiered topic.
         let roots = bucket.failure == nil ? (try? await bucket.intactPoints()) ?? [] : []
-        erased.formUnion(others.filter { !roots.haveRecords(of: $0.erasedTopicID) }.map(\.id))
+        erased.formUnion(others.filter { !roots.haveRecords(of: $0.holdingTopicID) }.map(\.id))
         return acts.filter { !erased.contains($0.id) }
     }
 
@@ -136,7 +137,7 @@ actor BucketEraser: LoopActor {
                 // A partition without a leader may have missed the evacuation.
                 pass.stage = .evacuating(suspects, pending: suspects.names.sorted())
                 throw Obstacle(
-                    description: "it still has \(String.counted(suspects.names.count, "object")),"
+                    description: "it still has \(counted(suspects.names.count, "object")),"
                         + " such as \(bucket.reader.url)/\(first.key); \(await reason(for: first))"
                 )
             }
@@ -151,7 +152,7 @@ actor BucketEraser: LoopActor {
     }
 
     private static func copying(_ count: Int) -> String {
-        "other records are being copied out of up to \(String.counted(count, "object"))"
+        "other records are being copied out of up to \(counted(count, "object"))"
     }
 
     /// `nil` if no object can hold the records.
@@ -202,7 +203,7 @@ actor BucketEraser: LoopActor {
     func consequences(of act: UndoAct, isTiered: Bool) async -> [String] {
         do throws(ObjectStoreError) {
             let roots = try await bucket.intactPoints()
-            guard isTiered || roots.haveRecords(of: act.erasedTopicID) else { return [] }
+            guard isTiered || roots.haveRecords(of: act.holdingTopicID) else { return [] }
             let older = try await SuspectObjects.points(
                 roots,
                 olderThan: [PurgedTopic(act)],
@@ -228,7 +229,7 @@ actor BucketEraser: LoopActor {
 }
 
 extension PurgedTopic {
-    fileprivate init(_ act: UndoAct) { self.init(id: act.erasedTopicID, act: act.id) }
+    fileprivate init(_ act: UndoAct) { self.init(id: act.holdingTopicID, act: act.id) }
 }
 
 extension [RecoveryPoint] {

@@ -35,10 +35,10 @@ actor DiskEraser: LoopActor {
             for: ids.filter { undo[$0]?.isPurging != true }
         )
         var begun: [(erasure: TopicErasure, acts: [Int64])] = []
-        for ofTopic in Dictionary(grouping: acts, by: \.erasedTopicID).values
+        for ofTopic in Dictionary(grouping: acts, by: \.holdingTopicID).values
             .sorted(by: { $0[0].id < $1[0].id })
         {
-            let (topicID, ids) = (ofTopic[0].erasedTopicID, ofTopic.map(\.id))
+            let (topicID, ids) = (ofTopic[0].holdingTopicID, ofTopic.map(\.id))
             let known = erasures[topicID].flatMap { $0.acts.isSuperset(of: ids) ? $0 : nil }
             let erasure = known ?? TopicErasure(of: ofTopic, on: node)
             erasures[topicID] = erasure
@@ -97,7 +97,7 @@ struct ErasedNode: Sendable {
 
 extension StrayFiles.Subject {
     fileprivate init(_ acts: [UndoAct], in image: MetadataImage, ends: [Int32: Offset]?) {
-        let id = acts[0].erasedTopicID
+        let id = acts[0].holdingTopicID
         let directory = image.storedTopic(id)?.directoryName
         // A compaction's copy has a directory of its own.
         let names = acts.filter { $0.topicID == id }.map(\.topic)
@@ -134,7 +134,7 @@ private actor TopicErasure: LoopActor {
         self.purged = purged
         self.node = node
         shards = node.cluster.shards.map {
-            ShardErasure(of: purged[0].erasedTopicID, acts: acts, on: $0)
+            ShardErasure(of: purged[0].holdingTopicID, acts: acts, on: $0)
         }
     }
 
@@ -183,7 +183,7 @@ private actor TopicErasure: LoopActor {
         noting deletions: inout Set<ShardErasure.Deletion>
     ) async throws -> [String] {
         let image = node.cluster.image
-        let topic = image.storedTopic(purged[0].erasedTopicID)
+        let topic = image.storedTopic(purged[0].holdingTopicID)
         guard await node.isSettled() else { return ["replicas are being started or removed"] }
         let reports = await concurrently(shards) {
             await $0.erase(isRemoved: topic == nil, on: $0.shard)

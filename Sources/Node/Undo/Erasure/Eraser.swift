@@ -47,7 +47,7 @@ package struct Eraser: NodeCallHandler {
     }
 
     /// Sentences for what a purge of the act would take along, or could not reach.
-    func consequences(of act: UndoAct) async -> [String] {
+    func consequences(of act: UndoAct, isTiered: Bool) async -> [String] {
         var sentences: [String] = []
         if case .compaction = act.kind {
             sentences.append(
@@ -55,7 +55,7 @@ package struct Eraser: NodeCallHandler {
                     + " compacted, and so have its recovery points."
             )
         }
-        sentences += await bucket?.consequences(of: act, isTiered: isTiered(act)) ?? []
+        sentences += await bucket?.consequences(of: act, isTiered: isTiered) ?? []
         for (node, response) in await askAll(.survey(acts: [act.id])) {
             let remarks = response.flatMap { try? Remarks(decoding: $0) }
             sentences +=
@@ -66,7 +66,7 @@ package struct Eraser: NodeCallHandler {
     }
 
     func isTiered(_ act: UndoAct) -> Bool {
-        cluster.image.mayHaveObjects(act.erasedTopicID, staticBroker: staticConfigs)
+        cluster.image.mayHaveObjects(act.holdingTopicID, staticBroker: staticConfigs)
     }
 
     /// Advances the erasure of acts that are being purged; any node may call it, at any time.

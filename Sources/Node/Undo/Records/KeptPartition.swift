@@ -6,7 +6,8 @@ import LogStorage
 /// What a partition's leader has of its records.
 ///
 ///     first offset, end offset, bytes, hidden bytes (i64 each), has dropped early u8,
-///     has open transactions u8, hidden: u16 count, each act, first offset, end offset (i64 each)
+///     has open transactions u8, is tiered u8,
+///     hidden: u16 count, each act, first offset, end offset (i64 each)
 package struct KeptPartition: Sendable, Equatable {
     /// The records that one act has hidden, whether the log still has them or not.
     package struct Hidden: Sendable, Equatable {
@@ -24,6 +25,7 @@ package struct KeptPartition: Sendable, Equatable {
     /// Hidden records were dropped for a reason other than retention, such as a full disk.
     package var hasDroppedEarly = false
     package var hasOpenTransactions = false
+    package var isTiered = false
 }
 
 extension KeptPartition {
@@ -47,6 +49,7 @@ extension KeptPartition {
             $0.offsets.lowerBound < log.hidden.droppedBefore
         }
         hasOpenTransactions = !log.producers.transactions.open.isEmpty
+        isTiered = log.remote.isTiered
     }
 
     func write(to out: inout ByteWriter) {
@@ -55,6 +58,7 @@ extension KeptPartition {
         }
         out.write(flag: hasDroppedEarly)
         out.write(flag: hasOpenTransactions)
+        out.write(flag: isTiered)
         out.write(UInt16(hidden.count))
         for entry in hidden {
             for number in [entry.act, entry.offsets.lowerBound, entry.offsets.upperBound] {
@@ -68,6 +72,7 @@ extension KeptPartition {
         hiddenBytes = try reader.readAmount()
         hasDroppedEarly = try reader.readFlag()
         hasOpenTransactions = try reader.readFlag()
+        isTiered = try reader.readFlag()
         for _ in 0..<(try reader.readUInt16()) {
             hidden.append(Hidden(act: try reader.read(), offsets: try reader.readOffsets()))
         }

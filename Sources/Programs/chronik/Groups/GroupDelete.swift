@@ -2,6 +2,7 @@ import Arguments
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 enum GroupDelete: Command {
     static let ids = Positional(.wireName("GROUP"), count: .oneOrMore, "The groups.")

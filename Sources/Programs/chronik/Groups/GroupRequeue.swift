@@ -2,6 +2,7 @@ import Arguments
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 enum GroupRequeue: Command {
     static let id = Positional(.wireName("GROUP"), "The share group whose letters are sent back.")

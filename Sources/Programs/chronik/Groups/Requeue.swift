@@ -2,6 +2,7 @@ import Compression
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// Sends dead letters back, and commits a position only after all letters before it are dealt with.
 final class Requeue {

@@ -1,8 +1,3 @@
-/// `1 move`, `2 moves`.
-func counted(_ count: some BinaryInteger, _ noun: String) -> String {
-    "\(count) \(noun)\(count == 1 ? "" : "s")"
-}
-
 /// The first few of a list, with commas between them.
 func abridged(_ items: [some CustomStringConvertible]) -> String {
     let shown = items.prefix(5).map(\.description).joined(separator: ", ")

@@ -1,6 +1,7 @@
 import Arguments
 import KafkaClient
 import KafkaMessages
+import Platform
 import Security
 
 enum AclList: Command {

@@ -2,6 +2,7 @@ import Arguments
 import Configuration
 import KafkaClient
 import KafkaMessages
+import Platform
 import Security
 
 enum UserList: Command {

@@ -2,6 +2,7 @@ import Arguments
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// A broker commits the topics of a request one by one, so a long request would time out.
 ///

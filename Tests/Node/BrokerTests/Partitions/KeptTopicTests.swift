@@ -5,11 +5,14 @@ import KafkaMessages
 import KafkaProtocol
 import ObjectStorage
 import Platform
+import RaftRuntime
 import Simulator
 import Testing
 
 @testable import Backup
 @testable import Broker
+@testable import ControlPlane
+@testable import Coordination
 @testable import NodeCore
 @testable import Operations
 @testable import Partitions
@@ -241,7 +244,11 @@ import Testing
         #expect(try producer.stableLog(of: "other") == ["old", "open", "commit"])
     }
 
-    @Test func `an offline kept partition gets its marker later, and no other instead`() throws {
+    @Test(arguments: [false, true], ["first", "single"])
+    func `an offline kept partition gets its marker with the undo, and no other instead`(
+        restartsCoordinator: Bool,
+        name: String
+    ) throws {
         let cluster = try make()
         let producer = try TransactionalProducer(cluster, bumpsEpoch: false)
         let coordinator = try producer.coordinator().id
@@ -252,13 +259,52 @@ import Testing
         let act = try cluster.deleteAndKeep("single")
         try producer.end(commits: false)
         try producer.wait(for: "CompleteAbort")
+        if restartsCoordinator { try restart(cluster.up) }
         try cluster.createTopic("single", on: [[coordinator]])
-        try producer.send("later", to: "single")
-        try producer.end(commits: true)
-        try producer.wait(for: "CompleteCommit")
-        try restart([host])
+        for value in ["while it is offline", "once it is back"] {
+            try producer.send(value, to: "single")
+            try producer.end(commits: true)
+            try producer.wait(for: "CompleteCommit")
+            if !cluster.up.contains(where: { $0 === host }) {
+                host.start()
+                try host.waitReady()
+            }
+        }
+        try cluster.deleteAndKeep("single")
+        try cluster.bringBack(act, as: name)
+        #expect(try producer.stableLog(of: name) == ["open", "abort"])
+    }
+
+    @Test func `a coordinator whose metadata lacks a deferred marker writes no later one`() throws {
+        let cluster = try make()
+        let producer = try TransactionalProducer(cluster, bumpsEpoch: false)
+        try producer.send("open", to: "t")
+        let act = try cluster.deleteAndKeep("t")
+        try cluster.createTopic("t", on: [[1, 2, 3]])
+        let node = try #require(cluster.machine(3).node)
+        let (metadata, shards) = (node.admin.metadata, node.admin.shards)
+        try cluster.eventually("node 3 has the new topic") { cluster.machine(3).topic("t") != nil }
+        try cluster.perform { _ in await Self.takeOffline(metadata) }
+        let markers = [TransactionMarker.Outcome.abort, .commit].map {
+            TransactionMarker(producer: producer.identity, outcome: $0, coordinatorEpoch: 100)
+        }
+        let deferred = DeferredMarker(markers[0], bumpsEpoch: false, partitions: [0])
+        try cluster.write(undo: .deferMarker(act: act, deferred))
+        let writer = MarkerWriter(
+            shards: shards,
+            metadata: metadata,
+            published: node.admin.published
+        )
+        let id = TopicPartition(topic: "t", partition: 0)
+        let results = try cluster.perform { _ in await writer.write(markers[1], to: [id]) }
+        #expect(results[id] == .notLeaderOrFollower)
+        cluster.machine(3).kill()
         try cluster.bringBack(act, as: "first")
-        #expect(try producer.stableLog(of: "first") == ["open", "abort"])
+        #expect(try producer.stableLog(of: "first") == ["old", "open", "abort"])
+    }
+
+    private static func takeOffline(_ metadata: isolated MetadataService) {
+        metadata.partition?.replica.fail(.storageFailed)
     }
 
     // MARK: The registry and the bucket

@@ -7,6 +7,7 @@ import KafkaWire
 import LogStorage
 import ObjectStorage
 import Platform
+import Security
 import Simulator
 import Testing
 
@@ -295,6 +296,26 @@ import Testing
         try cluster.destroy()
         try cluster.restore()
         #expect(try read("t", from: 2, in: cluster) == ["a", "b"])
+    }
+
+    @Test func `a topic that only another node's default has tiered leaves the bucket too`() throws
+    {
+        let cluster = try cluster(3) {
+            if $0.broker.nodeID == 2 {
+                $0.broker.brokerConfigs["log.remote.storage.enable"] = "true"
+            }
+        }
+        let admin = try #require(cluster[1].node).admin
+        try #require(try cluster.nodes.perform { _ in await admin.metadataLeader() } != 2)
+        try cluster.nodes.createTopic("t", on: [[2]])
+        try send([Self.secret], to: "t", in: cluster)
+        try cluster.wait("it is uploaded") {
+            try cluster.on(2, "t", 0) { $0.log.remote.end > .zero }
+        }
+        let act = try cluster.nodes.deleteAndKeep("t")
+        #expect(try plan(act, in: cluster).needs.contains { $0.operation == .alter })
+        #expect(try purge(act, in: cluster) == .done)
+        expectErased(cluster)
     }
 
     @Test func `a store that is down holds up only the purge of a tiered topic`() throws {

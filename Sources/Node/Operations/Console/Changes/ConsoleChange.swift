@@ -130,8 +130,4 @@ extension ConsoleClient {
 extension String {
     /// As Kafka's messages and the ACLs hold a name.
     var asWireString: String { String(wireBytes: utf8) }
-
-    static func counted(_ count: some BinaryInteger, _ noun: String) -> String {
-        "\(count) \(noun)\(count == 1 ? "" : "s")"
-    }
 }

@@ -22,7 +22,7 @@ struct GroupDeletion: ConsoleChange {
         id = group.summary.id
         let topics = Dictionary(grouping: group.partitions, by: \.id.topic)
         let details = topics.sorted { $0.key < $1.key }.map {
-            "Offsets in \(String.counted($1.count, "partition")) of \($0)"
+            "Offsets in \(counted($1.count, "partition")) of \($0)"
         }
         plan = ChangePlan(
             resource: "group:\(id)",

@@ -44,7 +44,7 @@ struct RecordProduction: ConsoleChange {
         plan = ChangePlan(
             resource: "topic:\(topic.name)",
             summary: "Produce a record to \(topic.name), with "
-                + (value.map { "a value of " + .counted($0.count, "byte") } ?? "no value") + ".",
+                + (value.map { "a value of " + counted($0.count, "byte") } ?? "no value") + ".",
             warnings: deletesKey
                 ? ["The topic is compacted: this tombstone deletes the records of its key."] : [],
             basis: deletesKey ? "\(topic.id)" : nil

@@ -107,7 +107,7 @@ struct SubjectDeletion: ConsoleChange {
         let numbers = versions.map { "\($0.number)" }.joined(separator: ", ")
         plan = ChangePlan(
             resource: "subject:\(subject)",
-            summary: "Delete \(String.counted(versions.count, "version")) of \(subject) "
+            summary: "Delete \(counted(versions.count, "version")) of \(subject) "
                 + (isPermanent ? "for good." : "softly."),
             details: ["\(versions.count == 1 ? "Version" : "Versions") \(numbers)"],
             warnings: [

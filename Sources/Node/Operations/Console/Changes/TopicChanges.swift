@@ -59,8 +59,8 @@ struct TopicCreation: ConsoleChange {
         let result = try await Self.send(trial, as: client)
         let size =
             result.numPartitions > 0
-            ? " with \(String.counted(result.numPartitions, "partition")) of "
-                + .counted(result.replicationFactor, "replica") : ""
+            ? " with \(counted(result.numPartitions, "partition")) of "
+                + counted(result.replicationFactor, "replica") : ""
         plan = ChangePlan(
             resource: "topic:\(topic.name)",
             summary: "Create the topic \(topic.name)\(size).",
@@ -242,8 +242,8 @@ struct TopicDeletion: ConsoleChange {
             resource: "topic:\(name)",
             summary: "Delete the topic \(name) with all its records.",
             details: [
-                "\(String.counted(topic.partitions.count, "partition")) with "
-                    + (unknown > 0 ? "at least " : "") + .counted(records, "record")
+                "\(counted(topic.partitions.count, "partition")) with "
+                    + (unknown > 0 ? "at least " : "") + counted(records, "record")
             ],
             warnings: [client.undoSentence(for: topic)],
             basis: "\(topic.id)"
@@ -251,7 +251,7 @@ struct TopicDeletion: ConsoleChange {
         let readers = groups.filter { $0.partitions.contains { $0.id.topic == name } }
         plan.details += readers.prefix(Self.listedGroups).map {
             "The group \($0.summary.id.wireText), with "
-                + "\(String.counted($0.summary.members, "member")), loses its offsets in it"
+                + "\(counted($0.summary.members, "member")), loses its offsets in it"
         }
         if readers.count > Self.listedGroups {
             plan.details.append("So do \(readers.count - Self.listedGroups) more groups")
