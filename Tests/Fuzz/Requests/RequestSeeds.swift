@@ -34,7 +34,7 @@ enum RequestSeeds {
             ("alone-assignments", alone(sync, 5)), ("alone-subscription", alone(subscription, 3)),
         ]
         return seeds + TransactionCalls.seeds + ConsoleCalls.seeds + StatisticsCalls.seeds
-            + MemberCalls.seeds + BackupCalls.seeds + ClientMetricsInputs.seeds
+            + MemberCalls.seeds + BackupCalls.seeds + UndoCalls.seeds + ClientMetricsInputs.seeds
     }
 
     /// The ways to cut a stream whose first read gets more than `count` bytes.

@@ -4,7 +4,7 @@ import KafkaMessages
 require(RequestType.all.map(\.key) == APIKey.allCases, "the APIs are \(APIKey.allCases)")
 
 // A stream and how it is cut into reads; or a message's number, its version and its bytes; or a
-// node call about transactions, statistics, members or the console; or a survivor's state.
+// node call about transactions, statistics, members, undo or the console; or a survivor's state.
 FuzzProgram.run(seeds: RequestSeeds.all) { bytes in
     var input = FuzzInput(bytes)
     let kind = input.byte()
@@ -13,6 +13,7 @@ FuzzProgram.run(seeds: RequestSeeds.all) { bytes in
     guard kind != BackupCalls.kind else { return BackupCalls.check(input.rest()) }
     guard kind != StatisticsCalls.kind else { return StatisticsCalls.check(input.rest()) }
     guard kind != MemberCalls.kind else { return MemberCalls.check(input.rest()) }
+    guard kind != UndoCalls.kind else { return UndoCalls.check(input.rest()) }
     guard kind != SavedStates.kind else { return SavedStates.check(input.rest()) }
     guard kind != ClientMetricsInputs.kind else { return ClientMetricsInputs.check(input.rest()) }
     switch kind & 1 {
