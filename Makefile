@@ -112,12 +112,13 @@ check: ## the quick gate for each commit: lint, and the Swift tests but those of
 	@scripts/stages setup setup-tests 'build-tests | lint' test-unit test-integration
 
 # Tests with real processes mostly wait, so they start early. They depend on real time, so what runs
-# beside them has the lowest priority (~).
+# beside them has the lowest priority (~). The build of the Swift tests ends on one processor, so the
+# stages that do not need it run beside it.
 test: ## everything that has to pass, with each stage's time
 	@scripts/stages setup \
 		'programs | setup-tests lint' \
-		'test-cluster test-clients test-compatibility test-packaging | ~build-tests ~test-simulation ~test-seeds' \
-		'test-unit test-integration | ~test-embedding ~test-mutations'
+		'test-cluster test-clients test-compatibility test-packaging ~test-embedding ~test-simulation ~test-mutations | ~build-tests' \
+		'test-unit test-integration | ~test-seeds'
 
 test-long: ## the runs before a release: timing, upgrade, S3 servers, planted bugs, long fuzzing and faults
 	@FUZZ_SECONDS=$${FUZZ_SECONDS:-300} SIMULATION_SEEDS=$${SIMULATION_SEEDS:-5000} \
