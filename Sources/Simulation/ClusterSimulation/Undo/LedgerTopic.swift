@@ -100,7 +100,7 @@ final class LedgerTopic: @unchecked Sendable {
         }
     }
 
-    private func writeBatch(to partition: Int, of topic: UndoRequests.Topic) async -> Bool {
+    func writeBatch(to partition: Int, of topic: UndoRequests.Topic) async -> Bool {
         let names = (0..<2 + requests.client.generator.below(4)).map { "\(name):\(written + $0)" }
         written += names.count
         guard let base = await requests.produce(names, to: partition, of: topic) else {

@@ -124,7 +124,7 @@ final class UndoRound: @unchecked Sendable {
             guard awaitsEffect else { break }
             // Retention by size drops only segments, and an idle log may be in memory alone.
             if !isByTime { try await configure(("segment.ms", "300")) }
-            try await awaitStarts(atLeast: starts.map { _ in 1 })
+            try await awaitStarts(atLeast: starts.map { _ in 1 }, isBySize: !isByTime)
         case .enableCompaction:
             try await configure(("cleanup.policy", "compact"))
             if awaitsEffect { try await awaitCompaction() }
@@ -201,10 +201,18 @@ final class UndoRound: @unchecked Sendable {
         }
     }
 
-    private func awaitStarts(atLeast wanted: [Int64]) async throws(Abandoned) {
+    /// Retention by size spares the newest extent, so a partition that has no other must grow.
+    private func awaitStarts(
+        atLeast wanted: [Int64],
+        isBySize: Bool = false
+    ) async throws(Abandoned) {
+        let growsFrom = world.simulation.clock.now + .seconds(30)
         try await topic.eventually(.wrongAnswer, "shows its new start") { listed in
             for partition in starts.indices {
                 starts[partition] = await requests.start(of: partition, of: listed) ?? -1
+                guard isBySize, starts[partition] == 0, world.simulation.clock.now >= growsFrom
+                else { continue }
+                _ = await topic.writeBatch(to: partition, of: listed)
             }
             return zip(starts, wanted).allSatisfy(>=) ? nil : "it starts at \(starts)"
         }
