@@ -4,6 +4,7 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+import group_offsets
 import record_batches
 from cluster import METADATA, eventually
 from load import ProducerLoad, create_topic
@@ -28,6 +29,9 @@ def rack(node):
 
 
 def test_a_consumer_reads_from_the_replica_in_its_rack(racks, history, topic):
+    # A follower that is busy creating __consumer_offsets may not be heard, and is then not named.
+    assert group_offsets.committed(racks.node(1).address, "unused") == {}
+    racks.wait_healthy()
     create_topic(racks, history, topic, 1)
     load = ProducerLoad(racks, history, topic, 1, rate=2_000, sizes=(5_000,)).start()
     load.wait_acknowledged(400)
