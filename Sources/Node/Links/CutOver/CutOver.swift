@@ -72,6 +72,14 @@ struct CutOver: Sendable {
         let positions = read.groups
         #endif
         waits += read.problems + (await follower.importPositions(positions, of: topics).problems)
+        let scope = try await ComparisonScope(
+            .lastStep,
+            of: link,
+            topics: topics,
+            at: source,
+            in: context
+        )
+        waits += await follower.comparison.follow(in: scope).filter(\.stops).map(\.sentence)
         waits += rules.obstacles(in: try await source.topics().topics)
         waits += rules.obstacles(from: before, to: try await source.ends(of: rules.partitions))
         guard waits.isEmpty else { return waits }
@@ -91,6 +99,7 @@ struct CutOver: Sendable {
         let ends = await lastLook()
         // Every round has imported what it could, so a failover does not wait for a coordinator.
         if promotion.isForced { _ = await follower.importPositions(follower.positions, of: topics) }
+        try await follower.comparison.finish(promotion, of: topics, in: context)
         // One id that is out of range must not hide the others.
         let highest = reports.values.map(\.highestProducerID).filter { $0 < 1 << 60 }.max() ?? -1
         if highest >= 0 { try await context.write(.link(.raiseProducerIDs(above: highest))) }

@@ -16,6 +16,7 @@ actor LinkFollower: LoopActor {
     static let configBatch = 200
 
     nonisolated let loop: EventLoop
+    nonisolated let comparison: Comparison
     private let context: LinkContext
     private var connection: (link: ClusterLink, source: SourceCluster)?
     /// Where the next round goes on with the configurations.
@@ -26,6 +27,7 @@ actor LinkFollower: LoopActor {
     init(_ context: LinkContext) {
         self.context = context
         loop = context.loop
+        comparison = Comparison(context)
     }
 
     // MARK: The connection
@@ -80,6 +82,11 @@ actor LinkFollower: LoopActor {
         var problems = try await followTopics(of: link, at: source)
         problems += await RuleFollower(context: context, link: link, source: source).follow()
             .problems
+        let scope = try await ComparisonScope(.round, of: link, at: source, in: context)
+        problems += await comparison.follow(in: scope).filter {
+            $0.stops && $0.resolution != .waiting
+        }
+        .map(\.sentence)
         let topics = context.image.topics(of: link).filter(\.isFetched)
         guard !topics.isEmpty else { return problems }
         let read = try await readPositions(of: link, at: source)

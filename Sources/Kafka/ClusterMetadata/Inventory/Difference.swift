@@ -1,0 +1,86 @@
+import Platform
+
+/// State that an event, such as a cut-over or a restore, does not carry.
+package struct Difference: Sendable, Hashable {
+    /// What applications would notice.
+    package enum Effect: String, Sendable {
+        /// Records, or other state that cannot be made again, stay behind.
+        case loses
+        /// Consumers pass over records that they have not processed.
+        case skips
+        /// Somebody may do or read what was denied.
+        case opens
+        /// Consumers process records again.
+        case repeats
+        /// Anything else.
+        case differs
+    }
+
+    /// How the difference ends.
+    package enum Resolution: String, Sendable {
+        /// By itself, as the link follows its source, or once the source's writers have stopped.
+        case waiting
+        /// The operator removes or accepts it.
+        case decision
+        /// It cannot be accepted; unless it is removed, only a failover passes it.
+        case failover
+    }
+
+    /// The name of a difference that concerns all state of its kind.
+    package static let wholeKind = "all"
+
+    package let kind: StateKind
+    /// Of the topic, group, user or principal.
+    package let name: String
+    package let effect: Effect
+    package let resolution: Resolution
+    /// A clause that names its subject, so that it can stand alone.
+    package let detail: String
+    /// What the operator can do; may be empty.
+    package let remedy: String
+
+    package init(
+        _ kind: StateKind,
+        _ name: String,
+        _ effect: Effect,
+        _ resolution: Resolution,
+        _ detail: String,
+        remedy: String = ""
+    ) {
+        self.kind = kind
+        self.name = name
+        self.effect = effect
+        self.resolution = resolution
+        self.detail = detail
+        self.remedy = remedy
+    }
+
+    /// By which an operator accepts it.
+    package var id: String { "\(kind.rawValue):\(name)" }
+
+    /// Whether a planned cut-over must not pass it unaccepted.
+    package var stops: Bool { [.loses, .skips, .opens].contains(effect) }
+
+    package var sentence: String { remedy.isEmpty ? detail : "\(detail); \(remedy)" }
+}
+
+extension Difference {
+    package var json: JSONValue {
+        .object([
+            "id": .string(id), "kind": .string(kind.rawValue), "name": .string(name),
+            "effect": .string(effect.rawValue), "resolution": .string(resolution.rawValue),
+            "stops": .bool(stops), "detail": .string(detail), "remedy": .string(remedy),
+        ])
+    }
+
+    /// `nil` if a field is missing, or has a value that this release does not know.
+    package init?(json: JSONValue) {
+        guard let kind = json["kind"]?.stringValue.flatMap(StateKind.init),
+            let name = json["name"]?.stringValue,
+            let effect = json["effect"]?.stringValue.flatMap(Effect.init),
+            let resolution = json["resolution"]?.stringValue.flatMap(Resolution.init),
+            let detail = json["detail"]?.stringValue, let remedy = json["remedy"]?.stringValue
+        else { return nil }
+        self.init(kind, name, effect, resolution, detail, remedy: remedy)
+    }
+}

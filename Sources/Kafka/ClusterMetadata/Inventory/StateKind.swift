@@ -1,0 +1,20 @@
+/// A kind of state that a cluster keeps; the raw values are in JSON and in `--accept`.
+package enum StateKind: String, CaseIterable, Sendable {
+    case records
+    /// With its partitions and its configuration.
+    case topic
+    /// The committed offsets of consumer and streams groups.
+    case positions
+    case groupConfiguration = "group-config"
+    /// What a share group has settled, and when the rest is due.
+    case deliveryState = "delivery"
+    /// Producer ids, sequences and transactions.
+    case producers
+    case schemas
+    case acl
+    case quota
+    case user
+    /// Subscriptions to the metrics of clients.
+    case clientMetrics = "client-metrics"
+    case link
+}
