@@ -53,6 +53,13 @@ package struct PolicyState: Equatable, Sendable {
     /// A node without any such setting declares nothing.
     package subscript(node id: Int32) -> NodePolicy { nodes[id] ?? NodePolicy() }
 
+    /// Whether the cluster or any of its nodes makes this principal a super user.
+    package func hasSuperUser(_ principal: Principal) -> Bool {
+        ([cluster] + nodes.values.map(\.wanted)).contains {
+            $0.exemptions.superUsers.contains(principal)
+        }
+    }
+
     /// What a snapshot holds.
     var records: [PolicyRecord] {
         nodes.keys.sorted().map { .node($0, self[node: $0]) }

@@ -5,4 +5,6 @@ package enum PrivateTag {
     /// The response then has a JSON object under the same tag:
     /// `cluster_uuid`, the `raft_addresses` of all nodes, and the responding node's `admin_url`.
     package static let nodeDetails: UInt32 = 9_644
+    /// In a DescribeUserScramCredentials request and its response: see `UserKeys`.
+    package static let userKeys: UInt32 = 10_050
 }

@@ -15,7 +15,10 @@ package struct ClusterLink: Sendable, Equatable {
     /// What follows beside records, partitions and positions; the numbers are stored.
     package enum Extra: UInt8, CaseIterable, Sendable {
         case acls = 1
+        /// And client metrics subscriptions.
         case quotas = 2
+        /// Needs ``FeatureLevel/level4``, so no link has it merely by an upgrade.
+        case users = 3
     }
 
     package static let maxCount = 16
@@ -32,7 +35,7 @@ package struct ClusterLink: Sendable, Equatable {
     package var credentials: String?
     package var topics = NameFilter()
     package var groups = NameFilter()
-    package var extras = Set(Extra.allCases)
+    package var extras: Set<Extra> = [.acls, .quotas]
     /// For all nodes together; `nil` for no limit.
     package var bytesPerSecond: Int64?
     /// An empty partition begins at the first record of this time, in milliseconds since 1970, or

@@ -2,19 +2,23 @@ import Bytes
 import KafkaWire
 import Security
 
-/// Which link has put an ACL or a quota here; only that link may remove it again.
+/// Which link has put an ACL, a quota or a user here; only that link may remove it again.
 ///
 /// Any other change of a rule, even to the same value, makes it this cluster's own.
 package struct CopiedRules: Sendable {
     private enum Key: Hashable, Sendable {
         case acl(AclBinding)
         case quota(QuotaEntity, QuotaKey)
+        /// With all its credentials.
+        case user(Principal)
 
         init?(_ record: SecurityRecord) {
             switch record {
             case .acl(let binding), .removeAcl(let binding): self = .acl(binding)
             case .quota(let entity, let key, _): self = .quota(entity, key)
-            case .credential, .removeCredential, .bootstrapMark: return nil
+            case .credential(let name, _), .removeCredential(let name, _):
+                self = .user(Principal(user: name))
+            case .bootstrapMark: return nil
             }
         }
 
@@ -22,6 +26,7 @@ package struct CopiedRules: Sendable {
             switch self {
             case .acl(let binding): .removeAcl(binding)
             case .quota(let entity, let key): .quota(entity, key, nil)
+            case .user(let user): .removeCredential(user: user.name, .sha256)
             }
         }
     }
@@ -31,7 +36,9 @@ package struct CopiedRules: Sendable {
     /// The link that copied the rule which this record sets or removes.
     package func owner(of rule: SecurityRecord) -> KafkaUUID? { Key(rule).flatMap { owners[$0] } }
 
-    /// The record that removes the rule; `nil` for a user's record.
+    package func owner(ofUser name: String) -> KafkaUUID? { owners[.user(Principal(user: name))] }
+
+    /// The record that removes the rule, and by which it is marked; `nil` for a bootstrap mark.
     static func removal(of rule: SecurityRecord) -> SecurityRecord? { Key(rule)?.removal }
 
     /// In the same order on every node.

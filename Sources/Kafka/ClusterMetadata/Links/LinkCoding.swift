@@ -114,6 +114,10 @@ extension LinkCommand {
             writer.write(UInt8(10))
             writer.write(linkID)
             writer.write(rules)
+        case .adoptRules(let linkID, let rules):
+            writer.write(UInt8(11))
+            writer.write(linkID)
+            writer.write(rules)
         }
     }
 
@@ -163,6 +167,8 @@ extension LinkCommand {
         case 9: self = .raiseProducerIDs(above: try reader.read())
         case 10:
             self = .followRules(linkID: try reader.readUUID(), try reader.readSecurityRecords())
+        case 11:
+            self = .adoptRules(linkID: try reader.readUUID(), try reader.readSecurityRecords())
         case let other: throw .unsupportedVersion(Int16(other))
         }
     }

@@ -78,6 +78,8 @@ package enum LinkCommand: Sendable, Equatable {
     case fail(topicID: KafkaUUID, reason: String)
     /// New producers get higher ids than this one of the source's.
     case raiseProducerIDs(above: Int64)
-    /// Sets or removes ACLs and quotas; each has an outcome. See ``CopiedRules``.
+    /// Sets or removes ACLs, quotas and credentials; each has an outcome. See ``CopiedRules``.
     case followRules(linkID: KafkaUUID, [SecurityRecord])
+    /// Makes these of the cluster's own rules and users the link's; needs ``FeatureLevel/level4``.
+    case adoptRules(linkID: KafkaUUID, [SecurityRecord])
 }

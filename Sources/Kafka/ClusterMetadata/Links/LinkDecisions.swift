@@ -30,6 +30,8 @@ extension MetadataController {
         case .raiseProducerIDs(let id): one { $0.raiseProducerIDs(above: id) }
         case .followRules(let id, let rules):
             each(rules) { (it, rule) throws(MetadataProblem) in try it.follow(rule, for: id) }
+        case .adoptRules(let id, let rules):
+            each(rules) { (it, rule) throws(MetadataProblem) in try it.adopt(rule, for: id) }
         }
     }
 
@@ -41,6 +43,7 @@ extension MetadataController {
 
     private mutating func create(_ link: ClusterLink) throws(MetadataProblem) -> Decision<Void> {
         try link.validate()
+        try requireLevel(for: link)
         guard decided.links[link.id] == nil else { return decide(links: []) }
         guard decided.links[link.name] == nil else {
             throw .init(.duplicateResource, "link '\(link.name)' already exists")
@@ -59,6 +62,7 @@ extension MetadataController {
         with new: ClusterLink
     ) throws(MetadataProblem) -> Decision<Void> {
         try new.validate()
+        try requireLevel(for: new)
         let current = try link(old.id)
         guard current != new else { return decide(links: []) }
         guard current == old, new.id == old.id, new.name == old.name,
@@ -85,35 +89,11 @@ extension MetadataController {
         )
     }
 
-    private func link(_ id: KafkaUUID) throws(MetadataProblem) -> ClusterLink {
+    func link(_ id: KafkaUUID) throws(MetadataProblem) -> ClusterLink {
         guard let link = decided.links[id] else {
             throw .init(.resourceNotFound, "the link has been deleted")
         }
         return link
-    }
-
-    // MARK: ACLs and quotas
-
-    /// Decided here, since an operator may have made the rule theirs after the link last looked.
-    private mutating func follow(
-        _ rule: SecurityRecord,
-        for linkID: KafkaUUID
-    ) throws(MetadataProblem) -> Decision<Void> {
-        let link = try link(linkID)
-        guard link.state == .active, let removal = CopiedRules.removal(of: rule) else {
-            throw .init(.invalidRequest, "only an active link follows, and only ACLs and quotas")
-        }
-        let (stored, owner) = (
-            decided.security.stored(for: rule), decided.links.copiedRules.owner(of: rule)
-        )
-        guard rule != removal else { return decide(owner == linkID ? [.security(rule)] : [], ()) }
-        guard stored != rule, owner ?? linkID == linkID else { return decide(links: []) }
-        try check(rule, isRetry: false)
-        try checkLimits(adding: [rule])
-        // An operator's quota takes the source's value, and stays the operator's.
-        let isCopy = stored == nil || owner == linkID
-        let mark: [MetadataRecord] = isCopy ? [.link(.copied(linkID: linkID, removal))] : []
-        return decide([.security(rule)] + mark, ())
     }
 
     // MARK: Topics

@@ -1,0 +1,102 @@
+import Bytes
+import ClusterMetadata
+import Cryptography
+import Security
+
+/// The stored keys of a cluster's users, as it gives them to a link.
+///
+/// They travel under ``PrivateTag/userKeys``. The request has the ``digest`` of the keys that the link
+/// knows, or nothing, so that they are sent and audited only after a change.
+package struct UserKeys: Sendable, Equatable {
+    /// Layout: kind u8 (from 1, in the order of the cases) | the case's values, where keys are
+    /// administrators u8 | restored flag | list of security records.
+    package enum Response: Sendable, Equatable {
+        case keys(UserKeys)
+        case unchanged
+        /// With a clause that says why.
+        case withheld(String)
+
+        package var bytes: ByteSlice {
+            var writer = ByteWriter(capacity: 1_024)
+            switch self {
+            case .keys(let keys):
+                writer.write(UInt8(1))
+                writer.write(keys.administrators.rawValue)
+                writer.write(flag: keys.isRestored)
+                writer.write(keys.credentials)
+            case .unchanged: writer.write(UInt8(2))
+            case .withheld(let reason):
+                writer.write(UInt8(3))
+                writer.write(text: reason)
+            }
+            return writer.finishContiguous()
+        }
+
+        package init(_ bytes: ByteSlice) throws(MalformedBytes) {
+            var reader = ByteReader(bytes)
+            switch try reader.read(UInt8.self) {
+            case 1:
+                let code: UInt8 = try reader.read()
+                guard let administrators = UserAdministrators(rawValue: code) else {
+                    throw .unsupportedVersion(Int16(code))
+                }
+                self = .keys(
+                    UserKeys(
+                        administrators: administrators,
+                        isRestored: try reader.readFlag(),
+                        credentials: try reader.readSecurityRecords()
+                    )
+                )
+            case 2: self = .unchanged
+            case 3: self = .withheld(try reader.readText())
+            case let other: throw .unsupportedVersion(Int16(other))
+            }
+        }
+    }
+
+    package let administrators: UserAdministrators
+    /// A recovery point has no users, so a restored cluster lacks those that nobody deleted.
+    package let isRestored: Bool
+    /// Only records of the kind ``SecurityRecord/credential(user:_:)``.
+    package let credentials: [SecurityRecord]
+
+    package init(
+        administrators: UserAdministrators,
+        isRestored: Bool,
+        credentials: [SecurityRecord]
+    ) {
+        self.administrators = administrators
+        self.isRestored = isRestored
+        self.credentials = credentials.filter { if case .credential = $0 { true } else { false } }
+    }
+
+    package var digest: ByteSlice { ByteSlice(HashFunction.sha256.hash(Response.keys(self).bytes)) }
+
+    /// Whether keys may cross a connection with this peer: whoever reads them can guess passwords
+    /// offline, and whoever forges them can log in.
+    package static func mayTravel(to host: String, usesTLS: Bool) -> Bool {
+        if usesTLS || host == "localhost" { return true }
+        guard let address = ClientIdentity.host(ofAddress: host) else { return false }
+        return address == "::1" || address.hasPrefix("127.")
+    }
+}
+
+/// Who may create users on a cluster; the numbers travel, and a lower one includes the higher ones.
+package enum UserAdministrators: UInt8, Sendable {
+    /// Without a login.
+    case anybody = 1
+    case everyUser = 2
+    case chosenUsers = 3
+}
+
+extension Authorizer {
+    package var userAdministrators: UserAdministrators {
+        func mayAlter(_ principal: Principal) -> Bool {
+            permissions(of: ClientIdentity(principal: principal, host: "", listener: ""))
+                .operations(on: .cluster, ResourceType.clusterName).contains(.alter)
+        }
+        if !own.wanted.has(.login), mayAlter(.anonymous) { return .anybody }
+        // No user has the empty name, so it stands for those that no ACL names.
+        return mayAlter(Principal(user: "")) ? .everyUser : .chosenUsers
+    }
+}
