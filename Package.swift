@@ -186,7 +186,7 @@ let package = Package(
         ),
         module("Broker", in: .node, ["KafkaAPIs", "Operations", "Links"]),
 
-        module("Inspection", in: .management, ["ControlPlane"]),
+        module("Inspection", in: .management, ["ShareDelivery", "Mirroring"]),
         module("Admin", in: .management, ["Authentication", "JSONParsing"]),
         module("AdminHTTP", in: .management, ["Admin", "CMicroHTTPD"]),
         module("ConsoleAssets", in: .management, ["CConsoleFiles"]),
@@ -320,7 +320,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
         fuzzer(
             "fuzz-segments",
             path: "Segments",
-            ["KafkaMessages", "ObjectStorage", "Simulator", "FuzzDriver"]
+            ["ShareDelivery", "Simulator", "FuzzDriver"]
         ),
     ]
 }

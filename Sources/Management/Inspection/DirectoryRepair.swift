@@ -2,8 +2,10 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import LogStorage
+import Mirroring
 import NodeCore
 import Platform
+import ShareDelivery
 import WriteAheadLog
 
 /// Salvages what is readable in the data directory of a stopped standalone node; blocks.
@@ -153,7 +155,12 @@ extension PartitionInspection {
         in staging: StagedFiles,
         now: Int64
     ) throws -> PartitionRebuild {
-        let rebuild = try PartitionRebuild(survey, staging: staging, now: now)
+        let rebuild = try PartitionRebuild(
+            survey,
+            staging: staging,
+            features: [ShareTable.self, MirrorSection.self],
+            now: now
+        )
         for state in survey.segments where !survey.isRepairedFromBucket(state) {
             if needsRewrite(state) {
                 try rebuild.rewrite(state.segment) { append in
@@ -165,7 +172,7 @@ extension PartitionInspection {
         }
         for entry in unflushed {
             if case .change(let change) = entry.content {
-                rebuild.apply(
+                try rebuild.apply(
                     change,
                     raftIndex: entry.index,
                     term: entry.leaderEpoch,

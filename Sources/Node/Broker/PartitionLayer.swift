@@ -13,6 +13,7 @@ import Raft
 import RaftRuntime
 import RaftTransport
 import Registry
+import ShareDelivery
 import WriteAheadLog
 
 /// The shards, each with the features that observe its partitions.
@@ -86,6 +87,7 @@ struct PartitionLayer: Sendable {
 
     /// Before any partition starts.
     private func addFeatures(to shard: isolated PartitionShard) -> ShardMaintenance {
+        shard.features.states = [ShareTable.self, MirrorSection.self]
         shard.features.transactionVerifier = verifier
         shard.features.schemaValidator = schemas
         shard.features.leadershipGate = restorer

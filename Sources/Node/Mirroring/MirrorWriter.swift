@@ -29,7 +29,7 @@ package final class MirrorWriter: @unchecked Sendable {
         self.linkID = linkID
         self.epoch = epoch
         self.clock = clock
-        proposed = partition.mirror
+        proposed = partition.log.mirror
     }
 
     // MARK: Position
@@ -124,7 +124,7 @@ package final class MirrorWriter: @unchecked Sendable {
     /// Each step is an entry, so any later leader can go on from wherever this one stops.
     package func promote() async throws(RaftError) -> MirrorPromotion {
         while true {
-            let isSettled = end == log.logEndOffset.rawValue && proposed == partition.mirror
+            let isSettled = end == log.logEndOffset.rawValue && proposed == partition.log.mirror
             if isSettled, case .promoted(let promotion) = checkpoint?.stage { return promotion }
             // Its producers and transactions are this cluster's own.
             if isSettled, awaitsFollow, proposed?.isPromoted != false {

@@ -30,7 +30,7 @@ final class PartitionMirror: @unchecked Sendable {
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
         start = StartFollower(writer, on: shard)
         meter = CopyMeter(at: clock.monotonicNanoseconds)
-        if partition.mirror?.stage == .copying { CoverageMark.mirrorResumed.hit() }
+        if partition.log.mirror?.stage == .copying { CoverageMark.mirrorResumed.hit() }
     }
 
     func configure(_ new: MirrorConfiguration) {
@@ -75,7 +75,7 @@ final class PartitionMirror: @unchecked Sendable {
 
     var status: MirrorStatus {
         let phase: MirrorStatus.Phase =
-            if partition.mirror?.isPromoted == true && hasBegun {
+            if partition.log.mirror?.isPromoted == true && hasBegun {
                 .promoted
             } else if writer.awaitsFollow {
                 topic.state == .promoted ? .promoted : .awaitingFollow

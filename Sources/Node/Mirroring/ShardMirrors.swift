@@ -63,7 +63,8 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     }
 
     package func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
-        guard partition.mirror?.isPromoted == false, let mirror = mirrors[partition.groupID] else {
+        guard partition.log.mirror?.isPromoted == false, let mirror = mirrors[partition.groupID]
+        else {
             return
         }
         promoteIfLeftBehind(mirror)
@@ -71,7 +72,8 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
 
     /// A recovery point may have a partition from before its promotion and metadata from after it.
     private func promoteIfLeftBehind(_ mirror: PartitionMirror) {
-        guard mirror.topic.state == .promoted, let log = mirror.partition.mirror, !log.isPromoted,
+        guard mirror.topic.state == .promoted, let log = mirror.partition.log.mirror,
+            !log.isPromoted,
             log.linkID == mirror.topic.linkID
         else { return }
         Task(executorPreference: loop) { _ = try? await mirror.writer.promote() }

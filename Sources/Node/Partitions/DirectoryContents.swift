@@ -16,8 +16,7 @@ extension DirectoryLayout {
         case .uploaded(let command): .uploaded(command)
         case .endTiering(let logStart): .endTiering(logStart: Offset(logStart))
         case .restore(let manifest): .restore(manifest)
-        case .share(let command): .share(command)
-        case .mirror(let mirror): .mirror(section: mirror.encoded(), isPromoted: mirror.isPromoted)
+        case .feature(let entry): .feature(entry.copied())
         case .restored(let epoch): .restored(epoch: epoch)
         // A leader proposes these again.
         case .compact, .evictProducers, nil: nil

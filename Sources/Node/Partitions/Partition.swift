@@ -29,7 +29,13 @@ package final class Partition: @unchecked Sendable {
     package let replica: PartitionReplica
     private let stateMachine: PartitionStateMachine
     private let clock: ClusterClock
-    package var configuration: EffectiveTopicConfiguration { didSet { updateDemand() } }
+    package var configuration: EffectiveTopicConfiguration {
+        didSet {
+            updateDemand()
+            updateRules()
+        }
+    }
+    private var knownRules = PartitionRules()
 
     /// The offset the next batch gets; ahead of the log's end by what is not yet committed.
     package private(set) var nextOffset: Int64
@@ -74,10 +80,11 @@ package final class Partition: @unchecked Sendable {
         self.clock = clock
         log = stateMachine.log
         nextOffset = log.logEndOffset.rawValue
-        memory = PartitionMemory(events.shard.environment.stateMemory)
+        memory = PartitionMemory(events.shard.environment.stateMemory, states: stateMachine.states)
         memory.charge(for: log)
         replica.delegate = self
         updateDemand()
+        updateRules()
     }
 
     /// The broker's own topics are cut by their owners, whatever their policy says.
@@ -89,10 +96,21 @@ package final class Partition: @unchecked Sendable {
     /// Whether this replica uploads when it leads: the topic asks for it and the node has a store.
     package var isUploading: Bool { log.configuration.localRetention != nil }
 
-    /// As committed; `nil` if no link has ever written here.
-    package var mirror: MirrorCheckpoint? { stateMachine.mirror }
+    /// What the features ask of it, as of the last applied entry.
+    var rules: PartitionRules {
+        if stateMachine.haveFeaturesChanged { updateRules() }
+        return knownRules
+    }
 
-    var mirrorRefusal: AppendProblem? { .init(ofMirror: configuration.mirror?.state, log: mirror) }
+    private func updateRules() {
+        stateMachine.haveFeaturesChanged = false
+        knownRules = PartitionRules()
+        for (place, state) in stateMachine.states.enumerated() {
+            let asked = log.features[opening: state].rules(under: configuration)
+            knownRules.add(asked)
+            if !isRemoved { memory.charge(asked.stateBytes, forState: place) }
+        }
+    }
 
     /// Must follow whatever changes the log's producers or aborted transactions.
     func chargeMemory() {
@@ -528,7 +546,11 @@ extension Partition: ReplicaDelegate {
         purgatory.committed(below: end)
         finishDemanding()
         fetches.wake()
-        stateMachine.forgetMirroredProducers()
+        if !rules.checksSequences,
+            log.producers.producers.count > log.producers.transactions.open.count + 256
+        {
+            log.producers.expire(before: .max)
+        }
         chargeMemory()
         events.committed(self)
         if stateMachine.hasHidingChanged {

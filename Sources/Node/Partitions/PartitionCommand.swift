@@ -5,8 +5,8 @@ import LogStorage
 ///
 /// Layout: tag u8, then for 1 (delete records) an offset i64, for 2 a ``CompactionCommand``, for
 /// 3 an ``UploadCommand``, for 4 (end tiering) an offset i64, for 20 (restored) an epoch i32,
-/// for 21 a ``PartitionManifest``, for 54 a ``ProducerEviction``, for 100 a ``ShareCommand``,
-/// for 130 a ``HidingCommand``.
+/// for 21 a ``PartitionManifest``, for 54 a ``ProducerEviction``, for 130 a ``HidingCommand``.
+/// Any other tag but 0 is a feature's.
 package enum PartitionCommand: Equatable {
     case deleteRecords(before: Int64)
     /// From feature level 4 on.
@@ -15,10 +15,6 @@ package enum PartitionCommand: Equatable {
     case compact(CompactionCommand)
     /// From feature level 3 on.
     case evictProducers(ProducerEviction)
-    /// Tag 120; from feature level 3 on.
-    case mirror(MirrorCheckpoint)
-    /// From feature level 3 on.
-    case share(ShareCommand)
     /// From feature level 2 on.
     case uploaded(UploadCommand)
     /// From feature level 2 on.
@@ -27,6 +23,8 @@ package enum PartitionCommand: Equatable {
     case restore(PartitionManifest)
     /// The last entry that ``PartitionRestorer`` writes; from feature level 2 on.
     case restored(epoch: Int32)
+    /// The whole entry of a ``FeatureCommand``, which only its ``PartitionState`` can read.
+    case feature(ByteSlice)
 
     package func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 16)
@@ -40,12 +38,7 @@ package enum PartitionCommand: Equatable {
         case .evictProducers(let eviction):
             writer.write(UInt8(54))
             eviction.write(to: &writer)
-        case .mirror(let checkpoint):
-            writer.write(UInt8(120))
-            writer.write(checkpoint.encoded())
-        case .share(let command):
-            writer.write(UInt8(100))
-            command.write(to: &writer)
+        case .feature(let entry): return entry
         case .compact(let command):
             writer.write(UInt8(2))
             command.write(to: &writer)
@@ -65,7 +58,7 @@ package enum PartitionCommand: Equatable {
         return writer.finishContiguous()
     }
 
-    init?(decoding slice: ByteSlice) {
+    package init?(decoding slice: ByteSlice) {
         var reader = ByteReader(slice)
         switch try? reader.read(UInt8.self) {
         case 1:
@@ -80,10 +73,6 @@ package enum PartitionCommand: Equatable {
         case 4:
             guard let logStart = try? reader.readInt64() else { return nil }
             self = .endTiering(logStart: logStart)
-        case 120:
-            guard let mirror = try? MirrorCheckpoint(decoding: reader.readSlice(reader.remaining))
-            else { return nil }
-            self = .mirror(mirror)
         case 20:
             guard let epoch = try? reader.read(Int32.self) else { return nil }
             self = .restored(epoch: epoch)
@@ -95,13 +84,13 @@ package enum PartitionCommand: Equatable {
         case 54:
             guard let eviction = try? ProducerEviction(from: &reader) else { return nil }
             self = .evictProducers(eviction)
-        case 100:
-            guard let command = try? ShareCommand(from: &reader) else { return nil }
-            self = .share(command)
         case 130:
             guard let command = try? HidingCommand(from: &reader) else { return nil }
             self = .hiding(command)
-        default: return nil
+        case nil, 0: return nil
+        default:
+            self = .feature(slice)
+            return
         }
         guard reader.remaining == 0 else { return nil }
     }

@@ -12,6 +12,8 @@ package final class PartitionFeatures {
     /// In the order in which they are notified.
     private(set) var observers: [any PartitionObserver] = []
     private(set) var commitObservers: [any CommitObserver] = []
+    /// A replica stops at an entry that none of them takes.
+    package var states: [any PartitionState.Type] = []
     package var leadershipGate: (any LeadershipGate)?
     package var readGate: (any CompactedReadGate)?
     /// Without one, no transaction can begin.

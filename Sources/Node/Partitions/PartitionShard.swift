@@ -241,6 +241,7 @@ package actor PartitionShard: LoopActor {
         let log = opened.log
         let stateMachine = PartitionStateMachine(
             log: log,
+            states: features.states,
             place: SnapshotPlace(
                 loop: loop,
                 reader: environment.coldReader,
@@ -254,7 +255,7 @@ package actor PartitionShard: LoopActor {
         // From here to `attach` nothing may be waited for: a replica that is started applies what
         // comes, and those that follow its log must not miss any of it.
         stateMachine.log.remoteStore = features.remoteStorage?.bucket.ownership
-        stateMachine.begin()
+        try stateMachine.begin()
         let replica = try manager.start(
             group: start.groupID,
             storage: storage,

@@ -18,10 +18,11 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     ///
     /// Raft cannot see such a fork if a node that went back in time has voted twice in one term.
     private(set) var fork: LogIndex?
-    /// Why the replicated state refused a batch; nothing is applied after that one.
+    /// Why the replicated state refused a batch, or a feature its section; nothing is applied then.
     private(set) var replayError: (any Error)?
-    /// The log's section, decoded: every produce looks at it.
-    private(set) var mirror: MirrorCheckpoint?
+    let states: [any PartitionState.Type]
+    /// Set by a feature's command, a restore or a snapshot, until the partition has asked for rules.
+    var haveFeaturesChanged = false
     /// Set by a ``HidingCommand`` or a snapshot, until the observers know.
     var hasHidingChanged = false
     /// For an internal topic.
@@ -34,31 +35,34 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     private let clock: any Clock
     private let place: SnapshotPlace
 
-    init(log: PartitionLog, place: SnapshotPlace) {
+    init(log: PartitionLog, states: [any PartitionState.Type], place: SnapshotPlace) {
         self.log = log
+        self.states = states
         self.place = place
         clock = place.shard?.environment.clusterClock ?? place.loop.clock
         lastApplied = .zero
     }
 
     /// The log is where the replica starts.
-    func begin() {
+    func begin() throws(MalformedBytes) {
         lastApplied = LogIndex(log.appliedRaftIndex)
-        mirror = MirrorCheckpoint(log.sections)
+        try log.features.open(states)
+        log.features.truncate(at: log.logEndOffset.rawValue)
     }
 
-    /// A mirror checks no sequences, so it needs only the producers with an open transaction.
-    func forgetMirroredProducers() {
-        guard mirror?.isPromoted == false,
-            log.producers.producers.count > log.producers.transactions.open.count + 256
-        else { return }
-        log.producers.expire(before: .max)
+    /// A snapshot or a restore has brought other sections.
+    private func reopenFeatures() {
+        haveFeaturesChanged = true
+        do { try log.features.open(states) } catch { replayError = error }
     }
 
     func canApply(_ entry: RaftEntry) -> Bool {
         let payload = ByteSlice(entry.payload)
         if payload.isRecordBatchEntry { return RecordBatch(entry: payload) != nil }
-        return payload.isEmpty || PartitionCommand(decoding: payload) != nil
+        switch PartitionCommand(decoding: payload) {
+        case .feature: return states.contains { $0.takes(payload) }
+        case let command: return command != nil || payload.isEmpty
+        }
     }
 
     func apply(_ entry: RaftEntry) -> ByteSlice {
@@ -87,10 +91,10 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
             log.apply(command, raftIndex: index)
             hasHidingChanged = true
         case .evictProducers(let eviction): log.producers.apply(eviction)
-        case .mirror(let checkpoint):
-            (mirror, log.sections[.mirror]) = (checkpoint, checkpoint.encoded())
-            if checkpoint.isPromoted { log.producers.expire(before: .max) }
-        case .share(let command): log.shares.apply(command)
+        case .feature:
+            let isTaken = log.features.apply(payload, producers: &log.producers)
+            precondition(isTaken, "entry \(index) is no command of a registered state")
+            haveFeaturesChanged = true
         case .compact(let command): log.apply(command, raftIndex: index)
         case .uploaded(let command):
             if log.isCleanEnough(command) { log.apply(command, raftIndex: index, term: epoch) }
@@ -100,7 +104,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         case .restore(let manifest):
             log.restore(manifest, raftIndex: index)
             log.sections.restoreEpoch = CheckpointSections.restoreInProgress
-            mirror = MirrorCheckpoint(log.sections)
+            reopenFeatures()
         case .restored(let epoch): log.sections.restoreEpoch = epoch
         case nil: preconditionFailure("entry \(index) is neither a batch nor a known command")
         }
@@ -131,6 +135,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
         wantsWholeSnapshots = false
         hasHidingChanged = true
         log.finishReplacing(with: replacement)
-        begin()
+        lastApplied = LogIndex(log.appliedRaftIndex)
+        reopenFeatures()
     }
 }

@@ -18,7 +18,9 @@ package enum RecordDeletion: Sendable {
         let log = partition.log
         let (start, end) = (log.visibleStartOffset.rawValue, log.logEndOffset.rawValue)
         let target = offset == -1 ? end : offset
-        if let error = partition.checkLeadership(clientEpoch: -1) ?? partition.mirrorRefusal?.code {
+        if let error = partition.checkLeadership(clientEpoch: -1)
+            ?? partition.rules.appendRefusal?.code
+        {
             self = .refused(error)
         } else if let error = partition.startRefusal {
             self = .refused(error)

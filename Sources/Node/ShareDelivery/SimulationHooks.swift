@@ -30,6 +30,8 @@ extension PlantedMistake {
     package static let keyOrderNotRebuilt = Self()
     /// A new leader does not wait for the back-off of released records.
     package static let backoffForgotten = Self()
+    /// A checkpoint has how far a share group has come, and omits what it has left unsettled.
+    package static let unsettledRecordsForgotten = Self()
     /// Aborted records are delivered under `read_committed`.
     package static let abortedRecordsDelivered = Self()
 }

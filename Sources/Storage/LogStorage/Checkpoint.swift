@@ -49,7 +49,7 @@ package struct Checkpoint: Sendable, Equatable {
     package var forgottenThrough = ProducerTable.noneForgotten
     package var transactions = TransactionState()
     package var remote = RemoteLog()
-    package var shares = ShareTable()
+    package var features = FeatureSections()
     /// Where the stored checkpoint has the extents of `remote`, unless it holds them itself.
     var extentFiles: ExtentFiles?
     /// Those that other types own; the checkpoint's own are decoded into the properties above.
@@ -164,7 +164,7 @@ package struct Checkpoint: Sendable, Equatable {
         sections[.generations] = Self.section(segments.map(\.generation), unless: 0)
         sections[.extentFiles] = isSelfContained ? nil : extentFiles?.encoded()
         sections[.remote] = remote.encoded(withExtents: sections[.extentFiles] == nil)
-        sections[.shares] = shares.encoded()
+        sections.add(features)
         sections[.transactions] = TransactionSection.encoded(
             transactions,
             producers: producers,
@@ -377,8 +377,7 @@ package struct Checkpoint: Sendable, Equatable {
         }
         if let section = sections[.remote] { remote = try RemoteLog(decoding: section) }
         if let section = sections[.extentFiles] { extentFiles = try ExtentFiles(decoding: section) }
-        if let section = sections[.shares] { shares = try ShareTable(decoding: section) }
-        sections[.shares] = nil
+        features = sections.takeFeatures()
         sections[.extentFiles] = nil
         sections[.remote] = nil
         sections[.generations] = nil

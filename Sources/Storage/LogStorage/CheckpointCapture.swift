@@ -15,7 +15,7 @@ extension Checkpoint {
         epochs = log.epochs
         segments = log.segments
         log.producers.store(in: &self)
-        shares = log.shares
+        features = log.features
         sections = log.sections
         remote = log.remote
         #if CHRONIK_PLANT

@@ -1,11 +1,11 @@
 import Bytes
 
-/// Tagged additions to a checkpoint, by which a feature keeps its state without a new format.
+/// Tagged additions to a checkpoint, by which it grows without a new format.
 ///
-/// Layout: u16 count, then each section by ascending tag: tag u16, length u32, bytes. Sections
-/// with unknown tags are kept as they are. None may be set before feature level 2.
+/// Layout: u16 count, then each section by ascending tag: tag u16, length u32, bytes. Other
+/// tags than those of ``Tag`` are ``FeatureSections``. None may be set before feature level 2.
 package struct CheckpointSections: Sendable, Equatable {
-    package enum Tag: UInt16, Sendable {
+    package enum Tag: UInt16, Sendable, CaseIterable {
         /// A u32 per segment.
         case generations = 1
         /// An i64 per remembered batch, in the order of the producers.
@@ -19,10 +19,6 @@ package struct CheckpointSections: Sendable, Equatable {
         case extentFiles = 38
         /// An i32 that identifies the last restore which the partition has completed.
         case restored = 20
-        /// A ``ShareTable``. From feature level 3 on.
-        case shares = 100
-        /// What a partition remembers of its link. From feature level 3 on.
-        case mirror = 120
         /// ``HiddenRecords``. From feature level 4 on.
         case hidden = 130
         /// ``TrimmedRecords``. From feature level 4 on.
@@ -40,6 +36,16 @@ package struct CheckpointSections: Sendable, Equatable {
     package subscript(tag: Tag) -> ByteSlice? {
         get { contents[tag.rawValue] }
         set { contents[tag.rawValue] = newValue }
+    }
+
+    mutating func add(_ features: FeatureSections) {
+        contents.merge(features.encoded()) { own, _ in own }
+    }
+
+    mutating func takeFeatures() -> FeatureSections {
+        let others = contents.filter { Tag(rawValue: $0.key) == nil }
+        for tag in others.keys { contents[tag] = nil }
+        return FeatureSections(stored: others)
     }
 
     func encode(to out: inout ByteWriter) {

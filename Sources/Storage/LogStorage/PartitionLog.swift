@@ -17,7 +17,7 @@ package final class PartitionLog: @unchecked Sendable {
     package private(set) var logEndOffset: Offset
     package private(set) var epochs: LeaderEpochs
     package var producers = ProducerTable()
-    package var shares: ShareTable
+    package var features: FeatureSections
     package private(set) var remote: RemoteLog
     /// Objects that the bucket may have lost; local retention spares their records.
     package var lostObjects: Set<ObjectName> = []
@@ -31,7 +31,7 @@ package final class PartitionLog: @unchecked Sendable {
 
     /// The offset after the last batch in segments.
     package private(set) var flushedOffset: Offset
-    /// What features keep in the checkpoint; a change is saved by the next flush.
+    /// A change is saved by the next flush.
     package var sections: CheckpointSections {
         didSet {
             if sections != oldValue { needsCheckpoint = true }
@@ -105,7 +105,7 @@ package final class PartitionLog: @unchecked Sendable {
         flushedRaftIndex = checkpoint.raftIndex
         sections = checkpoint.sections
         remote = checkpoint.remote
-        shares = checkpoint.shares.truncated(at: checkpoint.logEndOffset.rawValue)
+        features = checkpoint.features
         manifest = SegmentManifest(checkpoint.segments)
         lastGeneration = checkpoint.segments.map(\.generation).max() ?? 0
         for damage in found.damage { _ = manifest.record(damage) }
@@ -188,7 +188,7 @@ package final class PartitionLog: @unchecked Sendable {
         (logStartOffset, logEndOffset) = (saved.offsets.lowerBound, saved.offsets.upperBound)
         (flushedOffset, epochs) = (logEndOffset, saved.state.epochs)
         producers.restore(from: saved.state)
-        shares = saved.state.shares
+        features = saved.state.features
         // The checkpoint may have both as of a later entry.
         if raftIndex > remote.raftIndex {
             remote.restore(saved.extents, raftIndex: raftIndex)
@@ -536,7 +536,7 @@ package final class PartitionLog: @unchecked Sendable {
         epochs = checkpoint.epochs
         epochs.truncate(before: logStartOffset)
         producers.restore(from: checkpoint)
-        shares = checkpoint.shares
+        features = checkpoint.features
         appliedRaftIndex = checkpoint.raftIndex
         appliedTerm = checkpoint.raftTerm
         flushedRaftIndex = checkpoint.raftIndex

@@ -14,16 +14,24 @@ package final class PartitionRebuild {
     private let staged: PartitionDirectory
     private let home: SegmentDirectory
     private let now: Int64
+    private let features: [any FeatureSection.Type]
     private var checkpoint: Checkpoint
     private var producers = ProducerTable()
     /// Writes what follows the surveyed segments.
     private let tail: SegmentWriter
 
     /// `now` is in milliseconds since 1970.
-    package init(_ survey: PartitionSurvey, staging: StagedFiles, now: Int64) throws {
+    package init(
+        _ survey: PartitionSurvey,
+        staging: StagedFiles,
+        features: [any FeatureSection.Type],
+        now: Int64
+    ) throws {
         self.survey = survey
         self.now = now
+        self.features = features
         checkpoint = survey.checkpoint
+        try checkpoint.features.open(features)
         staged = PartitionDirectory(path: survey.directory.path, files: staging)
         home = staged.segments(ofSnapshot: survey.checkpoint.snapshotIndex)
         producers.restore(from: survey.checkpoint)
@@ -108,7 +116,12 @@ package final class PartitionRebuild {
     }
 
     /// `logEnd` is the offset after the last record that is known to have existed.
-    package func apply(_ change: LogChange, raftIndex: UInt64, term: LeaderEpoch, logEnd: Offset) {
+    package func apply(
+        _ change: LogChange,
+        raftIndex: UInt64,
+        term: LeaderEpoch,
+        logEnd: Offset
+    ) throws(MalformedBytes) {
         switch change {
         case .deleteRecords(let offset):
             checkpoint.remote.deleteRecords(before: min(offset, logEnd), raftIndex: raftIndex)
@@ -121,17 +134,14 @@ package final class PartitionRebuild {
             guard case let end = checkpoint.sections.hidden.deletedBefore, end > .zero else {
                 return
             }
-            apply(.deleteRecords(before: end), raftIndex: raftIndex, term: term, logEnd: logEnd)
+            try apply(.deleteRecords(before: end), raftIndex: raftIndex, term: term, logEnd: logEnd)
         case .uploaded(let upload):
             checkpoint.remote.apply(upload, raftIndex: raftIndex, term: term, logEnd: logEnd)
             moveStart(to: checkpoint.remote.start ?? .zero)
         case .endTiering(let logStart):
             checkpoint.remote.endTiering(raftIndex: raftIndex)
             moveStart(to: logStart)
-        case .share(let command): checkpoint.shares.apply(command)
-        case .mirror(let section, let isPromoted):
-            checkpoint.sections[.mirror] = section
-            if isPromoted { producers.expire(before: .max) }
+        case .feature(let entry): _ = checkpoint.features.apply(entry, producers: &producers)
         case .restored(let epoch): checkpoint.sections.restoreEpoch = epoch
         case .restore(let saved):
             guard checkpoint.logEndOffset == .zero else { return }
@@ -139,7 +149,8 @@ package final class PartitionRebuild {
             checkpoint.logEndOffset = saved.offsets.upperBound
             checkpoint.epochs = saved.state.epochs
             producers.restore(from: saved.state)
-            checkpoint.shares = saved.state.shares
+            checkpoint.features = saved.state.features
+            try checkpoint.features.open(features)
             guard raftIndex > checkpoint.remote.raftIndex else { return }
             checkpoint.remote.restore(saved.extents, raftIndex: raftIndex)
             checkpoint.sections = saved.state.sections

@@ -100,8 +100,6 @@ extension PlantedMistake {
     package static let cleanedBeforeUpload = Self()
     /// A recovery point is written without uploading the records up to its cut.
     package static let pointNotUploaded = Self()
-    /// A checkpoint has how far a share group has come, and omits what it has left unsettled.
-    package static let unsettledRecordsForgotten = Self()
     /// Retention drops the segments whose records are hidden.
     package static let keptRecordsDropped = Self()
 }

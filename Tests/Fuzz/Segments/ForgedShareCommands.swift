@@ -1,7 +1,7 @@
 import Bytes
 import FuzzDriver
 
-@testable import LogStorage
+@testable import ShareDelivery
 
 /// Any commands of share groups: the state that they make can be stored and read again.
 enum ForgedShareCommands {

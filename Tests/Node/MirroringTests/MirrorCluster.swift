@@ -204,6 +204,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
             )
             shard.onLoop { [self] shard in
                 _ = ShardMaintenance(of: shard, in: maintenance)
+                shard.features.states = [MirrorSection.self]
                 mirrors = ShardMirrors(of: shard)
                 mirrors?.start(in: MirrorEnvironment(sources: cluster.source, gate: OpenGate()))
                 shard.startSweeping()

@@ -3,6 +3,7 @@ import KafkaProtocol
 import Testing
 
 @testable import LogStorage
+@testable import ShareDelivery
 
 @Suite struct ShareTableTests {
     private func table(_ commands: (Int64, ShareCommand.Action)...) -> ShareTable {
@@ -39,10 +40,22 @@ import Testing
     @Test func `the state is in the checkpoint, and ends with a repaired log`() throws {
         var checkpoint = Checkpoint()
         let owed = ShareUpdate(20..<22, .archiving(deliveries: 3, .exhausted))
-        checkpoint.shares = table((1, .start(at: 9)), (1, accept), (1, .update([owed])))
-        checkpoint.shares.apply(ShareCommand(group: "gone", stateEpoch: 7, .delete))
-        #expect(try Checkpoint(decoding: checkpoint.encoded(.level3), in: nil) == checkpoint)
-        let repaired = checkpoint.shares.truncated(at: 12).groups["g"]
+        let commands =
+            [.start(at: 9), accept, .update([owed])].map {
+                ShareCommand(group: "g", stateEpoch: 1, $0)
+            }
+            + [ShareCommand(group: "gone", stateEpoch: 7, .delete)]
+        var producers = ProducerTable()
+        try checkpoint.features.open([ShareTable.self])
+        for command in commands {
+            _ = checkpoint.features.apply(command.entry, producers: &producers)
+        }
+        var stored = try Checkpoint(decoding: checkpoint.encoded(.level3), in: nil).features
+        #expect(commands[0].entry[0] == 100 && Array(stored.encoded().keys) == [100])
+        try stored.open([ShareTable.self])
+        #expect(stored[ShareTable.self] == checkpoint.features[ShareTable.self])
+        stored.truncate(at: 12)
+        let repaired = stored[ShareTable.self].groups["g"]
         #expect(repaired?.unsettled(in: 0..<30).map(\.offsets) == [9..<10, 12..<30])
     }
 }

@@ -44,11 +44,12 @@ import Testing
         var reader = ByteReader(ByteSlice([0, 1, 0x7f, 0x7f, 0, 0, 0, 2, 8, 9]))
         var checkpoint = Checkpoint()
         checkpoint.sections = try CheckpointSections(from: &reader)
+        checkpoint.features = checkpoint.sections.takeFeatures()
         let decoded = try Checkpoint(
             decoding: checkpoint.encoded(.level2),
             in: fixture.claimed.place
         )
-        #expect(decoded == checkpoint && !decoded.sections.isEmpty)
+        #expect(decoded == checkpoint && decoded.features.encoded() == [0x7f7f: ByteSlice([8, 9])])
     }
 
     @Test func `any bytes with a right CRC are decoded or refused`() throws {

@@ -176,7 +176,7 @@ import Testing
     private func repair(_ log: CompactedLog) throws {
         let survey = try PartitionSurvey(log.log.directory.place)
         let staging = StagedFiles(log.disk)
-        let rebuild = try PartitionRebuild(survey, staging: staging, now: log.now)
+        let rebuild = try PartitionRebuild(survey, staging: staging, features: [], now: log.now)
         for state in survey.segments {
             try rebuild.rewrite(state.segment) { append in
                 let scan = survey.scan(state.segment)

@@ -58,11 +58,11 @@ extension PartitionShard {
         // An epoch before all of ours is a source's, and may have lasted until the mirror's end.
         // Epoch 0 is no Raft term, but kafka-go and sarama commit offsets with it. Had it ended at
         // the log's start, the next consumer would see a truncation and read everything again.
-        if partition.mirror != nil || epoch == 0, found.epoch.rawValue == epoch, epoch >= 0,
+        let foreignEnd = partition.rules.endOfForeignEpoch
+        if foreignEnd != nil || epoch == 0, found.epoch.rawValue == epoch, epoch >= 0,
             LeaderEpoch(epoch) < epochs.entries.first?.epoch ?? .none
         {
-            let end =
-                partition.mirror?.end(ofSourceEpoch: epoch) ?? partition.log.logEndOffset.rawValue
+            let end = foreignEnd?(epoch) ?? partition.log.logEndOffset.rawValue
             return (.none, epoch, max(end, found.end.rawValue))
         }
         return (.none, found.epoch.rawValue, found.end.rawValue)

@@ -3,7 +3,7 @@ import KafkaProtocol
 import LogStorage
 import NodeCore
 
-/// Charges a replica's producers, aborted transactions and share groups to the node, and admits further ones.
+/// Charges a replica's producers, aborted transactions and features to the node, and admits more.
 struct PartitionMemory {
     /// An estimate: its entries in the table and in the last checkpoint, and its batches.
     private static let bytesPerProducer = 320
@@ -25,12 +25,13 @@ struct PartitionMemory {
 
     private let producers: MemoryCharge
     private let aborted: MemoryCharge
-    private let shares: MemoryCharge
+    /// One for each registered ``PartitionState``.
+    private let states: [MemoryCharge?]
 
-    init(_ memory: StateMemory) {
+    init(_ memory: StateMemory, states: [any PartitionState.Type]) {
         producers = MemoryCharge(to: memory.producers)
         aborted = MemoryCharge(to: memory.abortedTransactions)
-        shares = MemoryCharge(to: memory.shareDelivery)
+        self.states = states.map { $0.memory(in: memory).map { MemoryCharge(to: $0) } }
     }
 
     /// - Returns: Whether the log has fewer producers than before.
@@ -39,11 +40,15 @@ struct PartitionMemory {
         let before = producers.bytes
         producers.bytes = log.producers.producers.count * Self.bytesPerProducer
         aborted.bytes = log.producers.transactions.aborted.count * Self.bytesPerAborted
-        shares.bytes = log.shares.byteCount
         return producers.bytes < before
     }
 
-    func release() { (producers.bytes, aborted.bytes, shares.bytes) = (0, 0, 0) }
+    func charge(_ bytes: Int, forState place: Int) { states[place]?.bytes = bytes }
+
+    func release() {
+        (producers.bytes, aborted.bytes) = (0, 0)
+        for charge in states { charge?.bytes = 0 }
+    }
 
     /// Never refuses a marker, a batch of an open transaction, or a known idempotent producer.
     func refusal(of batch: RecordBatch, in log: PartitionLog) -> AppendProblem? {

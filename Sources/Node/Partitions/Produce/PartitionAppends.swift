@@ -132,7 +132,7 @@ extension PartitionShard {
         }
         // Who does not lead says so, and where to go: there may be room.
         if partition.leaderEpoch != nil,
-            let problem = partition.mirrorRefusal
+            let problem = partition.rules.appendRefusal
                 ?? refusal(by: partition, isMarker: batch.isControl, entry.item.isAdmitted)
         {
             return refuseForNow(problem)

@@ -44,7 +44,7 @@ final class PartitionCopy: @unchecked Sendable {
     func finish() { if case .offset = goal { goal = .finish } }
 
     var hasWork: Bool {
-        guard writer.leads, partition.mirror?.isPromoted != true else { return false }
+        guard writer.leads, partition.log.mirror?.isPromoted != true else { return false }
         guard case .offset(let offset) = goal else { return true }
         return writer.end < offset && writer.checkpoint?.promotion == nil
     }

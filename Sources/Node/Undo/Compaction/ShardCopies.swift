@@ -163,9 +163,9 @@ extension CopyReport {
     fileprivate init(copy partition: Partition) {
         let log = partition.log
         self.init(
-            end: partition.mirror?.promotion?.offset ?? log.logEndOffset.rawValue,
+            end: partition.log.mirror?.promotion?.offset ?? log.logEndOffset.rawValue,
             lostBefore: log.sections.restoreEpoch == nil ? 0 : log.logStartOffset.rawValue,
-            isFinished: partition.mirror?.isPromoted == true
+            isFinished: partition.log.mirror?.isPromoted == true
         )
     }
 }

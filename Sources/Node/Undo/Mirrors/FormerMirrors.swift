@@ -48,13 +48,13 @@ package final class FormerMirrors: PartitionObserver, @unchecked Sendable {
 
     /// Also while the topic is kept, so that it returns without an open transaction.
     private func isLeftBehind(_ partition: Partition) -> Bool {
-        partition.leaderEpoch != nil && partition.mirror?.isPromoted == false
+        partition.leaderEpoch != nil && partition.log.mirror?.isPromoted == false
             && partition.configuration.mirror == nil && partition.configuration.undo.copyOf == nil
     }
 
     /// Outdated metadata looks the same for a topic that has just rejoined a link.
     private func promote(_ partition: Partition, _ metadata: any MetadataStore) async -> Bool {
-        guard let epoch = partition.leaderEpoch, let link = partition.mirror?.linkID,
+        guard let epoch = partition.leaderEpoch, let link = partition.log.mirror?.linkID,
             let image = try? await metadata.linearizableImage(),
             image.featureLevel >= .level4, image.links.mirror(of: partition.topicID) == nil,
             image.storedTopic(partition.topicID) != nil, isLeftBehind(partition)

@@ -11,8 +11,7 @@ package enum LogChange: Sendable {
     case endTiering(logStart: Offset)
     /// An empty log becomes that of a recovery point.
     case restore(PartitionManifest)
-    case share(ShareCommand)
-    /// With a promotion the producers of the link's source are forgotten.
-    case mirror(section: ByteSlice, isPromoted: Bool)
+    /// The entry of a ``FeatureCommand``.
+    case feature(ByteSlice)
     case restored(epoch: Int32)
 }

@@ -11,7 +11,7 @@ import Platform
 package struct PartitionManifest: Sendable, Equatable {
     private static let version: UInt8 = 1
 
-    /// Offsets, epochs, producers, transactions, share groups and sections; no Raft index or `remote`.
+    /// Offsets, epochs, producers, transactions, features and sections; no Raft index or `remote`.
     package private(set) var state = Checkpoint()
     /// Exactly ``offsets``, without a break; offsets that were not uploaded have no content.
     package private(set) var extents: [RemoteExtent] = []
@@ -37,7 +37,7 @@ package struct PartitionManifest: Sendable, Equatable {
             state.logStartOffset = log.visibleStartOffset
             state.logEndOffset = log.logEndOffset
             state.epochs = log.epochs
-            state.shares = log.shares
+            state.features = log.features
             log.producers.store(in: &state)
         }
 
@@ -81,6 +81,7 @@ package struct PartitionManifest: Sendable, Equatable {
         state.producers = [:]
         state.transactions = TransactionState()
         state.sections = CheckpointSections()
+        state.features.forgetRecords()
     }
 
     /// The manifest as Raft entries of bounded size: the first has a gap, which the uploads fill.

@@ -6,6 +6,7 @@ import Testing
 
 @testable import Broker
 @testable import ControlPlane
+@testable import Mirroring
 @testable import Partitions
 
 /// What franz-go, kafka-go, KafkaJS and sarama rely on, and Raft alone would not give them.

@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaWire
 import LogStorage
+import Mirroring
 import NodeCore
 import Platform
 import Raft
@@ -23,7 +24,7 @@ import Testing
     /// What the node has of the partition after the commands, a kill, and the repair of its directory.
     private func repaired(
         after commands: [PartitionCommand]
-    ) throws -> (sections: CheckpointSections, producers: Int) {
+    ) throws -> (sections: CheckpointSections, mirror: MirrorCheckpoint?, producers: Int) {
         // From level 4 on, a mirror's log that no link explains is promoted.
         let cluster = try NodeCluster(1, seed: 82) {
             ($0.cluster, $0.broker.maxFeatureLevel) = (nil, .level3)
@@ -55,7 +56,9 @@ import Testing
         try machine.waitReady()
         let found = try #require(machine.node).admin.shards.compactMap { shard in
             try cluster.perform { _ in
-                await shard.readEach { ($0.log.sections, $0.log.producers.producers.count) }[
+                await shard.readEach {
+                    ($0.log.sections, $0.log.mirror, $0.log.producers.producers.count)
+                }[
                     Self.id
                 ]
             }
@@ -70,8 +73,8 @@ import Testing
         if isPromoted {
             mirror.stage = .promoted(MirrorPromotion(offset: 1, highestProducerID: 7, aborted: []))
         }
-        let (sections, producers) = try repaired(after: [.mirror(copying), .mirror(mirror)])
-        #expect(MirrorCheckpoint(sections) == mirror)
+        let (_, kept, producers) = try repaired(after: [.mirror(copying), .mirror(mirror)])
+        #expect(kept == mirror)
         #expect(producers == (isPromoted ? 0 : 1))
     }
 

@@ -1,12 +1,10 @@
 import Bytes
-import ClusterMetadata
 import KafkaProtocol
 import KafkaWire
-import LogStorage
 
 /// What a partition remembers of the link that writes it, or wrote it last.
 ///
-/// A ``PartitionCommand`` carries the whole value, so applying one again changes nothing.
+/// A command carries the whole value.
 ///
 ///     stage u8, link uuid, origin i64, start i64, source epoch i32, complete at i64,
 ///     from stage 1 on a ``MirrorPromotion``, and a ``MirrorHistory`` unless that is empty
@@ -88,13 +86,6 @@ package struct MirrorCheckpoint: Sendable, Equatable {
         if reader.remaining > 0 { history = try MirrorHistory(from: &reader) }
         guard origin >= 0, completeAt >= 0 else { throw .invalidLength(origin) }
         guard reader.remaining == 0 else { throw .trailingBytes(reader.remaining) }
-    }
-
-    init?(_ sections: CheckpointSections) {
-        guard let bytes = sections[.mirror], let stored = try? Self(decoding: bytes) else {
-            return nil
-        }
-        self = stored
     }
 }
 
@@ -184,24 +175,5 @@ package struct MirrorPromotion: Sendable, Equatable {
             )
         }
         aborted = listed
-    }
-}
-
-extension AppendProblem {
-    /// Why only its link may change a partition; `nil` if others may.
-    ///
-    /// Either side suffices: a node's metadata may be older than the partition's log, or newer.
-    init?(ofMirror topic: MirrorConfiguration.State?, log: MirrorCheckpoint?) {
-        guard topic ?? .promoted != .promoted || log?.isPromoted == false else { return nil }
-        if topic == .mirroring || topic == .stopped {
-            self.init(
-                .policyViolation,
-                "the topic is a read-only mirror; write to its source, or promote it with"
-                    + " `chronik link promote`"
-            )
-        } else {
-            // Every client retries this error, and takes it to mean that nothing was written.
-            self.init(.notEnoughReplicas, "the mirrored topic is being promoted; try again")
-        }
     }
 }

@@ -111,18 +111,15 @@ package struct ShareTable: Sendable, Equatable {
         groups[group] = progress
     }
 
-    /// The table of a log that ends at `end`; only a repair makes a log end earlier than it did.
-    func truncated(at end: Int64) -> ShareTable {
-        var table = self
+    package mutating func truncate(at end: Int64) {
         for (group, var progress) in groups {
             progress.truncate(at: end)
-            table.set(group, to: progress)
+            set(group, to: progress)
         }
-        return table
     }
 
     /// `nil` if no share group has ever been here.
-    func encoded() -> ByteSlice? {
+    package func encoded() -> ByteSlice? {
         guard !groups.isEmpty || !deletions.isEmpty else { return nil }
         var out = ByteWriter(capacity: 64 + byteCount)
         out.write(UInt32(groups.count))
@@ -138,7 +135,7 @@ package struct ShareTable: Sendable, Equatable {
         return out.finishContiguous()
     }
 
-    init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
         for _ in 0..<(try reader.readUInt32()) {
             let group = try reader.readGroup()

@@ -1,4 +1,5 @@
 import Bytes
+import LogStorage
 
 #if CHRONIK_PLANT
 import Platform
