@@ -309,7 +309,7 @@ package struct MetadataImage: Sendable {
             guard let name = topicNames[id] else { return }
             topics.modify(name) { $0.isReadOnly = mirror.isReadOnly }
         case .moveAside(let id): removeTopic(id, isDeleted: false)
-        case .link, .removeLink, .released, .producerIDFloor, .copied: return
+        case .link, .removeLink, .released, .producerIDFloor, .copied, .sourceBrokers: return
         }
     }
 

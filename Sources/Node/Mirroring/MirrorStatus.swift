@@ -35,6 +35,12 @@ package struct MirrorStatus: Sendable, Equatable {
     package var offsetsPerSecond: Int64 = 0
     /// Milliseconds since 1970 at which the last fetch was sent that the source answered.
     package var lastContact: Int64?
+    /// Whether ``sourceEnd`` is from the last seconds, and of the log that is copied.
+    package var isSourceEndCurrent = false
+    /// The latest offsets that the source deleted before they were copied.
+    package var gap: Range<Int64>?
+    /// A comparison with the source's records has yet to show that the copy is right.
+    package var isBeingVerified = false
     /// Why nothing is copied now; it is tried again.
     package var delay: String?
     package var failure: MirrorFailure?
@@ -51,8 +57,11 @@ package struct MirrorStatus: Sendable, Equatable {
         self.phase = phase
     }
 
-    /// In offsets, as of ``lastContact``.
-    package var lag: Int64? {
+    /// In offsets; `nil` unless the source's end is current.
+    package var lag: Int64? { isSourceEndCurrent ? lastKnownLag : nil }
+
+    /// As of ``lastContact``.
+    package var lastKnownLag: Int64? {
         guard sourceEnd >= 0 else { return nil }
         return max(0, sourceEnd - max(phase == .starting ? sourceStart : logEnd, 0))
     }

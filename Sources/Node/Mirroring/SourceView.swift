@@ -75,6 +75,7 @@ final class SourceView {
 
     func report(to status: inout MirrorStatus) {
         (status.sourceStart, status.sourceEnd, status.sourceLastStable) = (start, end, lastStable)
+        status.isSourceEndCurrent = status.phase == .starting || status.phase == .copying
         (status.lastContact, status.delay, status.failure) = (lastContact, delay, failure)
     }
 }

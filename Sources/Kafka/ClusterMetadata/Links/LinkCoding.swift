@@ -34,6 +34,10 @@ extension LinkRecord {
             writer.write(UInt8(7))
             writer.write(linkID)
             rule.write(to: &writer)
+        case .sourceBrokers(let linkID, let brokers):
+            writer.write(UInt8(12))
+            writer.write(linkID)
+            writer.write(list: brokers) { $0.write($1) }
         }
     }
 
@@ -55,6 +59,7 @@ extension LinkRecord {
         case 5: self = .moveAside(topicID: try reader.readUUID())
         case 6: self = .producerIDFloor(try reader.read())
         case 7: self = .copied(linkID: try reader.readUUID(), try SecurityRecord(from: &reader))
+        case 12: self = .sourceBrokers(linkID: try reader.readUUID(), try reader.readEndpoints())
         case let other: throw .unsupportedVersion(Int16(other))
         }
     }
@@ -118,6 +123,10 @@ extension LinkCommand {
             writer.write(UInt8(11))
             writer.write(linkID)
             writer.write(rules)
+        case .rememberBrokers(let link, let brokers):
+            writer.write(UInt8(15))
+            link.write(to: &writer)
+            writer.write(list: brokers) { $0.write($1) }
         }
     }
 
@@ -169,6 +178,8 @@ extension LinkCommand {
             self = .followRules(linkID: try reader.readUUID(), try reader.readSecurityRecords())
         case 11:
             self = .adoptRules(linkID: try reader.readUUID(), try reader.readSecurityRecords())
+        case 15:
+            self = .rememberBrokers(of: try ClusterLink(from: &reader), try reader.readEndpoints())
         case let other: throw .unsupportedVersion(Int16(other))
         }
     }
@@ -195,9 +206,7 @@ extension ClusterLink {
             id: try reader.readUUID(),
             name: try reader.readText(),
             sourceClusterID: try reader.readText(),
-            bootstrap: try reader.readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
-                try reader.readEndpoint()
-            }
+            bootstrap: try reader.readEndpoints()
         )
         credentials = try reader.readOptionalText()
         topics = NameFilter(include: try reader.readTexts(), exclude: try reader.readTexts())
@@ -263,7 +272,8 @@ extension PromotionResult {
         writer.write(flag: isForced)
         writer.write(list: partitions) {
             $0.write($1.offset)
-            $0.write($1.sourceEnd)
+            // Release 0.3.0 reads every negative end as unknown.
+            $0.write($1.sourceEnd >= 0 ? $1.sourceEnd : -2 - $1.lastSeenEnd)
         }
         writer.write(list: aborted) {
             $0.write($1.partition)
@@ -278,7 +288,8 @@ extension PromotionResult {
             time: try reader.read(),
             isForced: try reader.readFlag(),
             partitions: try reader.readList(elementBytes: 16) { (reader) throws(MalformedBytes) in
-                Partition(offset: try reader.read(), sourceEnd: try reader.read())
+                let (offset, end): (Int64, Int64) = (try reader.read(), try reader.read())
+                return Partition(offset: offset, sourceEnd: end, lastSeenEnd: -2 - min(end, -1))
             },
             aborted: try reader.readList(elementBytes: 20) { (reader) throws(MalformedBytes) in
                 AbortedTransaction(
@@ -304,5 +315,13 @@ extension ByteReader {
     package mutating func readOptionalNumber() throws(MalformedBytes) -> Int64? {
         let number: Int64 = try read()
         return number == -1 ? nil : number
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readEndpoints() throws(MalformedBytes) -> [BrokerEndpoint] {
+        try readList(elementBytes: 4) { (reader) throws(MalformedBytes) in
+            try reader.readEndpoint()
+        }
     }
 }

@@ -82,4 +82,7 @@ package enum LinkCommand: Sendable, Equatable {
     case followRules(linkID: KafkaUUID, [SecurityRecord])
     /// Makes these of the cluster's own rules and users the link's; needs ``FeatureLevel/level4``.
     case adoptRules(linkID: KafkaUUID, [SecurityRecord])
+    /// Takes effect only while the link has this one's addresses and credentials, and from
+    /// ``FeatureLevel/level4`` on.
+    case rememberBrokers(of: ClusterLink, [BrokerEndpoint])
 }

@@ -32,6 +32,8 @@ extension MetadataController {
             each(rules) { (it, rule) throws(MetadataProblem) in try it.follow(rule, for: id) }
         case .adoptRules(let id, let rules):
             each(rules) { (it, rule) throws(MetadataProblem) in try it.adopt(rule, for: id) }
+        case .rememberBrokers(let link, let brokers):
+            one { (it) throws(MetadataProblem) in try it.remember(brokers, of: link) }
         }
     }
 
@@ -71,6 +73,23 @@ extension MetadataController {
             throw .init(.invalidUpdateVersion, "link '\(old.name)' has just changed; try again")
         }
         return decide(links: [.link(new)])
+    }
+
+    private mutating func remember(
+        _ brokers: [BrokerEndpoint],
+        of known: ClusterLink
+    ) throws(MetadataProblem) -> Decision<Void> {
+        guard decided.featureLevel >= .level4 else {
+            let subject = "remembering a source's brokers"
+            throw .init(.invalidRequest, subject, needs: .level4, at: decided.featureLevel)
+        }
+        var current = try link(known.id)
+        guard current.connects(like: known) else {
+            throw .init(.invalidUpdateVersion, "link '\(current.name)' has just changed; try again")
+        }
+        current.bootstrap = brokers
+        try current.validate()
+        return decide(links: [.sourceBrokers(linkID: known.id, brokers)])
     }
 
     private mutating func deleteLink(_ id: KafkaUUID) throws(MetadataProblem) -> Decision<Void> {

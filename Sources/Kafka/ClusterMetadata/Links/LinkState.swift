@@ -14,6 +14,8 @@ package enum LinkRecord: Sendable, Equatable {
     case producerIDFloor(Int64)
     /// The link has copied the rule that this record would remove; follows the rule's own record.
     case copied(linkID: KafkaUUID, SecurityRecord)
+    /// The addresses that the source advertises; needs ``FeatureLevel/level4``.
+    case sourceBrokers(linkID: KafkaUUID, [BrokerEndpoint])
 }
 
 /// The cluster's links and their topics.
@@ -25,6 +27,7 @@ package struct LinkState: Sendable {
     package internal(set) var copiedRules = CopiedRules()
     private(set) var mirrors = PersistentMap<KafkaUUID, TopicMirror>()
     private var released: [KafkaUUID: Set<String>] = [:]
+    private var sourceBrokers: [KafkaUUID: [BrokerEndpoint]] = [:]
 
     package subscript(name: String) -> ClusterLink? { all.first { $0.name == name } }
 
@@ -36,11 +39,22 @@ package struct LinkState: Sendable {
         released[link.id]?.contains(topic) == true
     }
 
+    /// Where the source can be reached while its bootstrap addresses are down.
+    ///
+    /// They hold only for the addresses and credentials with which they were learned. Otherwise a
+    /// host of anybody's choice could advertise itself, and be sent a password after a change.
+    package func brokers(of link: ClusterLink) -> [BrokerEndpoint] {
+        self[link.id]?.connects(like: link) == true ? sourceBrokers[link.id] ?? [] : []
+    }
+
     /// What a snapshot holds.
     package var records: [LinkRecord] {
         var records: [LinkRecord] = producerIDFloor > 0 ? [.producerIDFloor(producerIDFloor)] : []
         for link in all {
             records.append(.link(link))
+            if let brokers = sourceBrokers[link.id] {
+                records.append(.sourceBrokers(linkID: link.id, brokers))
+            }
             records += (released[link.id] ?? []).sorted().map {
                 .released(linkID: link.id, topic: $0)
             }
@@ -53,16 +67,19 @@ package struct LinkState: Sendable {
     mutating func replay(_ record: LinkRecord) {
         switch record {
         case .link(let link):
+            if self[link.id]?.connects(like: link) != true { sourceBrokers[link.id] = nil }
             all = (all.filter { $0.id != link.id } + [link]).sorted { $0.name < $1.name }
         case .removeLink(let id):
             all.removeAll { $0.id == id }
             released[id] = nil
+            sourceBrokers[id] = nil
             copiedRules.forget(link: id)
         case .mirror(let topicID, let mirror): mirrors[topicID] = mirror
         case .released(let id, let topic): released[id, default: []].insert(topic)
         case .moveAside(let topicID): mirrors.remove(topicID)
         case .producerIDFloor(let floor): producerIDFloor = max(producerIDFloor, floor)
         case .copied(let id, let rule): copiedRules.setOwner(of: rule, to: id)
+        case .sourceBrokers(let id, let brokers): sourceBrokers[id] = brokers
         }
     }
 
@@ -70,6 +87,12 @@ package struct LinkState: Sendable {
         guard let mirror = mirrors.remove(topic.id), mirror.isCommitted, self[mirror.linkID] != nil
         else { return }
         replay(.released(linkID: mirror.linkID, topic: topic.name))
+    }
+}
+
+extension ClusterLink {
+    func connects(like other: ClusterLink) -> Bool {
+        bootstrap == other.bootstrap && credentials == other.credentials
     }
 }
 

@@ -80,12 +80,15 @@ package struct PromotionResult: Sendable, Equatable {
     package struct Partition: Sendable, Equatable {
         /// The end of what was mirrored; abort markers and new records follow.
         package let offset: Int64
-        /// The highest end seen on the source; -1 if none was.
+        /// The source's end at the promotion; -1 if the source did not respond then.
         package let sourceEnd: Int64
+        /// The highest end ever seen on the source; -1 if none was.
+        package let lastSeenEnd: Int64
 
-        package init(offset: Int64, sourceEnd: Int64) {
+        package init(offset: Int64, sourceEnd: Int64, lastSeenEnd: Int64 = -1) {
             self.offset = offset
-            self.sourceEnd = sourceEnd
+            self.sourceEnd = max(-1, sourceEnd)
+            self.lastSeenEnd = sourceEnd >= 0 ? sourceEnd : min(max(-1, lastSeenEnd), .max - 1)
         }
     }
 
@@ -123,5 +126,13 @@ package struct PromotionResult: Sendable, Equatable {
         self.partitions = partitions
         self.aborted = Array(aborted.prefix(Self.maxListedTransactions))
         abortedCount = Int32(clamping: aborted.count)
+    }
+
+    /// Offsets that were seen on the source alone; it may have taken more since.
+    package var lostAtLeast: Int64 {
+        partitions.reduce(0) { sum, partition in
+            let copied = max(0, partition.offset)
+            return sum + min(max(copied, partition.lastSeenEnd) - copied, .max - sum)
+        }
     }
 }

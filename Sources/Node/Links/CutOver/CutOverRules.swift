@@ -115,11 +115,11 @@ struct CutOverRules {
             time: time,
             isForced: isForced,
             partitions: own.map {
-                let seen = max($0.sourceEnd, source[$0.id]?.end ?? -1)
-                return .init(
-                    offset: $0.mirroredEnd,
-                    sourceEnd: isForced ? seen : max(seen, $0.mirroredEnd)
-                )
+                let now = source[$0.id]?.end
+                let seen = max($0.sourceEnd, now ?? -1)
+                // A source that does not respond may have taken records since the last fetch.
+                let end = isForced ? now == nil ? -1 : seen : max(seen, $0.mirroredEnd)
+                return .init(offset: $0.mirroredEnd, sourceEnd: end, lastSeenEnd: seen)
             },
             aborted: own.flatMap(\.aborted)
         )

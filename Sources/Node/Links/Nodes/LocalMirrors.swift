@@ -124,7 +124,11 @@ extension MirrorReport {
             bytesPerSecond: status.bytesPerSecond,
             offsetsPerSecond: status.offsetsPerSecond,
             openTransactions: Int32(clamping: status.openTransactions),
-            highestProducerID: status.highestProducerID
+            highestProducerID: status.highestProducerID,
+            lastContact: status.lastContact,
+            sourceStart: status.sourceStart,
+            gap: status.gap,
+            isBeingVerified: status.isBeingVerified
         )
     }
 

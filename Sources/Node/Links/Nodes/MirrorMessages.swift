@@ -60,8 +60,10 @@ struct MirrorReport: Sendable, Equatable {
     var start: Int64 = 0
     /// The log's end, or once promoted, where mirroring ended.
     var mirroredEnd: Int64 = 0
-    /// -1 if it is not known.
+    /// As last seen; -1 if it is not known.
     var sourceEnd: Int64 = -1
+    /// `nil` unless the source's end is current.
+    ///
     /// Less than the difference while the copy has yet to begin at the source's log start.
     var lag: Int64?
     var bytesPerSecond: Int64 = 0
@@ -72,6 +74,36 @@ struct MirrorReport: Sendable, Equatable {
     var aborted: [PromotionResult.AbortedTransaction] = []
     var abortedCount: Int32 = 0
     var outcome = Outcome.done
+    /// In milliseconds since 1970; `nil` if this leader has had none.
+    var lastContact: Int64?
+    /// -1 if it is not known.
+    var sourceStart: Int64 = -1
+    /// The latest offsets that the source deleted before they were copied.
+    var gap: Range<Int64>?
+    /// No planned promotion passes until a comparison with the source's records has ended.
+    var isBeingVerified = false
+
+    /// The part of the gap that the source has again, after an undo there.
+    var missing: Range<Int64>? {
+        guard let gap, (0..<gap.upperBound).contains(sourceStart) else { return nil }
+        return max(gap.lowerBound, sourceStart)..<gap.upperBound
+    }
+
+    /// The fields from ``lastContact`` on.
+    fileprivate func writeAdditions(to writer: inout ByteWriter) {
+        for number in [lastContact ?? -1, sourceStart, gap?.lowerBound ?? 0, gap?.upperBound ?? 0] {
+            writer.write(number)
+        }
+        writer.write(flag: isBeingVerified)
+    }
+
+    fileprivate mutating func readAdditions(_ reader: inout ByteReader) throws(MalformedBytes) {
+        lastContact = try reader.readOptionalNumber()
+        sourceStart = try reader.read()
+        let (first, end): (Int64, Int64) = (try reader.read(), try reader.read())
+        gap = 0 <= first && first < end ? first..<end : nil
+        isBeingVerified = try reader.readFlag()
+    }
 
     fileprivate func write(to writer: inout ByteWriter) {
         writer.write(id)
@@ -138,6 +170,8 @@ package struct NodeMirrorReport: Sendable, Equatable {
         writer.write(list: partitions) { $1.write(to: &$0) }
         writer.write(list: problems) { $0.write(text: $1) }
         writer.write(followedAt ?? -1)
+        // Release 0.3.0 neither writes these nor reads this far.
+        for report in partitions { report.writeAdditions(to: &writer) }
         return writer.finishContiguous()
     }
 }
@@ -148,6 +182,8 @@ extension NodeMirrorReport {
         partitions = try reader.readList(elementBytes: 77, MirrorReport.read)
         problems = try reader.readTexts()
         followedAt = try reader.readOptionalNumber()
+        guard reader.remaining > 0 else { return }
+        for index in partitions.indices { try partitions[index].readAdditions(&reader) }
     }
 }
 
