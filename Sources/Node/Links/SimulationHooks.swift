@@ -24,5 +24,11 @@ extension PlantedMistake {
     package static let drainSkipped = Self()
     /// A planned promotion does not copy the positions a last time.
     package static let lastPositionsSkipped = Self()
+    /// A position that goes back on the source stays where it is here.
+    package static let rewindNotFollowed = Self()
+    /// Positions are imported before the mirrors have the outputs of the work that they cover.
+    package static let cutNotAwaited = Self()
+    /// A cut does not wait for the markers of a transaction whose offsets are visible.
+    package static let markersNotAwaited = Self()
 }
 #endif

@@ -1,0 +1,69 @@
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+
+/// Readings of a source's state that wait for the mirrors to reach their cuts.
+///
+/// The oldest is never dropped, so the state advances also on a link that never catches up.
+actor AwaitedCuts<State: Sendable>: LoopActor {
+    struct Progress: Sendable {
+        /// The newest state whose cut is reached, and the partitions that this cut left out.
+        var reached: (state: State, leaderless: [TopicPartition])?
+        /// Of the newest cut; empty if none waits any more.
+        var holdUps: [SourceCut.HoldUp] = []
+    }
+
+    private struct Entry {
+        var state: State
+        let cut: SourceCut
+        let time: Int64
+    }
+
+    private static var maxCount: Int { 8 }
+
+    nonisolated let loop: EventLoop
+    /// Oldest first.
+    private var entries: [Entry] = []
+
+    init(on loop: EventLoop) { self.loop = loop }
+
+    func add(_ state: State, _ cut: SourceCut) {
+        entries.append(Entry(state: state, cut: cut, time: loop.clock.monotonicNanoseconds))
+        guard entries.count > Self.maxCount else { return }
+        func gap(_ place: Int) -> Int64 { entries[place + 1].time - entries[place - 1].time }
+        entries.remove(at: (1..<Self.maxCount).min { gap($0) < gap($1) } ?? 1)
+    }
+
+    /// For what has become untrue of the waiting states, as by a rewind.
+    func update(_ change: @Sendable (inout State) -> Void) {
+        for place in entries.indices { change(&entries[place].state) }
+    }
+
+    func removeAll() { entries = [] }
+
+    /// Forgets the state that it returns, and all before it.
+    func takeReached(in scope: ComparisonScope) async -> Progress {
+        _ = await loop.concurrently(entries.map(\.cut)) { await $0.resolve(at: scope.source) }
+        return await takeReached(by: await scope.reports(), of: scope.link, in: scope.context)
+    }
+
+    /// The same without the source.
+    func takeReached(
+        by reports: [TopicPartition: MirrorReport],
+        of link: ClusterLink,
+        in context: LinkContext
+    ) async -> Progress {
+        var progress = Progress()
+        for cut in entries.reversed().map(\.cut) {
+            let holdUps = await cut.holdUps(by: reports, of: link, in: context)
+            if progress.holdUps.isEmpty { progress.holdUps = holdUps }
+            guard holdUps.isEmpty else { continue }
+            let leaderless = await cut.leaderless
+            guard let place = entries.firstIndex(where: { $0.cut === cut }) else { break }
+            progress.reached = (entries[place].state, leaderless)
+            entries.removeFirst(place + 1)
+            break
+        }
+        return progress
+    }
+}

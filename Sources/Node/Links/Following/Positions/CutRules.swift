@@ -1,0 +1,98 @@
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+
+/// Decides whether a link's mirrors have reached a ``SourceCut``.
+struct CutRules {
+    /// How far one partition must be copied.
+    enum Goal: Sendable, Equatable {
+        case end(Int64)
+        /// A transaction below this end may have committed its offsets, and lack its marker here.
+        case afterTransactions(below: Int64)
+        /// The source says so itself, so nobody writes to the partition.
+        case leaderless
+        case unknown(String)
+
+        var isFinal: Bool { if case .end = self { true } else { false } }
+
+        var end: Int64? {
+            switch self {
+            case .end(let end), .afterTransactions(let end): end
+            case .leaderless, .unknown: nil
+            }
+        }
+    }
+
+    /// An election ends sooner. A partition whose replicas are lost must not stop all positions.
+    static let leaderlessTime = Int64.seconds(10)
+
+    let link: ClusterLink
+    let image: MetadataImage
+
+    /// Any topic may hold a group's output, but what the source gets after a promotion is nobody's.
+    func covers(_ topic: SourceTopic) -> Bool {
+        if let known = mirror(named: topic.name) { return known.mirror.isReadOnly }
+        return !topic.name.hasPrefix("__") && link.topics.matches(topic.name)
+            && !image.links.hasReleased(topic.name, from: link)
+    }
+
+    /// At most one for each topic; the goals have been read again for `age` nanoseconds.
+    func holdUps(
+        of topics: [SourceTopic],
+        goals: [TopicPartition: Goal],
+        reports: [TopicPartition: MirrorReport],
+        age: Int64
+    ) -> [SourceCut.HoldUp] {
+        topics.filter(covers).compactMap { topic in
+            let known = mirror(named: topic.name)
+                .flatMap { TopicRules.divergence(of: $0, from: topic) == nil ? $0 : nil }
+            let details = topic.partitionIDs.lazy.compactMap { id -> String? in
+                switch goals[id] ?? .unknown("it was not read") {
+                case .end(let end) where end <= 0: nil
+                case .end(let end): Self.shortfall(of: id, known == nil ? nil : reports[id], end)
+                case .afterTransactions: "\(id) has an open transaction on the source"
+                case .leaderless:
+                    age < Self.leaderlessTime ? "\(id) has no leader on the source" : nil
+                case .unknown(let reason): "the source's end of \(id) is not known: \(reason)"
+                }
+            }
+            return details.first.map { obstacle(of: topic, known) ?? .init(detail: $0) }
+        }
+    }
+
+    private func mirror(named name: String) -> MirroredTopic? {
+        image.topic(name).flatMap { image.mirrored($0.id) }.flatMap {
+            $0.link.id == link.id ? $0 : nil
+        }
+    }
+
+    private static func shortfall(
+        of id: TopicPartition,
+        _ report: MirrorReport?,
+        _ end: Int64
+    ) -> String? {
+        guard let report else { return "\(id) has no leader here" }
+        return report.mirroredEnd < end ? "the copy of \(id) is behind" : nil
+    }
+
+    /// Why a topic that is behind may stay so.
+    private func obstacle(of topic: SourceTopic, _ known: MirroredTopic?) -> SourceCut.HoldUp? {
+        let subject = "topic \(topic.name.quotedInput)"
+        switch known?.mirror.state {
+        case nil where image.topic(topic.name) == nil:
+            return .init(detail: "\(subject) is not mirrored yet")
+        case nil:
+            return .init(
+                detail: "\(subject) is another topic here",
+                remedy: "delete it here, or exclude it from the link"
+            )
+        case .paused: return .init(detail: "\(subject) is paused", remedy: "resume it")
+        case .failed:
+            return .init(
+                detail: "\(subject) has failed",
+                remedy: "resume it, fail it over, or delete it here"
+            )
+        default: return nil
+        }
+    }
+}
