@@ -5,6 +5,9 @@ extension MetadataImage {
     /// More producer ids, broker epochs and Raft groups than lost records can have given out.
     private static let counterMargin: Int64 = 1 << 32
 
+    /// How often the metadata has gone on without records that may have been committed.
+    var recoveryCount: Int64 { nextBrokerEpoch / Self.counterMargin }
+
     /// Without users, ACLs and quotas, for a file that leaves the data directory.
     package var withoutSecurity: MetadataImage {
         var image = self

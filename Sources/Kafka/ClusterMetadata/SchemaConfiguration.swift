@@ -20,6 +20,24 @@ extension MetadataImage.Topic {
     }
 }
 
+extension MetadataImage {
+    /// Names the last recovery and the last failover, either of which may have lost the end of
+    /// `_schemas`.
+    ///
+    /// The names travel with the log, so they differ from those of any other cluster.
+    package var schemaLosses: [String] {
+        guard let topic = topic(SchemasTopic.name) else { return [] }
+        let recoveries = recoveryCount > 0 ? ["recovery-\(recoveryCount)-\(topic.id)"] : []
+        // If it never was a mirror, the source may have made its own just before it was lost.
+        let mirrors = links.mirrors[topic.id] == nil ? Array(links.mirrors.keys) : [topic.id]
+        let failovers = mirrors.compactMap { id -> Int64? in
+            guard case .promoted(let result) = links.mirrors[id]?.state else { return nil }
+            return result.isForced ? result.time : nil
+        }
+        return recoveries + (failovers.max().map { ["failover-\($0)-\(topic.id)"] } ?? [])
+    }
+}
+
 extension EffectiveTopicConfiguration {
     /// Records name their schemas for good: no setting may expire one, or keep it out of the bucket.
     mutating func protectSchemas() {

@@ -56,6 +56,15 @@ package final class RegistryCore {
     /// Records that keep deletions and the highest id of an adopted log safe from compaction.
     package var repairs: [RegistryRecord] { state.repairs }
 
+    /// The record that skips the ids that `losses` may have lost; `nil` once the log has it.
+    ///
+    /// A registration skips them too, but the log may be cut over to another cluster before one comes.
+    package func skip(after losses: LogLosses) -> RegistryRecord? {
+        let skip = IDSkip(after: losses, in: state)
+        guard skip.count > 0 else { return nil }
+        return skip.record(highestID: Int32(clamping: Int64(state.highestID) + skip.count))
+    }
+
     package var statistics: Statistics {
         var all = Statistics()
         (all.subjects, all.versions) = (state.subjects.count, state.versionCount)
@@ -94,13 +103,11 @@ package final class RegistryCore {
     }
 
     /// `isMirrored`: the log is a link's copy, so the mode is READONLY.
-    ///
-    /// `incarnation`: which owner of its bucket a restored cluster is; 0 for any other cluster.
     package func decide(
         _ request: RegistryRequest,
         _ access: RegistryAccess,
         isMirrored: Bool = false,
-        incarnation: UInt32 = 0
+        losses: LogLosses = LogLosses()
     ) throws(RegistryError) -> RegistryDecision {
         let route = try RegistryRoute(request)
         try Self.authorize(route, access)
@@ -113,7 +120,7 @@ package final class RegistryCore {
             settings: settings,
             index: index,
             access: access,
-            incarnation: incarnation
+            skip: IDSkip(after: losses, in: state)
         )
         let response: ExactJSON
         switch route {

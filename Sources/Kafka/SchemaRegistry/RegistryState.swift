@@ -14,8 +14,8 @@ struct RegistryState {
     private(set) var modes: [String?: String] = [:]
     /// Of all that were ever seen.
     private(set) var highestID: Int32 = 0
-    /// Of the restored cluster that last gave out an id; 0 if that cluster was never restored.
-    private(set) var incarnation: UInt32 = 0
+    /// See ``IDSkip``.
+    private(set) var skippedFor = LogLosses()
     private(set) var versionCount = 0
     /// Records that are malformed, or of another context.
     private(set) var skippedRecords = 0
@@ -88,7 +88,11 @@ struct RegistryState {
         case .highestID:
             recordedHighestID = value["id"]?.int32Value ?? 0
             highestID = max(highestID, recordedHighestID)
-            incarnation = value["incarnation"]?.integerValue.flatMap { UInt32(exactly: $0) } ?? 0
+            skippedFor = LogLosses(
+                incarnation: value["incarnation"]?.integerValue.flatMap { UInt32(exactly: $0) }
+                    ?? 0,
+                events: value["events"]?.arrayValue?.compactMap(\.stringValue) ?? []
+            )
         case .other: break
         }
     }
@@ -174,11 +178,17 @@ struct RegistryState {
             .map { RegistryRecord(key: $0, value: nil) }
     }
 
-    var highestIDRecord: RegistryRecord { Self.record(highestID: highestID, in: incarnation) }
+    var highestIDRecord: RegistryRecord {
+        Self.record(highestID: highestID, skippedFor: skippedFor)
+    }
 
-    static func record(highestID: Int32, in incarnation: UInt32) -> RegistryRecord {
-        let restored: Members = incarnation == 0 ? [] : [("incarnation", .integer(incarnation))]
-        return RegistryRecord(.highestID, [("id", .integer(highestID))] + restored)
+    static func record(highestID: Int32, skippedFor losses: LogLosses) -> RegistryRecord {
+        var members: Members = [("id", .integer(highestID))]
+        if losses.incarnation != 0 { members.append(("incarnation", .integer(losses.incarnation))) }
+        if !losses.events.isEmpty {
+            members.append(("events", .array(losses.events.map { .string($0) })))
+        }
+        return RegistryRecord(.highestID, members)
     }
 
     /// What another registry's deletions have left to do.

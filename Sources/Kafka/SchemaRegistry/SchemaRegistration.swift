@@ -7,13 +7,11 @@ struct SchemaRegistration {
     static let maxVersions = 10_000
     /// Shared by the comparisons of one request.
     private static let comparisonSteps = 20_000_000
-    /// More ids than a lost cluster is taken to have given out after its recovery point.
-    private static let restoreGap: Int64 = 100_000
 
     let settings: RegistrySettings
     let index: SchemaIndex
     let access: RegistryAccess
-    let incarnation: UInt32
+    let skip: IDSkip
 
     private struct Candidate {
         let json: ExactJSON
@@ -186,8 +184,8 @@ struct SchemaRegistration {
             added = try evolved(candidate, at: place)
         }
         var records = [added.record]
-        if id == nil, added.id > state.highestID, incarnation != state.incarnation {
-            records.append(RegistryState.record(highestID: added.id, in: incarnation))
+        if id == nil, added.id > state.highestID, skip.count > 0 {
+            records.append(skip.record(highestID: added.id))
         }
         return RegistryDecision(
             response: .object(added.members),
@@ -231,7 +229,7 @@ struct SchemaRegistration {
         if let same = same.min(by: { $0.id < $1.id }) {
             return StoredVersion(place, id: same.id, guid: same.guid, same.content)
         }
-        guard let id = Int32(exactly: Int64(state.highestID) + skippedIDs + 1) else {
+        guard let id = Int32(exactly: Int64(state.highestID) + skip.count + 1) else {
             throw RegistryError(.notPermitted, "The highest id is in use; import with a free one.")
         }
         precondition(
@@ -239,15 +237,6 @@ struct SchemaRegistration {
             "the new id \(id) belongs to \(state.holders[id] ?? [])"
         )
         return version(place, id: id, content)
-    }
-
-    /// Clients still cache the ids that a restore has lost.
-    ///
-    /// There is a gap for each incarnation, since the clusters in between may have been restored
-    /// from the same point.
-    private var skippedIDs: Int64 {
-        guard incarnation != 0, incarnation != state.incarnation else { return 0 }
-        return max(1, Int64(incarnation) - Int64(state.incarnation)) * Self.restoreGap
     }
 
     private func imported(

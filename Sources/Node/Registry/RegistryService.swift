@@ -90,6 +90,19 @@ package actor RegistryService: LoopActor {
             ?? false
     }
 
+    private nonisolated var losses: LogLosses {
+        let image = owner.metadata.image
+        #if CHRONIK_PLANT
+        let events = PlantedMistake.inForce == .lostSchemaIDsReused ? [] : image.schemaLosses
+        #else
+        let events = image.schemaLosses
+        #endif
+        return LogLosses(
+            incarnation: image.restore == nil ? 0 : image.bucketClaim?.incarnation ?? 0,
+            events: events
+        )
+    }
+
     package func start(calls: NodeCallRouter) {
         calls.register(log)
         scheduleFollowing(after: 0)
@@ -114,10 +127,13 @@ package actor RegistryService: LoopActor {
         guard !isStopped else { return }
         defer { scheduleFollowing(after: Self.followInterval) }
         let hadLog = await follower.position != nil
-        guard isEnabled || hadLog, await follower.catchUp(confirms: false) == nil,
-            monitor.statistics.needsRepair, !isMirrored
+        guard isEnabled || hadLog, await follower.catchUp(confirms: false) == nil, !isMirrored
         else { return }
-        let repairs = try? await follower.withReplica { ($0.core.repairs, $0.position) }
+        let losses = losses
+        guard monitor.statistics.needsRepair || losses != LogLosses() else { return }
+        let repairs = try? await follower.withReplica {
+            ($0.core.skip(after: losses).map { [$0] } ?? $0.core.repairs, $0.position)
+        }
         guard let (records, position) = repairs, let position, !records.isEmpty,
             let batch = try? batch(of: records)
         else { return }
@@ -188,14 +204,14 @@ package actor RegistryService: LoopActor {
         _ caller: RegistryCaller
     ) async throws(RegistryError) -> (decision: RegistryDecision, position: SchemaLog.Position?) {
         let (access, isMirrored) = (access(of: caller), isMirrored)
-        let image = owner.metadata.image
-        let incarnation: UInt32 = image.restore == nil ? 0 : image.bucketClaim?.incarnation ?? 0
+        // After `isMirrored`: an image that lets the log be written has its failover.
+        let losses = request.method == "POST" ? losses : LogLosses()
         return try await follower.withReplica {
             let decision = try $0.core.decide(
                 request,
                 access,
                 isMirrored: isMirrored,
-                incarnation: incarnation
+                losses: losses
             )
             return (decision, $0.position)
         }

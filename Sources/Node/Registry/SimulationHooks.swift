@@ -16,5 +16,7 @@ extension PlantedMistake {
     package static let staleSchemasServed = Self()
     /// A leader of `_schemas` serves a read without confirming that it still leads.
     package static let schemasReadUnconfirmed = Self()
+    /// A failover or a recovery skips no schema ids.
+    package static let lostSchemaIDsReused = Self()
 }
 #endif

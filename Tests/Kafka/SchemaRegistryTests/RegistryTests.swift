@@ -295,7 +295,7 @@ import Testing
         let original = TestRegistry()
         #expect(original.register("a", avro("x")) == 1)
         let (second, third) = (TestRegistry(original.log), TestRegistry(original.log))
-        (second.incarnation, third.incarnation) = (2, 3)
+        (second.losses.incarnation, third.losses.incarnation) = (2, 3)
         #expect(second.register("b", avro("x")) == 1)
         #expect(second.register("c", avro("y")) == 200_002)
         #expect(third.register("c", avro("z")) == 300_002)
@@ -304,9 +304,43 @@ import Testing
         #expect(second.code("DELETE /subjects/c") == nil)
         #expect(second.code("DELETE /subjects/c?permanent=true") == nil)
         let (restarted, fourth) = (second.compacted, second.compacted)
-        (restarted.incarnation, fourth.incarnation) = (2, 4)
+        (restarted.losses.incarnation, fourth.losses.incarnation) = (2, 4)
         #expect(restarted.register("d", avro("z")) == 200_003)
         #expect(fourth.register("d", avro("z")) == 400_003)
+    }
+
+    @Test func `a failover skips ids once, wherever the log goes next`() throws {
+        let primary = TestRegistry()
+        #expect(primary.register("a", avro("x")) == 1)
+        let standby = TestRegistry(primary.log)
+        standby.losses.events = ["failover-1-west"]
+        standby.append([try #require(standby.core.skip(after: standby.losses))])
+        #expect(standby.core.skip(after: standby.losses) == nil)
+
+        // A planned switch back, to a cluster that knows of no loss.
+        let first = try #require(standby.compacted.register("b", avro("y")))
+        #expect((100_002...1_000_002).contains(first))
+        let restarted = standby.compacted
+        restarted.losses = standby.losses
+        #expect(restarted.register("b", avro("y")) == first)
+        #expect(restarted.code("DELETE /subjects/b") == nil)
+        #expect(restarted.code("DELETE /subjects/b?permanent=true") == nil)
+        #expect(restarted.register("c", avro("z")) == first + 1)
+
+        restarted.losses.events = ["recovery-1-west", "failover-1-west"]
+        #expect(try #require(restarted.register("d", avro("w"))) > first + 100_000)
+        #expect(restarted.core.skip(after: restarted.losses) == nil)
+    }
+
+    @Test func `a failover that has lost the skip of an earlier one gives other ids`() {
+        let primary = TestRegistry()
+        primary.register("a", avro("x"))
+        let ids = (1...20).map { time in
+            let standby = TestRegistry(primary.log)
+            standby.losses.events = ["failover-\(time)-west"]
+            return standby.register("b", avro("y"))
+        }
+        #expect(Set(ids).count == 20)
     }
 
     @Test func `a deletion of the latest version is not repeated on the one before`() throws {

@@ -8,7 +8,7 @@ final class TestRegistry {
     let core: RegistryCore
     var access = RegistryAccess { _ in true }
     var isMirrored = false
-    var incarnation: UInt32 = 0
+    var losses = LogLosses()
 
     init(_ records: [RegistryRecord] = [], memoryBytes: Int = 1 << 30) {
         core = RegistryCore(memoryBytes: memoryBytes)
@@ -36,7 +36,7 @@ final class TestRegistry {
             query: Dictionary(uniqueKeysWithValues: query.map { ($0[0], $0[1]) }),
             body: Array(body.utf8)
         )
-        return try core.decide(request, access, isMirrored: isMirrored, incarnation: incarnation)
+        return try core.decide(request, access, isMirrored: isMirrored, losses: losses)
     }
 
     /// The response or the error, as JSON.

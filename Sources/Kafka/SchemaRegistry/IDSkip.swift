@@ -1,0 +1,51 @@
+/// The events that may have lost the end of a registry's log.
+package struct LogLosses: Sendable, Equatable {
+    /// Which owner of its bucket a restored cluster is; 0 for any other cluster.
+    package var incarnation: UInt32
+    /// Failovers and recoveries, each under a name that no other event has in any cluster.
+    package var events: [String]
+
+    package init(incarnation: UInt32 = 0, events: [String] = []) {
+        (self.incarnation, self.events) = (incarnation, events)
+    }
+}
+
+/// The ids to pass over after a loss: clients still cache them, and records name them.
+///
+/// The log says which losses it has skipped ids for. So each is skipped for once, on any node and
+/// over restarts, and a cluster that mirrors the log has the gap too.
+struct IDSkip {
+    /// More ids than the lost end of a log is taken to have given out.
+    private static let gap: Int64 = 100_000
+    private static let spread: UInt64 = 900_000
+    /// More than the clusters that take turns with one log can name at a time.
+    private static let keptEvents = 16
+
+    let count: Int64
+    private let skipped: LogLosses
+
+    init(after losses: LogLosses, in state: RegistryState) {
+        let known = state.skippedFor
+        let events = losses.events.filter { !known.events.contains($0) }
+        var count = events.reduce(0) { $0 + Self.count(for: $1) }
+        // A gap for each incarnation: those in between may have been restored from the same point.
+        if losses.incarnation != 0, losses.incarnation != known.incarnation {
+            count += max(1, Int64(losses.incarnation) - Int64(known.incarnation)) * Self.gap
+        }
+        self.count = count
+        skipped = LogLosses(
+            incarnation: losses.incarnation,
+            events: (known.events + events).suffix(Self.keptEvents)
+        )
+    }
+
+    /// Differs from event to event: the lost end may itself have held a skip from the same id.
+    private static func count(for event: String) -> Int64 {
+        let hash = event.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+        return gap + Int64((hash as UInt64) % spread)
+    }
+
+    func record(highestID: Int32) -> RegistryRecord {
+        RegistryState.record(highestID: highestID, skippedFor: skipped)
+    }
+}
