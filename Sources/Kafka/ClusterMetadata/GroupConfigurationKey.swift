@@ -189,6 +189,17 @@ package struct GroupConfigurationKey: Sendable {
         }
     }
 
+    /// The value as it would be stored; it is not checked against the group's other values.
+    package func validated(
+        _ text: String,
+        in image: MetadataImage,
+        staticBroker: [String: String]
+    ) throws(MetadataProblem) -> String {
+        let value = try definition.validated(text, at: image.featureLevel)
+        try check(value, in: image, staticBroker: staticBroker)
+        return value
+    }
+
     /// Checks a group's changed values against the cluster, the node's settings and each other.
     static func check(
         _ changed: [String],

@@ -89,6 +89,10 @@ package enum NodeOperation: UInt8, Sendable {
     case clock = 190
     /// Where a replica's log starts: see ``ReplicaStart``. Since feature level 4.
     case replicaStart = 191
+    /// Who uses share groups: see ``DeliveryImporter``. Since feature level 4.
+    case shareGroupUses = 210
+    /// A link's ``DeliveryImport`` for a group's coordinator. Since feature level 4.
+    case importDeliveries = 211
 }
 
 /// Asks other nodes of the cluster.

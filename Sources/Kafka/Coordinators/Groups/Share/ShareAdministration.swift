@@ -184,6 +184,49 @@ struct ShareAdministration {
         }
     }
 
+    /// See ``ShareCoordinator/importDeliveries(_:of:inEpoch:token:now:)``.
+    func replace(
+        _ states: [ImportedDelivery],
+        of id: String,
+        inEpoch expected: Int32,
+        now: Int64,
+        _ effects: inout GroupEffects
+    ) {
+        func reply(_ code: ErrorCode, _ effects: inout GroupEffects) {
+            effects.replies.append((token, .shareOffsetsAltered(.init(code))))
+        }
+        let image = groups.context.image()
+        do throws(GroupRefusal) {
+            let group = try groups.group(id, creating: true)
+            guard group.epoch == expected else { return reply(.fencedStateEpoch, &effects) }
+            let subscribed = Set(group.members.values.flatMap(\.subscribedTopicNames))
+            let epoch = groups.nextStateEpoch()
+            var topics: [KafkaUUID: ShareTopic] = [:]
+            for new in states {
+                guard let topic = image.topic(new.topicID),
+                    topic.partitions.indices.contains(Int(new.partition))
+                else { return reply(.unknownTopicOrPartition, &effects) }
+                guard !subscribed.contains(topic.name) else {
+                    return reply(.nonEmptyGroup, &effects)
+                }
+                topics[topic.id, default: group.topics[topic.id] ?? ShareTopic(topic)]
+                    .partitions[new.partition] = .init(
+                        stateEpoch: epoch,
+                        stage: .restoring(new.state)
+                    )
+            }
+            let changed = states.map { PartitionID(topic: $0.topicID, index: $0.partition) }
+            try change(topics, of: group, as: .reset, awaiting: changed, now: now, &effects) {
+                code,
+                effects,
+                _ in
+                reply(code, &effects)
+            }
+        } catch {
+            reply(error.code, &effects)
+        }
+    }
+
     /// The records of the act that changes these partitions.
     private func save(
         _ partitions: [PartitionID],

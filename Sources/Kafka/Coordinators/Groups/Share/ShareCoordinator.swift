@@ -138,7 +138,7 @@ package struct ShareCoordinator {
         }
     }
 
-    private func decide(
+    func decide(
         on id: String,
         for caller: Caller?,
         now: Int64,
