@@ -10,7 +10,8 @@ enum ForgedShareCommands {
         var table = (try? ShareTable(decoding: bytes)) ?? ShareTable()
         var reader = ByteReader(bytes)
         while let command = try? ShareCommand(from: &reader) { table.apply(command) }
-        guard let stored = table.truncated(at: 1 << 40).encoded() else { return }
+        table.truncate(at: 1 << 40)
+        guard let stored = table.encoded() else { return }
         require(
             (try? ShareTable(decoding: stored))?.encoded() == stored,
             "the state is not read back"
