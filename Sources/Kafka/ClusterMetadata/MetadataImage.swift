@@ -298,7 +298,7 @@ package struct MetadataImage: Sendable {
         if let folded = Self.folded(topic.name), foldedNames[folded] == topic.name {
             foldedNames.remove(folded)
         }
-        links.remove(topic)
+        links.remove(topic, at: featureLevel)
         removedNames.add(topic.name, nextProducerID: nextProducerID)
     }
 
@@ -309,7 +309,9 @@ package struct MetadataImage: Sendable {
             guard let name = topicNames[id] else { return }
             topics.modify(name) { $0.isReadOnly = mirror.isReadOnly }
         case .moveAside(let id): removeTopic(id, isDeleted: false)
-        case .link, .removeLink, .released, .producerIDFloor, .copied, .sourceBrokers: return
+        case .link, .removeLink, .released, .reclaimed, .terms, .producerIDFloor, .copied,
+            .sourceBrokers:
+            return
         }
     }
 

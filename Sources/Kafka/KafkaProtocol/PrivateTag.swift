@@ -5,6 +5,11 @@ package enum PrivateTag {
     /// The response then has a JSON object under the same tag:
     /// `cluster_uuid`, the `raft_addresses` of all nodes, and the responding node's `admin_url`.
     package static let nodeDetails: UInt32 = 9_644
+    /// In a DescribeCluster request: the topics of a cut-over, with commas between them.
+    ///
+    /// The response then has a JSON object under the same tag: whether the responding node has
+    /// `writers_stopped` for those topics, and the names of the cluster's `links`.
+    package static let cutOver: UInt32 = 10_001
     /// In a DescribeUserScramCredentials request and its response: see `UserKeys`.
     package static let userKeys: UInt32 = 10_050
 }

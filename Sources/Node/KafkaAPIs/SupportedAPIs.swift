@@ -51,6 +51,7 @@ package struct SupportedAPIs {
     package let creator: TopicCreator
     let sessions: [FetchSessions]
     let proxy: ProduceProxy?
+    let barrier: WriteBarrier
     /// `nil` on a standalone node, where creating a topic waits for its leaders.
     let firstElections: FirstElections?
     /// `nil` on a standalone node.
@@ -119,6 +120,7 @@ package struct SupportedAPIs {
                 network.hears($0)
             }
         }
+        barrier = WriteBarrier(cache: cache)
         firstElections = network == nil ? nil : FirstElections(published: published)
         isolation = network.map {
             NodeIsolation(nodeID: cache.nodeID, network: $0, published: published)

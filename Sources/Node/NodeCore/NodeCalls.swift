@@ -69,6 +69,8 @@ package enum NodeOperation: UInt8, Sendable {
     case mirrors = 125
     /// A link's ``GroupImport``s for the node's coordinators. Since feature level 3.
     case importPositions = 126
+    /// What the metadata leader last found to differ: see ``FindingsCall``. Since feature level 4.
+    case linkFindings = 200
     /// The clients that push metrics to the node: see ``ClientMetricsCall``. Since feature level 3.
     case clientMetrics = 115
     /// Batches of `_schemas`, from its leader: see ``SchemaLog``. Since feature level 3.

@@ -42,6 +42,8 @@ package struct ClusterLink: Sendable, Equatable {
     /// else at the source's end; `nil` for the source's log start.
     package var startTime: Int64?
     package var state = State.active
+    /// The `retention.ms` of new mirrors if the source describes no configurations. Since level 4.
+    package var retention: Int64?
 
     package init(id: KafkaUUID, name: String, sourceClusterID: String, bootstrap: [BrokerEndpoint])
     {
@@ -79,6 +81,9 @@ package struct ClusterLink: Sendable, Equatable {
         }
         guard bytesPerSecond ?? 1 > 0, startTime ?? 0 >= 0 else {
             throw .init(.invalidRequest, "a link's rate is above 0, and its start time at least 0")
+        }
+        guard retention ?? -1 >= -1 else {
+            throw .init(.invalidRequest, "a link's retention is at least 0, or -1 for no limit")
         }
         try topics.validate()
         try groups.validate()

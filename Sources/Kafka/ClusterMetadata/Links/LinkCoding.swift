@@ -2,7 +2,7 @@ import Bytes
 import KafkaWire
 
 // Layouts, in the fields of `MetadataFields.swift`: a struct is its properties in their order, and an
-// enum is kind u8 (from 1, in the order of the cases) | the case's values. An absent number is -1.
+// enum is kind u8 | the case's values. An absent number is -1.
 
 extension LinkRecord {
     func write(to writer: inout ByteWriter) {
@@ -20,10 +20,19 @@ extension LinkRecord {
             writer.write(mirror.sourceTopicID)
             writer.write(flag: mirror.wasPrimary)
             mirror.state.write(to: &writer)
-        case .released(let linkID, let topic):
-            writer.write(UInt8(4))
+        case .released(let linkID, let topic, let release):
+            writer.write(UInt8(release == .unknown ? 4 : release == .failedOver ? 20 : 21))
             writer.write(linkID)
             writer.write(text: topic)
+            if case .promoted(let offsets) = release { writer.write(offsets) }
+        case .reclaimed(let linkID, let topic):
+            writer.write(UInt8(22))
+            writer.write(linkID)
+            writer.write(text: topic)
+        case .terms(let linkID, let terms):
+            writer.write(UInt8(23))
+            writer.write(linkID)
+            terms.write(to: &writer)
         case .moveAside(let topicID):
             writer.write(UInt8(5))
             writer.write(topicID)
@@ -56,6 +65,20 @@ extension LinkRecord {
                 )
             )
         case 4: self = .released(linkID: try reader.readUUID(), topic: try reader.readText())
+        case 20:
+            self = .released(
+                linkID: try reader.readUUID(),
+                topic: try reader.readText(),
+                .failedOver
+            )
+        case 21:
+            self = .released(
+                linkID: try reader.readUUID(),
+                topic: try reader.readText(),
+                .promoted(offsets: try reader.read())
+            )
+        case 22: self = .reclaimed(linkID: try reader.readUUID(), topic: try reader.readText())
+        case 23: self = .terms(linkID: try reader.readUUID(), try PromotionTerms(from: &reader))
         case 5: self = .moveAside(topicID: try reader.readUUID())
         case 6: self = .producerIDFloor(try reader.read())
         case 7: self = .copied(linkID: try reader.readUUID(), try SecurityRecord(from: &reader))
@@ -103,11 +126,16 @@ extension LinkCommand {
             }
         case .transition(let steps):
             writer.write(UInt8(7))
-            writer.write(list: steps) { writer, step in
-                writer.write(step.topicID)
-                step.from.write(to: &writer)
-                step.to.write(to: &writer)
-            }
+            writer.write(steps)
+        case .promotion(let linkID, let terms, let steps):
+            writer.write(UInt8(20))
+            writer.write(linkID)
+            terms.write(to: &writer)
+            writer.write(steps)
+        case .reclaim(let linkID, let topics):
+            writer.write(UInt8(21))
+            writer.write(linkID)
+            writer.write(list: topics) { $0.write(text: $1) }
         case .fail(let topicID, let reason):
             writer.write(UInt8(8))
             writer.write(topicID)
@@ -162,16 +190,14 @@ extension LinkCommand {
                     )
                 }
             )
-        case 7:
-            self = .transition(
-                try reader.readList(elementBytes: 18) { (reader) throws(MalformedBytes) in
-                    Transition(
-                        try reader.readUUID(),
-                        from: try TopicMirror.State(from: &reader),
-                        to: try TopicMirror.State(from: &reader)
-                    )
-                }
+        case 7: self = .transition(try reader.readTransitions())
+        case 20:
+            self = .promotion(
+                linkID: try reader.readUUID(),
+                try PromotionTerms(from: &reader),
+                try reader.readTransitions()
             )
+        case 21: self = .reclaim(linkID: try reader.readUUID(), topics: try reader.readTexts())
         case 8: self = .fail(topicID: try reader.readUUID(), reason: try reader.readText())
         case 9: self = .raiseProducerIDs(above: try reader.read())
         case 10:
@@ -186,6 +212,9 @@ extension LinkCommand {
 }
 
 extension ClusterLink {
+    /// Set in the byte of the state if a retention follows it.
+    private static let hasRetention: UInt8 = 0x80
+
     fileprivate func write(to writer: inout ByteWriter) {
         writer.write(id)
         writer.write(text: name)
@@ -198,7 +227,8 @@ extension ClusterLink {
         writer.write(list: extras.map(\.rawValue).sorted()) { $0.write($1) }
         writer.write(bytesPerSecond ?? -1)
         writer.write(startTime ?? -1)
-        writer.write(state.rawValue)
+        writer.write(state.rawValue | (retention == nil ? 0 : Self.hasRetention))
+        if let retention { writer.write(retention) }
     }
 
     fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -217,7 +247,12 @@ extension ClusterLink {
         extras = Set(listed)
         bytesPerSecond = try reader.readOptionalNumber()
         startTime = try reader.readOptionalNumber()
-        state = try reader.readCase(of: State.self)
+        let raw: UInt8 = try reader.read()
+        guard let known = State(rawValue: raw & ~Self.hasRetention) else {
+            throw .unsupportedVersion(Int16(raw))
+        }
+        state = known
+        if raw & Self.hasRetention != 0 { retention = try reader.read(Int64.self) }
     }
 }
 
@@ -303,7 +338,27 @@ extension PromotionResult {
     }
 }
 
+extension ByteWriter {
+    fileprivate mutating func write(_ steps: [LinkCommand.Transition]) {
+        write(list: steps) { writer, step in
+            writer.write(step.topicID)
+            step.from.write(to: &writer)
+            step.to.write(to: &writer)
+        }
+    }
+}
+
 extension ByteReader {
+    fileprivate mutating func readTransitions() throws(MalformedBytes) -> [LinkCommand.Transition] {
+        try readList(elementBytes: 18) { (reader) throws(MalformedBytes) in
+            LinkCommand.Transition(
+                try reader.readUUID(),
+                from: try TopicMirror.State(from: &reader),
+                to: try TopicMirror.State(from: &reader)
+            )
+        }
+    }
+
     package mutating func readTexts() throws(MalformedBytes) -> [String] {
         try readList(elementBytes: 2) { (reader) throws(MalformedBytes) in try reader.readText() }
     }

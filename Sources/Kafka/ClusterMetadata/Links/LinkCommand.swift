@@ -74,6 +74,10 @@ package enum LinkCommand: Sendable, Equatable {
     case rejoin(linkID: KafkaUUID, [Rejoin])
     /// All or none, and only from the given states.
     case transition([Transition])
+    /// Begins or cancels a planned promotion: a transition, with its terms. Since level 4.
+    case promotion(linkID: KafkaUUID, PromotionTerms, [Transition])
+    /// Has the link mirror promoted topics again that were deleted here. Since level 4.
+    case reclaim(linkID: KafkaUUID, topics: [String])
     /// Cancels the promotion that the topic is draining for; changes nothing once that is committing.
     case fail(topicID: KafkaUUID, reason: String)
     /// New producers get higher ids than this one of the source's.

@@ -26,6 +26,10 @@ extension MetadataController {
         case .rejoin(let id, let topics):
             one { (it) throws(MetadataProblem) in try it.rejoin(topics, to: id) }
         case .transition(let steps): one { (it) throws(MetadataProblem) in try it.take(steps) }
+        case .promotion(let id, let terms, let steps):
+            one { (it) throws(MetadataProblem) in try it.take(steps, on: terms, of: id) }
+        case .reclaim(let id, let topics):
+            one { (it) throws(MetadataProblem) in try it.reclaim(topics, for: id) }
         case .fail(let id, let reason): one { $0.fail(id, reason) }
         case .raiseProducerIDs(let id): one { $0.raiseProducerIDs(above: id) }
         case .followRules(let id, let rules):
@@ -45,6 +49,7 @@ extension MetadataController {
 
     private mutating func create(_ link: ClusterLink) throws(MetadataProblem) -> Decision<Void> {
         try link.validate()
+        if link.retention != nil { try requireLevel4(for: "a link's retention") }
         try requireLevel(for: link)
         guard decided.links[link.id] == nil else { return decide(links: []) }
         guard decided.links[link.name] == nil else {
@@ -64,6 +69,7 @@ extension MetadataController {
         with new: ClusterLink
     ) throws(MetadataProblem) -> Decision<Void> {
         try new.validate()
+        if new.retention != nil { try requireLevel4(for: "a link's retention") }
         try requireLevel(for: new)
         let current = try link(old.id)
         guard current != new else { return decide(links: []) }
@@ -257,6 +263,37 @@ extension MetadataController {
         return Decision(records: taken + decide(links: endings).records, answer: ())
     }
 
+    private mutating func take(
+        _ steps: [LinkCommand.Transition],
+        on terms: PromotionTerms,
+        of linkID: KafkaUUID
+    ) throws(MetadataProblem) -> Decision<Void> {
+        try requireLevel4(for: "accepting a difference")
+        _ = try link(linkID)
+        let taken = try take(steps).records
+        // A repeated command must not replace what has been decided since.
+        guard !taken.isEmpty else { return decide(links: []) }
+        return Decision(
+            records: taken + decide(links: [.terms(linkID: linkID, terms)]).records,
+            answer: ()
+        )
+    }
+
+    private mutating func reclaim(
+        _ topics: [String],
+        for linkID: KafkaUUID
+    ) throws(MetadataProblem) -> Decision<Void> {
+        try requireLevel4(for: "mirroring a promoted topic again")
+        let link = try link(linkID)
+        let released = topics.filter { decided.links.hasReleased($0, from: link) }
+        return decide(links: released.map { .reclaimed(linkID: linkID, topic: $0) })
+    }
+
+    private func requireLevel4(for subject: String) throws(MetadataProblem) {
+        guard decided.featureLevel < .level4 else { return }
+        throw .init(.invalidRequest, subject, needs: .level4, at: decided.featureLevel)
+    }
+
     private mutating func fail(_ id: KafkaUUID, _ reason: String) -> Decision<Void> {
         guard let known = decided.mirrored(id), !known.mirror.isCommitted else {
             return decide(links: [])
@@ -290,6 +327,13 @@ extension MetadataController {
     /// A restored cluster may be a rehearsal beside the original, so its links begin paused.
     func restored(_ saved: LinkRecord) throws(MetadataProblem) -> LinkRecord {
         if let refusal = LinkCommand.refusal(at: decided.featureLevel) { throw refusal }
+        switch saved {
+        case .terms, .released(_, _, .failedOver), .released(_, _, .promoted):
+            try requireLevel4(for: "the record of a promotion")
+        case .link(let link) where link.retention != nil:
+            try requireLevel4(for: "a link's retention")
+        default: break
+        }
         guard case .link(var link) = saved, link.state == .active else { return saved }
         link.state = .paused
         return .link(link)

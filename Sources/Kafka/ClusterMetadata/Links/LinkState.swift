@@ -7,8 +7,12 @@ package enum LinkRecord: Sendable, Equatable {
     case removeLink(id: KafkaUUID)
     /// May precede its topic, so that a restored mirror is never writable.
     case mirror(topicID: KafkaUUID, TopicMirror)
-    /// A promoted topic of this name was deleted; the link does not mirror it again.
-    case released(linkID: KafkaUUID, topic: String)
+    /// A promoted topic of this name was deleted; the link does not mirror it again by itself.
+    case released(linkID: KafkaUUID, topic: String, TopicRelease = .unknown)
+    /// Takes a release back. Since level 4.
+    case reclaimed(linkID: KafkaUUID, topic: String)
+    /// Since level 4.
+    case terms(linkID: KafkaUUID, PromotionTerms)
     /// Removes a topic without recording a deletion, so that its replicas are quarantined.
     case moveAside(topicID: KafkaUUID)
     case producerIDFloor(Int64)
@@ -16,6 +20,15 @@ package enum LinkRecord: Sendable, Equatable {
     case copied(linkID: KafkaUUID, SecurityRecord)
     /// The addresses that the source advertises; needs ``FeatureLevel/level4``.
     case sourceBrokers(linkID: KafkaUUID, [BrokerEndpoint])
+}
+
+/// How a topic had left its link before it was deleted.
+package enum TopicRelease: Sendable, Equatable {
+    /// All that is recorded below ``FeatureLevel/level4``.
+    case unknown
+    case failedOver
+    /// By a planned promotion, at offsets with this sum.
+    case promoted(offsets: Int64)
 }
 
 /// The cluster's links and their topics.
@@ -26,7 +39,8 @@ package struct LinkState: Sendable {
     package private(set) var producerIDFloor: Int64 = 0
     package internal(set) var copiedRules = CopiedRules()
     private(set) var mirrors = PersistentMap<KafkaUUID, TopicMirror>()
-    private var released: [KafkaUUID: Set<String>] = [:]
+    private var released: [KafkaUUID: [String: TopicRelease]] = [:]
+    private var terms: [KafkaUUID: [PromotionTerms]] = [:]
     private var sourceBrokers: [KafkaUUID: [BrokerEndpoint]] = [:]
 
     package subscript(name: String) -> ClusterLink? { all.first { $0.name == name } }
@@ -36,8 +50,16 @@ package struct LinkState: Sendable {
     package func mirror(of topicID: KafkaUUID) -> TopicMirror? { mirrors[topicID] }
 
     package func hasReleased(_ topic: String, from link: ClusterLink) -> Bool {
-        released[link.id]?.contains(topic) == true
+        released[link.id]?[topic] != nil
     }
+
+    /// By the topic's name.
+    package func releases(of link: ClusterLink) -> [String: TopicRelease] {
+        released[link.id] ?? [:]
+    }
+
+    /// Of the last planned promotions, oldest first; a cancelled one only until the next begins.
+    package func promotions(of link: ClusterLink) -> [PromotionTerms] { terms[link.id] ?? [] }
 
     /// Where the source can be reached while its bootstrap addresses are down.
     ///
@@ -55,9 +77,10 @@ package struct LinkState: Sendable {
             if let brokers = sourceBrokers[link.id] {
                 records.append(.sourceBrokers(linkID: link.id, brokers))
             }
-            records += (released[link.id] ?? []).sorted().map {
-                .released(linkID: link.id, topic: $0)
+            records += releases(of: link).sorted { $0.key < $1.key }.map {
+                .released(linkID: link.id, topic: $0.key, $0.value)
             }
+            records += promotions(of: link).map { .terms(linkID: link.id, $0) }
         }
         records += copiedRules.records
         let ids = mirrors.keys.sorted { ($0.high, $0.low) < ($1.high, $1.low) }
@@ -71,11 +94,17 @@ package struct LinkState: Sendable {
             all = (all.filter { $0.id != link.id } + [link]).sorted { $0.name < $1.name }
         case .removeLink(let id):
             all.removeAll { $0.id == id }
-            released[id] = nil
+            (released[id], terms[id]) = (nil, nil)
             sourceBrokers[id] = nil
             copiedRules.forget(link: id)
         case .mirror(let topicID, let mirror): mirrors[topicID] = mirror
-        case .released(let id, let topic): released[id, default: []].insert(topic)
+        case .released(let id, let topic, let release): released[id, default: [:]][topic] = release
+        case .reclaimed(let id, let topic): released[id]?[topic] = nil
+        case .terms(let id, let new):
+            let kept = (terms[id] ?? []).filter {
+                $0.startedAt != new.startedAt && $0.cancelledBy.isEmpty
+            }
+            terms[id] = kept.suffix(PromotionTerms.maxKept - 1) + [new]
         case .moveAside(let topicID): mirrors.remove(topicID)
         case .producerIDFloor(let floor): producerIDFloor = max(producerIDFloor, floor)
         case .copied(let id, let rule): copiedRules.setOwner(of: rule, to: id)
@@ -83,10 +112,11 @@ package struct LinkState: Sendable {
         }
     }
 
-    mutating func remove(_ topic: MetadataImage.Topic) {
+    mutating func remove(_ topic: MetadataImage.Topic, at level: FeatureLevel) {
         guard let mirror = mirrors.remove(topic.id), mirror.isCommitted, self[mirror.linkID] != nil
         else { return }
-        replay(.released(linkID: mirror.linkID, topic: topic.name))
+        let release = level < .level4 ? .unknown : mirror.release
+        replay(.released(linkID: mirror.linkID, topic: topic.name, release))
     }
 }
 
@@ -167,6 +197,15 @@ extension LinkState {
 }
 
 extension TopicMirror {
+    fileprivate var release: TopicRelease {
+        switch state {
+        case .promoted(let result) where !result.isForced:
+            .promoted(offsets: result.partitions.reduce(0) { $0 &+ $1.offset })
+        case .promoting(let promotion) where !promotion.isForced: .unknown
+        default: .failedOver
+        }
+    }
+
     fileprivate func replicaState(isLinkPaused: Bool) -> MirrorConfiguration.State {
         switch state {
         case .promoted: .promoted

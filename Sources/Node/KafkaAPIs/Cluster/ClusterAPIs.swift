@@ -19,6 +19,7 @@ extension SupportedAPIs {
                 cache: $0.cache,
                 metadata: $0.metadata,
                 isolation: $0.isolation,
+                barrier: $0.barrier,
                 adminURL: $0.settings.adminURL,
                 schemaRegistryURL: $0.settings.schemaRegistryURL
             )

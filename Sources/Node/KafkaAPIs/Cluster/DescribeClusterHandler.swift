@@ -7,6 +7,7 @@ import KafkaServer
 import NodeCore
 import Platform
 import RecordAPIs
+import Security
 
 /// DescribeCluster: the cluster's id and its brokers.
 struct DescribeClusterHandler: RequestHandler {
@@ -17,6 +18,7 @@ struct DescribeClusterHandler: RequestHandler {
     let cache: MetadataCache
     let metadata: MetadataService
     let isolation: NodeIsolation?
+    let barrier: WriteBarrier
     let adminURL: String?
     let schemaRegistryURL: String?
 
@@ -60,7 +62,29 @@ struct DescribeClusterHandler: RequestHandler {
             let details = ByteSlice(nodeDetails(addresses.image).text)
             response.unknownTaggedFields = [TaggedField(tag: PrivateTag.nodeDetails, data: details)]
         }
+        if let asked = request.unknownTaggedFields.first(where: { $0.tag == PrivateTag.cutOver }) {
+            let details = ByteSlice(await cutOverDetails(asked.data, context.access).text)
+            response.unknownTaggedFields.append(TaggedField(tag: PrivateTag.cutOver, data: details))
+        }
         return response
+    }
+
+    /// Only of what the client may describe.
+    private func cutOverDetails(_ asked: ByteSlice, _ access: Access) async -> JSONValue {
+        let image = cache.image
+        let topics = Set(
+            String(decoding: asked.array, as: UTF8.self).split(separator: ",").map(String.init)
+        )
+        var isStopped = false
+        if !topics.isEmpty, topics.allSatisfy({ image.topic($0) != nil && access.isVisible($0) }) {
+            let enforcesAcls = metadata.authorizer.enforcesAcls
+            isStopped = await barrier.hasStoppedWriters(of: topics, enforcesAcls: enforcesAcls)
+        }
+        let links = access.allows(.describe, on: .cluster) ? image.links.all : []
+        return .object([
+            "writers_stopped": .bool(isStopped),
+            "links": .array(links.filter { $0.state != .promoted }.map { .string($0.name) }),
+        ])
     }
 
     private func nodeDetails(_ image: MetadataImage) -> JSONValue {

@@ -5,7 +5,9 @@ import RecordAPIs
 
 extension SupportedAPIs {
     static let produceAPIs: [API] = [
-        API { ProduceHandler(cache: $0.cache, levels: $0.levels, proxy: $0.proxy) }
+        API {
+            ProduceHandler(cache: $0.cache, levels: $0.levels, proxy: $0.proxy, barrier: $0.barrier)
+        }
     ]
 
     /// Serves the produces that other nodes forward to this one.
@@ -16,7 +18,7 @@ extension SupportedAPIs {
         on loop: EventLoop
     ) -> any NodeCallHandler {
         ForwardedProduces(
-            ProduceHandler(cache: cache, levels: levels, proxy: nil),
+            ProduceHandler(cache: cache, levels: levels, proxy: nil, barrier: barrier),
             accessControl: accessControl,
             gate: gate,
             budget: budget,

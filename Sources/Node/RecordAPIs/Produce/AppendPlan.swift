@@ -51,6 +51,8 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     private var transaction: ProducedTransaction?
     /// The calls in flight, and one while they are started.
     private var pendingCalls = 0
+    /// See ``OpenProduces``.
+    private var generation = 0
 
     init(on loop: EventLoop, cache: MetadataCache) {
         self.loop = loop
@@ -74,6 +76,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         self.isAdmitted = isAdmitted
         self.handler = handler
         self.sender = sender
+        generation = handler.barrier.produces[loop.index].begin()
         pendingCalls = 1
         for topic in request.topicData.indices {
             for partition in request.topicData[topic].partitionData.indices {
@@ -340,6 +343,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         guard let sender = sender.take(), let handler = handler.take() else {
             preconditionFailure("a produce is answered twice")
         }
+        handler.barrier.produces[loop.index].end(generation)
         sender.respond(to: self, in: cache)
         // The client chooses the length of a name, and errors may quote it.
         guard max(targets.count, request.topicData.count) <= AppendPlanPool.maxPartitions,

@@ -2,6 +2,7 @@ import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import NodeCore
 import Platform
 import Security
 
@@ -20,10 +21,17 @@ package final class ProduceHandler: CallbackHandler {
     let levels: FeatureLevels
     /// `nil` if clients are to go to the leaders themselves.
     let proxy: ProduceProxy?
+    let barrier: WriteBarrier
     /// By the index of their loop.
     let pools: [AppendPlanPool]
 
-    package init(cache: MetadataCache, levels: FeatureLevels, proxy: ProduceProxy?) {
+    package init(
+        cache: MetadataCache,
+        levels: FeatureLevels,
+        proxy: ProduceProxy?,
+        barrier: WriteBarrier
+    ) {
+        self.barrier = barrier
         self.cache = cache
         self.levels = levels
         self.proxy = proxy
@@ -39,7 +47,11 @@ package final class ProduceHandler: CallbackHandler {
         _ context: RequestContext,
         _ answer: Answer<ProduceRequest>
     ) {
-        plan(on: context.client.loop).start(
+        let loop = context.client.loop
+        if context.access.isAudited, context.access.isUnrestricted {
+            barrier.produces[loop.index].superUserAt = loop.clock.monotonicNanoseconds
+        }
+        plan(on: loop).start(
             request,
             version: context.apiVersion,
             isAdmitted: answer.pending.isAdmitted,

@@ -1,0 +1,94 @@
+import ClusterMetadata
+import ControlPlane
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import Security
+
+/// Tells whether a cut-over's fence has stopped the clients' writes to some topics on this node.
+///
+/// The ACLs alone do not show that: a produce from before them may still be on its way to the log,
+/// and super users pass them.
+package final class WriteBarrier: Sendable {
+    /// A super user who has produced within this time may do so again.
+    private static let superUserTime = Int64.seconds(1)
+    private static let timeout = Int64.milliseconds(250)
+
+    private let cache: MetadataCache
+    /// By the index of their loop.
+    let produces: [OpenProduces]
+
+    package init(cache: MetadataCache) {
+        self.cache = cache
+        produces = cache.shards.map { _ in OpenProduces() }
+    }
+
+    /// True only if all that this node has taken for the topics is committed, and it takes no more.
+    package func hasStoppedWriters(of topics: Set<String>, enforcesAcls: Bool) async -> Bool {
+        let acls = cache.image.acls
+        guard enforcesAcls, topics.allSatisfy({ acls.contains(FenceAcls(topic: $0).denial) }) else {
+            return false
+        }
+        for (shard, open) in zip(cache.shards, produces) {
+            guard await earlierProducesEnd(open, on: shard) else { return false }
+        }
+        // With acks=1 a produce ends before its commit, and it may be for another loop's partition.
+        for shard in cache.shards where await !commits(topics, on: shard) { return false }
+        return true
+    }
+
+    private func earlierProducesEnd(
+        _ open: OpenProduces,
+        on shard: isolated PartitionShard
+    ) async -> Bool {
+        let since = shard.loop.clock.monotonicNanoseconds - Self.superUserTime
+        guard open.superUserAt < since else { return false }
+        open.beginGeneration()
+        return await wait(on: shard) { open.earlier == 0 } && open.superUserAt < since
+    }
+
+    private func commits(_ topics: Set<String>, on shard: isolated PartitionShard) async -> Bool {
+        let fenced = shard.partitions.values.filter { topics.contains($0.id.topic) }
+        return await wait(on: shard) {
+            fenced.allSatisfy {
+                $0.leaderEpoch == nil || $0.nextOffset <= $0.log.logEndOffset.rawValue
+            }
+        }
+    }
+
+    /// It polls, so that no produce has to look for a waiter.
+    private func wait(on shard: isolated PartitionShard, until holds: () -> Bool) async -> Bool {
+        let deadline = shard.loop.clock.monotonicNanoseconds + Self.timeout
+        while !holds() {
+            guard shard.loop.clock.monotonicNanoseconds < deadline else { return false }
+            await shard.loop.sleep(nanoseconds: .milliseconds(2))
+        }
+        return true
+    }
+}
+
+/// Counts the produces of one loop that have begun and have no response yet.
+final class OpenProduces: @unchecked Sendable {
+    // Unchecked: confined to its loop.
+    private var generation = 0
+    private var current = 0
+    /// Those of former generations.
+    private(set) var earlier = 0
+    /// When a super user last began one, by the monotonic clock.
+    var superUserAt = Int64.min
+
+    /// Returns what ``end(_:)`` takes.
+    func begin() -> Int {
+        current += 1
+        return generation
+    }
+
+    func end(_ begun: Int) { if begun == generation { current -= 1 } else { earlier -= 1 } }
+
+    func beginGeneration() {
+        (earlier, current) = (earlier + current, 0)
+        generation += 1
+    }
+}
