@@ -51,10 +51,17 @@ package struct RecordLoss: Sendable {
     }
 
     /// `bounds` were looked up for the change's cutoff.
-    package mutating func add(_ bounds: OffsetBounds?, bytes: Int64?, under change: RetentionChange)
-    {
+    ///
+    /// - Returns: The offsets at which records would go; `nil` if that is not known.
+    @discardableResult
+    package mutating func add(
+        _ bounds: OffsetBounds?,
+        bytes: Int64?,
+        under change: RetentionChange
+    ) -> Range<Int64>? {
         guard let bounds, bytes != nil || change.maxBytes == nil else {
-            return unknownPartitions += 1
+            unknownPartitions += 1
+            return nil
         }
         let all = Self.count(bounds.start, bounds.end)
         var lost = change.maxAge.map { _ in Self.count(bounds.start, bounds.atTime ?? bounds.end) }
@@ -63,6 +70,9 @@ package struct RecordLoss: Sendable {
         }
         if let lost { deleted = (deleted ?? 0) + lost }
         if change.startsCompaction { compacted = (compacted ?? 0) + all - (lost ?? 0) }
+        let last = Double(bounds.start) + (change.startsCompaction ? all : lost ?? 0)
+        let end = min(Int64(exactly: last.rounded()) ?? .max, bounds.end)
+        return bounds.start..<max(bounds.start, end)
     }
 
     package var sentences: [String] {

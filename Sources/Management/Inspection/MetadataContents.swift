@@ -24,12 +24,7 @@ struct MetadataContents {
     init(_ partition: PartitionInspection, _ wal: WALContents) throws {
         var next = partition.survey.logStartOffset
         isComplete = next == .zero
-        for state in partition.survey.segments {
-            try partition.forEachBatch(in: state.segment, wal) { try replay($0, expecting: &next) }
-        }
-        for entry in partition.unflushed where entry.offsets != nil {
-            try replay(try partition.batch(of: entry, wal), expecting: &next)
-        }
+        try partition.forEachBatch(wal) { try replay($0, expecting: &next) }
         if next < partition.endOffset || !partition.isEndKnown { isComplete = false }
     }
 

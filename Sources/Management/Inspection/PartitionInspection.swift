@@ -238,6 +238,12 @@ struct PartitionInspection {
         !state.damage.isEmpty || state.hasBytesBeyondCheckpoint
     }
 
+    /// The readable batches of the segments, and then those that only the WAL has.
+    func forEachBatch(_ wal: WALContents, _ body: (RecordBatch) throws -> Void) throws {
+        for state in survey.segments { try forEachBatch(in: state.segment, wal, body) }
+        for entry in unflushed where entry.offsets != nil { try body(try batch(of: entry, wal)) }
+    }
+
     /// Every batch of a segment that can be read from it or from the WAL, in order.
     func forEachBatch(
         in segment: Segment,

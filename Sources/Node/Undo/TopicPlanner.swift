@@ -45,7 +45,9 @@ struct TopicPlanner {
         plan.needs.append((.create, .topic(name ?? topicName)))
         let unknown = partitions.indices.filter { partitions[$0] == nil }
         if !unknown.isEmpty {
-            plan.missing.append(
+            plan.lack(
+                .records,
+                of: topicName,
                 "No leader responds for partitions \(String.listing(unknown)), so their records"
                     + " cannot be checked; the undo ends when they are back."
             )
@@ -120,8 +122,15 @@ struct TopicPlanner {
         if plan.name != act.topic, partitions.contains(where: { $0?.hasOpenTransactions == true }) {
             plan.details.append("It returns once its open transactions have ended.")
         }
+        if partitions.contains(where: { $0?.isMirror == true }) {
+            let detail =
+                "It was a mirror, and returns as an ordinary topic whose open transactions are aborted."
+            plan.differences.append(Difference(.link, topicName, .differs, .decision, detail))
+        }
         if image.undo.deferredMarkers(of: act.id).count >= DeferredMarker.limit {
-            plan.missing.append(
+            plan.lack(
+                .producers,
+                of: topicName,
                 "The outcomes of some transactions that ended while a partition was offline; such a"
                     + " transaction may hang, or get its producer's next outcome."
             )
@@ -131,7 +140,9 @@ struct TopicPlanner {
             plan.details.append("Its earlier acts stay: \(String.listing(earlier)).")
         }
         if case let later = others.filter({ $0 > act.id }), !later.isEmpty {
-            plan.missing.append(
+            plan.lack(
+                .records,
+                of: topicName,
                 "What a change of the defaults has deleted since; undo acts \(String.listing(later))"
                     + " next."
             )
@@ -147,13 +158,19 @@ struct TopicPlanner {
         plan.summary = "Turn the compaction of topic '\(topicName)' off again"
         plan.summary += plan.name.map { ", and bring back its records as topic '\($0)'." } ?? "."
         guard let found = await parts.copies.describe(act) else {
-            plan.missing.append("A partition's leader does not say what has been compacted.")
+            plan.lack(
+                .records,
+                of: topicName,
+                "A partition's leader does not say what has been compacted."
+            )
             return
         }
         if plan.name != nil {
-            plan.missing += found.missing
+            for text in found.missing { plan.lack(.records, of: topicName, text) }
         } else if found.isCompacted {
-            plan.missing.append(
+            plan.lack(
+                .records,
+                of: topicName,
                 "The records that compaction has removed. To get them back as a new topic, give"
                     + " its name with --as, now or until the act is final."
             )
@@ -176,7 +193,9 @@ struct TopicPlanner {
                 expired += gone
                 continue
             }
-            plan.missing.append(
+            plan.lack(
+                .records,
+                of: topicName,
                 "\(counted(gone, "record")) of partition \(index), below offset"
                     + " \(partition.offsets.lowerBound): its leader had to drop them."
             )
@@ -196,13 +215,15 @@ struct TopicPlanner {
     /// The positions and the readers that a topic has once it has a name again.
     private func addReturn(as name: String, to plan: inout UndoPlan) async {
         if let (groups, missing) = await parts.positions.groups(of: act) {
-            plan.missing += missing
+            for text in missing { plan.lack(.positions, of: Difference.wholeKind, text) }
             if !groups.isEmpty {
                 let count = counted(groups.count, "group")
                 plan.details.append("The positions of \(count) return with it.")
             }
         } else {
-            plan.missing.append(
+            plan.lack(
+                .positions,
+                of: Difference.wholeKind,
                 "A group coordinator does not respond, so the groups' positions cannot be checked;"
                     + " the undo ends when it is back."
             )
@@ -212,9 +233,10 @@ struct TopicPlanner {
         plan.needs.append((.read, .topic(topicName)))
         let added = readers(of: name).subtracting(readers(of: topicName)).sorted()
         guard !added.isEmpty else { return }
-        plan.warnings.append(
+        let detail =
             "The ACLs of '\(name)' let \(String.listing(added)) read records of '\(topicName)'."
-        )
+        plan.warnings.append(detail)
+        plan.differences.append(Difference(.acl, name, .opens, .decision, detail))
     }
 
     /// The principals that an ACL allows to read a topic, and none denies it; `*` without any ACL.

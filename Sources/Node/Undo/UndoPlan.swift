@@ -1,3 +1,4 @@
+import ClusterMetadata
 import NodeCore
 import Security
 
@@ -9,16 +10,23 @@ package struct UndoPlan: Sendable {
     package var summary: String
     package var details: [String] = []
     package var warnings: [String] = []
-    /// What would not come back, or cannot be checked; the undo needs the operator's acceptance.
-    package var missing: [String] = []
+    /// What would not come back as it was, or cannot be checked.
+    package var differences: [Difference] = []
     /// What the caller must be allowed; as in Kafka, Create on the cluster counts for every topic.
     package var needs: [(operation: AclOperation, resource: AclResource)] = []
     /// The ids of the act and of those that go with it.
     package var acts: [String]
 
+    /// What would be lost; the undo needs the operator's acceptance.
+    package var missing: [String] { differences.filter { $0.effect == .loses }.map(\.detail) }
+
+    mutating func lack(_ kind: StateKind, of name: String, _ sentence: String) {
+        differences.append(Difference(kind, name, .loses, .decision, sentence))
+    }
+
     /// Differs between plans that the operator must see again; figures that grow are no part of it.
     package var basis: String {
-        "\(acts) \(name ?? "") \(missing.count) \(warnings.count)"
+        "\(acts) \(name ?? "") \(differences.count) \(warnings.count)"
     }
 }
 

@@ -110,7 +110,7 @@ package struct UndoService: Sendable {
             let (from, to) = (change.current.map { "\($0)" }, change.restored.map { "\($0)" })
             return "\(change.topic)-\(change.partition): from \(from ?? "none") to \(to ?? "none")"
         }
-        plan.missing = undo.missing
+        for text in undo.missing { plan.lack(.positions, of: act.group, text) }
         plan.needs = plan.act.destroying + [(.read, .group(act.group))]
         plan.needs += Set(undo.changes.map(\.topic)).sorted().map { (.read, .topic($0)) }
         return plan

@@ -1,11 +1,10 @@
 import Backup
+import ClusterMetadata
 import ObjectStorage
 import Platform
 
 /// The lines that `restore` prints.
 enum RestoreReport {
-    private static let namedObjects = 10
-
     static func list(_ points: [RestorePreparation.Listed]) -> [String] {
         let rows = points.map { listed in
             switch listed.root {
@@ -36,14 +35,9 @@ enum RestoreReport {
         return [
             "recovery point \(point.id) of \(time), cluster \(point.clusterID), \(nodes)",
             "",
-        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows) + keptTopics(of: plan)
-            + security(of: plan) + defaults(of: point)
-    }
-
-    private static func keptTopics(of plan: RestorePlan) -> [String] {
-        guard !plan.keptTopics.isEmpty else { return [] }
-        return ["", "kept for undo and not restored; a point from before the act has the records:"]
-            + plan.keptTopics.map { "  \($0)" }
+        ] + table([["NAME", "PARTITIONS", "BYTES"]] + rows) + security(of: plan)
+            + defaults(of: point)
+            + ["", "not restored:"] + plan.differences.lines
     }
 
     private static func security(of plan: RestorePlan) -> [String] {
@@ -78,25 +72,6 @@ enum RestoreReport {
                 "another cluster shares the prefix, and its newest point is of"
                     + " \(UTCText.iso8601(milliseconds: other.time)); if that is the one to"
                     + " continue, use --point \(other.id)"
-            )
-        }
-        if plan.users == .notSaved {
-            warnings.append(
-                "the point was written without object.store.encryption.key.file, so it has no users;"
-                    + " create them again, starting with bootstrap.user.file"
-            )
-        } else if plan.users == .needsKey, plan.userCount > 0 {
-            warnings.append(
-                "the point's users are encrypted and will be left out; to restore them, run this"
-                    + " command and the nodes with object.store.encryption.key.file"
-            )
-        }
-        let missing = plan.missingObjects
-        if !missing.isEmpty {
-            warnings.append(
-                "the store lacks \(missing.count) of the point's objects, so fetches of their records"
-                    + " will fail: \(missing.prefix(namedObjects).joined(separator: ", "))"
-                    + (missing.count > namedObjects ? ", ..." : "")
             )
         }
         return warnings

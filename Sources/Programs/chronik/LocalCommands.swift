@@ -1,6 +1,7 @@
-/// The commands that also concern this machine.
+/// The commands that also concern this machine, or need no cluster.
 enum LocalCommands {
     static let all: [CommandNode] = [
         .command(DevCommand.self), .command(DoctorCommand.self), .command(BundleCommand.self),
+        .command(InventoryCommand.self),
     ]
 }

@@ -1,6 +1,7 @@
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import LogStorage
@@ -178,6 +179,9 @@ package final class DirectoryRecovery {
             try rebuild.append(snapshot)
             rebuild.moveStart(to: snapshot.baseOffset)
         }
+        if partition.id.topic == InternalTopic.consumerOffsets.rawValue {
+            try rewindOffsets(in: partition, plan, rebuild, now: now)
+        }
         if let saved = bucket.manifest(ofTopic: partition.topicID, partition.id.partition, in: plan)
         {
             rebuild.adoptExtents(of: saved)
@@ -188,6 +192,29 @@ package final class DirectoryRecovery {
             raftIndex: max(partition.lastEntry.index, GroupLog.foundingIndex) + 1,
             raftTerm: epoch
         )
+    }
+
+    private func rewindOffsets(
+        in partition: PartitionInspection,
+        _ plan: RecoveryPlan,
+        _ rebuild: PartitionRebuild,
+        now: Int64
+    ) throws {
+        var rewind = OffsetRewind()
+        try partition.forEachBatch(inspection.wal) { rewind.replay($0) }
+        var end = partition.endOffset
+        for record in rewind.records(for: plan.shortenedLogs) {
+            var builder = RecordBatchBuilder(baseTimestamp: now)
+            builder.append(
+                key: record.key,
+                value: record.value,
+                headers: record.headers.map { ($0.key, $0.value) }
+            )
+            let batch = builder.finish()
+            batch.assign(baseOffset: end, leaderEpoch: LeaderEpoch(plan.epoch))
+            try rebuild.append(batch)
+            end = batch.nextOffset
+        }
     }
 
     /// An unregistered directory is the only one that may start with data and an empty WAL.

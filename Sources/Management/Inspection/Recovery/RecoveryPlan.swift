@@ -162,8 +162,7 @@ package struct RecoveryPlan {
             "Plan \(id) for cluster \(Logger.escapingControls(clusterID))",
             "Surviving nodes: \(list(Array(survivors.keys)))",
             "Nodes permanently removed: \(list(lostNodes))",
-            "Metadata: that of node \(metadataSource); later changes of topics, configurations, users"
-                + " and ACLs may be lost",
+            "Metadata: that of node \(metadataSource)",
             "",
         ]
         let width = partitions.map { "\($0.id)".count }.max() ?? 0
@@ -176,6 +175,7 @@ package struct RecoveryPlan {
                 name + padding + Self.describe(partition) + Logger.escapingControls(remark)
             )
         }
+        lines += ["", "May be lost:"] + differences.lines.map(Logger.escapingControls)
         lines += [
             "",
             "\(count(.complete)) partitions are complete, \(count(.mayBeShort)) may lack records, and"

@@ -14,8 +14,8 @@ package struct RestorePlan: Sendable {
     package let alternatives: [RecoveryPoint]
     /// The keys of objects with records that the point names and the store lacks, sorted.
     package let missingObjects: [String]
-    /// What the cluster kept for undo at the point, and a restore leaves out.
-    package let keptTopics: [String]
+    /// What the restored cluster lacks.
+    package let differences: [Difference]
     package let userCount: Int
     /// Never ``SavedUsers/Contents/wrongKey``.
     package let users: SavedUsers.Contents
@@ -105,12 +105,17 @@ package enum RestorePreparation {
         guard highestOwner < .max else {
             throw RestoreError("\(source.url)/\(Bucket.ownerKey(.max)) is no cluster's; delete it")
         }
+        let missingObjects = try await missing(of: named, in: source)
         return RestorePlan(
             point: point,
             newest: try? listed.first { $0.id == newest }?.root.get(),
             alternatives: others,
-            missingObjects: try await missing(of: named, in: source),
-            keptTopics: cluster.image.keptTopics.map(cluster.image.description(ofKept:)).sorted(),
+            missingObjects: missingObjects,
+            differences: RestoreDifferences(
+                cluster: cluster,
+                users: users,
+                missingObjects: missingObjects
+            ).all,
             userCount: cluster.users.count,
             users: users,
             aclCount: cluster.image.acls.count,

@@ -27,7 +27,7 @@ struct SavedCluster: Sendable {
     let users: SavedUsers
     private var manifests: [PartitionKey: PartitionManifest] = [:]
     /// By partition of `__consumer_offsets`.
-    private var groups: [Int32: [RecoveryPart.Group]] = [:]
+    private(set) var groups: [Int32: [RecoveryPart.Group]] = [:]
 
     /// Downloads and checks the point's metadata and parts; `progress` gets each part.
     init(

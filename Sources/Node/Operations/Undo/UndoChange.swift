@@ -160,6 +160,7 @@ struct UndoChange: Sendable {
             "dry_run": .bool(progress == nil), "summary": .wire(summary), "details": lines(details),
             "warnings": lines(plans.flatMap(\.warnings)),
             "missing": lines(plans.flatMap(\.missing)),
+            "differences": .array(plans.flatMap(\.differences).map(\.json)),
             "acts": lines(acts), "finished": .bool(progress == .done),
             "plan_id": .optional(plan.id),
         ])

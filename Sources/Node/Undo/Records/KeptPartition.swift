@@ -2,11 +2,12 @@ import Bytes
 import ClusterMetadata
 import KafkaProtocol
 import LogStorage
+import Mirroring
 
 /// What a partition's leader has of its records.
 ///
 ///     first offset, end offset, bytes, hidden bytes (i64 each), has dropped early u8,
-///     has open transactions u8, is tiered u8,
+///     has open transactions u8, is tiered u8, is mirror u8,
 ///     hidden: u16 count, each act, first offset, end offset (i64 each)
 package struct KeptPartition: Sendable, Equatable {
     /// The records that one act has hidden, whether the log still has them or not.
@@ -26,6 +27,8 @@ package struct KeptPartition: Sendable, Equatable {
     package var hasDroppedEarly = false
     package var hasOpenTransactions = false
     package var isTiered = false
+    /// Its log was never promoted.
+    package var isMirror = false
 }
 
 extension KeptPartition {
@@ -50,6 +53,7 @@ extension KeptPartition {
         }
         hasOpenTransactions = !log.producers.transactions.open.isEmpty
         isTiered = log.remote.isTiered
+        isMirror = log.mirror?.isPromoted == false
     }
 
     func write(to out: inout ByteWriter) {
@@ -59,6 +63,7 @@ extension KeptPartition {
         out.write(flag: hasDroppedEarly)
         out.write(flag: hasOpenTransactions)
         out.write(flag: isTiered)
+        out.write(flag: isMirror)
         out.write(UInt16(hidden.count))
         for entry in hidden {
             for number in [entry.act, entry.offsets.lowerBound, entry.offsets.upperBound] {
@@ -73,6 +78,7 @@ extension KeptPartition {
         hasDroppedEarly = try reader.readFlag()
         hasOpenTransactions = try reader.readFlag()
         isTiered = try reader.readFlag()
+        isMirror = try reader.readFlag()
         for _ in 0..<(try reader.readUInt16()) {
             hidden.append(Hidden(act: try reader.read(), offsets: try reader.readOffsets()))
         }

@@ -39,6 +39,8 @@ final class BatchClient {
     let context: CommandContext
     let cluster: ClusterClient
     let failures: FailureReport
+    /// In place of the settings' own.
+    var retryTimeout: Int64?
 
     init(_ context: CommandContext, _ cluster: ClusterClient) {
         self.context = context
@@ -112,7 +114,7 @@ final class BatchClient {
             }
             if again.isEmpty { break }
             (pending, isRetry) = (again, true)
-        } while await cluster.backOff(&window)
+        } while await cluster.backOff(&window, timeout: retryTimeout)
         return results
     }
 

@@ -134,7 +134,8 @@ enum ConfigUpdate {
                     return .text(
                         ListenerStoreKey($0.key)?.key.isHidden == true ? "[hidden]" : value
                     )
-                }
+                },
+                differences: effect.differences
             )
             guard try await plan.confirm(context) else { return }
         }

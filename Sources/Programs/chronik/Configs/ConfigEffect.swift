@@ -1,9 +1,11 @@
+import ClusterMetadata
 import KafkaClient
 
 /// What a plan says of new values: their units, the records that would go, and the undo.
 struct ConfigEffect {
     /// What the plan appends to its summary.
     private(set) var text = ""
+    private(set) var differences: [Difference] = []
     /// `nil` if the changes delete nothing.
     private(set) var undo: UndoHint?
 
@@ -31,7 +33,8 @@ struct ConfigEffect {
             let known = topicValues.compactMapValues(\.self)
             let loss = try await LossQueries(client: client).ofSetting(known, in: topic)
             guard loss != nil || known.count < topicValues.count else { return }
-            text += loss?.text ?? " How many records would go is unknown."
+            differences = loss?.differences ?? []
+            text += loss?.records.text ?? " How many records would go is unknown."
         } catch {
             text += " How many records would go is unknown."
         }

@@ -1,4 +1,6 @@
 import Arguments
+import ClusterMetadata
+import KafkaMessages
 import Platform
 
 /// What a destructive command is about to do.
@@ -11,17 +13,27 @@ struct Plan: Printable {
     /// One sentence that says what will happen.
     let summary: String
     let steps: Table
+    /// The state that it would not carry.
+    let differences: [Difference]
 
-    init(_ summary: String, steps: Table) {
+    init(_ summary: String, steps: Table, differences: [Difference] = []) {
         self.summary = summary
         self.steps = steps
+        self.differences = differences
     }
 
     var text: String {
         TerminalText.escaped(summary) + "\n" + (steps.rows.isEmpty ? "" : steps.text)
+            + differences.lines.map { TerminalText.escaped($0.wireText) + "\n" }.joined()
     }
 
-    var json: JSONValue { .object(["plan": .string(summary), "steps": steps.json]) }
+    var json: JSONValue {
+        var members: [(name: String, value: JSONValue)] = [
+            ("plan", .string(summary)), ("steps", steps.json),
+        ]
+        if !differences.isEmpty { members.append(("differences", .array(differences.map(\.json)))) }
+        return .object(members)
+    }
 
     /// Shows the plan and asks; false after a dry run, and an error unless the answer is yes.
     ///

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
@@ -8,18 +9,24 @@ struct LossQueries {
     /// Retention is often shortened during an outage, so a plan must not wait long for a leader.
     private static let retryTimeout = Int64.seconds(2)
 
+    typealias Loss = (records: RecordLoss, differences: [Difference])
+
     let client: BatchClient
 
-    func ofDeleting(_ topics: [TopicInfo]) async -> RecordLoss {
+    func ofDeleting(_ topics: [TopicInfo]) async -> Loss {
         let partitions = topics.flatMap(\.partitions)
         let bounds = await bounds(of: partitions, time: nil)
-        return partitions.reduce(into: RecordLoss()) { $0.add(bounds[$1]) }
+        let deleted = DeletedState(bounds.mapValues { $0.start..<max($0.start, $0.end) })
+        return (
+            partitions.reduce(into: RecordLoss()) { $0.add(bounds[$1]) },
+            await deleted.differences(client)
+        )
     }
 
     /// Of giving topic keys new values: in one topic, or as defaults for `nil`.
     ///
     /// - Returns: `nil` if no topic would lose a record that it keeps now.
-    func ofSetting(_ values: [String: String], in name: String?) async throws -> RecordLoss? {
+    func ofSetting(_ values: [String: String], in name: String?) async throws -> Loss? {
         let topics = try await client.cluster.metadata(of: name.map { [$0] }).topics
             .compactMap(TopicInfo.init).filter { !$0.isInternal }
         if topics.isEmpty, let name { throw CommandError("topic \(name) cannot be described") }
@@ -40,13 +47,16 @@ struct LossQueries {
         let sizes = sized.isEmpty ? [:] : await TopicQueries(client: client).sizes(of: sized)
         let now = client.context.loop.clock.wallMilliseconds
         var loss = RecordLoss()
+        var offsets: [TopicPartition: Range<Int64>] = [:]
         for (time, changes) in Dictionary(grouping: changes, by: { $0.change.cutoff(now: now) }) {
             let bounds = await bounds(of: changes.flatMap(\.topic.partitions), time: time)
             for (topic, change) in changes {
-                for id in topic.partitions { loss.add(bounds[id], bytes: sizes[id], under: change) }
+                for id in topic.partitions {
+                    offsets[id] = loss.add(bounds[id], bytes: sizes[id], under: change)
+                }
             }
         }
-        return loss
+        return (loss, await DeletedState(offsets).differences(client))
     }
 
     /// Of the partitions whose leaders respond.

@@ -121,9 +121,10 @@ enum TopicDelete: Command {
             let loss = await LossQueries(client: client).ofDeleting(topics)
             let undo = await UndoHint(for: topics.map { .topic($0.name) }, context)
             let plan = Plan(
-                "Delete \(counted(topics.count, "topic")) with all records." + loss.text
+                "Delete \(counted(topics.count, "topic")) with all records." + loss.records.text
                     + undo.sentence,
-                steps: Table(["topic", "partitions", "size"], rows: steps)
+                steps: Table(["topic", "partitions", "size"], rows: steps),
+                differences: loss.differences
             )
             guard try await plan.confirm(context) else { return }
             // By id: a topic that took the name while the plan was shown is not the one confirmed.

@@ -43,7 +43,11 @@ enum TopicTruncate: Command {
             let logs = try await queries.bounds(of: chosen, for: target)
             let truncation = try Truncation(logs, before: target)
             let undo = await UndoHint(for: [.topic(topic.name)], context)
-            let plan = Plan(truncation.plan.summary + undo.sentence, steps: truncation.plan.steps)
+            let plan = Plan(
+                truncation.plan.summary + undo.sentence,
+                steps: truncation.plan.steps,
+                differences: await DeletedState(truncation.deleted).differences(client)
+            )
             guard try await plan.confirm(context) else { return }
             let rows = try await delete(before: truncation.newStarts, with: client)
             context.output.print(changes: Table(["topic", "partition", "start"], rows: rows))
@@ -77,7 +81,7 @@ enum TopicTruncate: Command {
                     let id = TopicPartition(topic: topic.name, partition: $0.partitionIndex)
                     // The response has no messages.
                     let isPolicy = $0.errorCode == ErrorCode.policyViolation.rawValue
-                    let message = isPolicy ? "the topic's cleanup.policy must include delete" : nil
+                    let message = isPolicy ? policy : nil
                     return .init(
                         id,
                         $0.lowWatermark,
@@ -97,6 +101,7 @@ enum TopicTruncate: Command {
 /// Where partitions will start once their oldest records are deleted.
 struct Truncation {
     private(set) var newStarts: [TopicPartition: Int64] = [:]
+    private(set) var deleted: [TopicPartition: Range<Int64>] = [:]
     let plan: Plan
 
     /// An offset beyond a partition's end is refused: it was probably meant for another one.
@@ -115,6 +120,7 @@ struct Truncation {
             }
             let start = target.offset(in: bounds) ?? bounds.start
             newStarts[partition] = start
+            deleted[partition] = bounds.start..<max(bounds.start, start)
             loss.add(OffsetBounds(start: bounds.start, end: start))
             steps.append([
                 .name(partition.topic), .integer(partition.partition), .integer(bounds.start),

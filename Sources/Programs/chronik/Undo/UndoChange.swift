@@ -1,4 +1,5 @@
 import Arguments
+import ClusterMetadata
 import Platform
 
 /// An undo or a purge: the node's plan, its confirmation, and the wait for the end.
@@ -48,12 +49,16 @@ struct UndoChange {
 
     private static func plan(_ response: AdminDocument) throws -> Plan {
         var steps = Table(["kind", "detail"])
+        let differences = (response.json["differences"]?.arrayValue ?? []).compactMap(
+            Difference.init(json:)
+        )
         for (list, kind) in [("details", "step"), ("warnings", "warning"), ("missing", "missing")] {
-            for line in try response.list(list) {
+            for line in try response.list(list)
+            where !differences.contains(where: { $0.detail == line.json.stringValue }) {
                 steps.append([.text(kind), .text(line.json.stringValue)])
             }
         }
-        return Plan(try response.text("summary"), steps: steps)
+        return Plan(try response.text("summary"), steps: steps, differences: differences)
     }
 
     /// An act that is being undone or purged leaves the list only when that is done.

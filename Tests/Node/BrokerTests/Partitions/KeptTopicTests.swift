@@ -334,7 +334,8 @@ import Testing
 
         let restored = try TieredCluster.empty(1, objects: objects)
         let plan = try restored.prepare(restored[1])
-        #expect(plan.point.topics.isEmpty && plan.keptTopics == ["deleted topic 'orders' (act 1)"])
+        #expect(plan.point.topics.isEmpty)
+        #expect(plan.differences.contains { $0.detail.contains("deleted topic 'orders' (act 1)") })
         try restored.restore()
         #expect(restored[1].image.storedTopics.allSatisfy { $0.isInternal })
     }

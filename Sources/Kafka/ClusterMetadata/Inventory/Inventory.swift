@@ -1,0 +1,146 @@
+/// What may take state away, or move it to another cluster.
+package enum StateEvent: String, CaseIterable, Sendable {
+    /// With compaction.
+    case retention
+    /// The deletion of a topic, and its undo.
+    case undo
+    case restore
+    /// From a minority of the nodes.
+    case recovery
+    case mirroring
+    case cutOver = "cut-over"
+    case failover
+    case copyBack = "copy-back"
+}
+
+/// What an event does to a kind of state.
+///
+/// No case drops it in silence: a command names state as a ``Difference`` of its kind.
+package enum StateOutcome: Sendable, Equatable {
+    case carried
+    /// Carried but for this, which the command names.
+    case partly(String)
+    /// Not carried, and named by the command; with what that means.
+    case named(String)
+}
+
+extension StateKind {
+    /// One outcome per event, so that neither a kind nor an event can come without its cells.
+    private struct Row {
+        let retention: StateOutcome
+        let undo: StateOutcome
+        let restore: StateOutcome
+        let recovery: StateOutcome
+        let mirroring: StateOutcome
+        let cutOver: StateOutcome
+        let failover: StateOutcome
+        let copyBack: StateOutcome
+    }
+
+    /// A cell of the inventory.
+    package func outcome(of event: StateEvent) -> StateOutcome {
+        switch event {
+        case .retention: row.retention
+        case .undo: row.undo
+        case .restore: row.restore
+        case .recovery: row.recovery
+        case .mirroring: row.mirroring
+        case .cutOver: row.cutOver
+        case .failover: row.failover
+        case .copyBack: row.copyBack
+        }
+    }
+
+    private static let sincePoint = StateOutcome.partly("Changes since the point are lost.")
+    private static let sinceSurvivors = StateOutcome.partly(
+        "Changes that no survivor has are lost."
+    )
+    private static let sinceContact = StateOutcome.partly(
+        "Changes since the link last read them are lost."
+    )
+    private static let staysHere = StateOutcome.named("Changes since the promotion stay here.")
+
+    private var row: Row {
+        switch self {
+        case .records:
+            Row(
+                retention: .named("They are deleted."),
+                undo: .carried,
+                restore: .partly(
+                    "Later records are lost, and those of topics that are not tiered."
+                ),
+                recovery: Self.sinceSurvivors,
+                mirroring: .carried,
+                cutOver: .carried,
+                failover: Self.sinceContact,
+                copyBack: .carried
+            )
+        case .positions:
+            Row(
+                retention: .partly("A group skips the records that it has not read."),
+                undo: .carried,
+                restore: .partly(
+                    "Later commits are lost, and offsets move into the restored logs."
+                ),
+                recovery: .partly(
+                    "Commits that no survivor has are lost, and an offset beyond its log goes back."
+                ),
+                mirroring: .carried,
+                cutOver: .carried,
+                failover: Self.sinceContact,
+                copyBack: .carried
+            )
+        case .deliveryState:
+            Row(
+                retention: .named("A share group skips the records that it has not settled."),
+                undo: .carried,
+                restore: Self.sincePoint,
+                recovery: Self.sinceSurvivors,
+                mirroring: .carried,
+                cutOver: .carried,
+                failover: Self.sinceContact,
+                copyBack: .named("Only start offsets go back; later records are delivered again.")
+            )
+        case .producers:
+            Row(
+                retention: .carried,
+                undo: .carried,
+                restore: .named("Transactional ids begin anew, and open transactions are aborted."),
+                recovery: Self.sinceSurvivors,
+                mirroring: Self.producersBeginAnew,
+                cutOver: Self.producersBeginAnew,
+                failover: .named(
+                    "Transactional ids begin anew, and open transactions are aborted."
+                ),
+                copyBack: Self.producersBeginAnew
+            )
+        case .topic, .groupConfiguration, .schemas, .acl, .quota, .user, .clientMetrics:
+            Row(
+                retention: .carried,
+                undo: .carried,
+                restore: Self.sincePoint,
+                recovery: Self.sinceSurvivors,
+                mirroring: .carried,
+                cutOver: .carried,
+                failover: Self.sinceContact,
+                copyBack: Self.staysHere
+            )
+        case .link:
+            Row(
+                retention: .carried,
+                undo: .partly("A deleted mirror returns as an ordinary topic."),
+                restore: .partly("Links are paused, and changes since the point are lost."),
+                recovery: Self.sinceSurvivors,
+                mirroring: Self.linksStay,
+                cutOver: Self.linksStay,
+                failover: Self.linksStay,
+                copyBack: .named("This cluster's other links stay here.")
+            )
+        }
+    }
+
+    private static let producersBeginAnew = StateOutcome.named(
+        "Transactional ids and sequences begin anew."
+    )
+    private static let linksStay = StateOutcome.named("The source's own links stay there.")
+}

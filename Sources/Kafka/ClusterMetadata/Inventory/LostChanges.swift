@@ -1,0 +1,57 @@
+extension StateKind {
+    /// What it means to go on without the kind's newest changes, as after a restore.
+    ///
+    /// `time` says which, as in "after 12:00".
+    package func lostChanges(_ time: String) -> Difference {
+        let (effect, detail, remedy): (Difference.Effect, String, String) =
+            switch self {
+            case .records:
+                (.loses, "records written \(time) are lost, and their offsets are used again", "")
+            case .topic:
+                (.loses, "changes of topics and their configurations \(time) are lost", "")
+            case .positions:
+                (.repeats, "groups read records again that they committed \(time)", "")
+            case .groupConfiguration:
+                (.differs, "changes of groups' configurations \(time) are lost", "")
+            case .deliveryState:
+                (.repeats, "share groups get records again that they settled \(time)", "")
+            case .producers:
+                (
+                    .differs, "sequences and transactions \(time) are forgotten",
+                    "restart the producers"
+                )
+            case .schemas:
+                (
+                    .loses, "schemas registered \(time) are lost, and their ids are skipped",
+                    "register them again"
+                )
+            case .acl:
+                (.opens, "grants, denials and revocations \(time) are undone", "check the ACLs")
+            case .quota: (.differs, "changes of quotas \(time) are lost", "")
+            case .user:
+                (
+                    .opens, "users and passwords are as they were, whatever changed \(time)",
+                    "check the users"
+                )
+            case .clientMetrics:
+                (.differs, "changes of client-metrics subscriptions \(time) are lost", "")
+            case .link: (.differs, "changes of links \(time) are lost, promotions too", "")
+            }
+        return Difference(self, Difference.wholeKind, effect, .decision, detail, remedy: remedy)
+    }
+}
+
+extension [Difference] {
+    private static let shownPerKind = 50
+
+    /// For a plan in text: a line each, by kind.
+    package var lines: [String] {
+        StateKind.allCases.flatMap { kind in
+            let own = filter { $0.kind == kind }
+            let hidden = own.count - Self.shownPerKind
+            return own.prefix(Self.shownPerKind).map {
+                "  \($0.id) (\($0.effect.rawValue)): \($0.sentence)"
+            } + (hidden > 0 ? ["  and \(hidden) more of kind \(kind.rawValue)"] : [])
+        }
+    }
+}

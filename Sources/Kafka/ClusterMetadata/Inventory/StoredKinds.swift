@@ -1,0 +1,39 @@
+// These switches have no default, so that new state cannot come without its row in the inventory.
+
+extension MetadataRecord {
+    /// `nil` for what describes the cluster's own nodes, replicas and bucket: no event carries that.
+    package var kind: StateKind? {
+        switch self {
+        // The brokers' dynamic configuration has the topics' defaults.
+        case .topic, .partition, .topicConfig, .removeTopic, .brokerConfig, .partitionState,
+            .removedTopics, .epochFloor:
+            .topic
+        case .entityConfig(.broker, _, _): nil
+        case .entityConfig(.group, _, _): .groupConfiguration
+        case .entityConfig(.clientMetrics, _, _): .clientMetrics
+        case .producerIDs, .counters: .producers
+        case .security(.credential), .security(.removeCredential), .security(.bootstrapMark): .user
+        case .security(.acl), .security(.removeAcl), .policy(.cluster): .acl
+        case .security(.quota): .quota
+        case .link: .link
+        case .undo: .records
+        case .broker, .brokerRegistration, .brokerState, .brokerReplacement, .removeBroker,
+            .brokerListeners, .brokerStatus, .brokerSnapshot, .removedNode, .recovery, .leaderships,
+            .assignment, .featureLevel, .bucketClaim, .bucketGenerations, .restore, .policy(.node),
+            .clusterIdentity, .snapshot:
+            nil
+        }
+    }
+}
+
+extension InternalTopic {
+    /// What is lost with the topic's newest records.
+    package var kinds: [StateKind] {
+        switch self {
+        case .clusterMetadata:
+            [.topic, .groupConfiguration, .producers, .acl, .quota, .user, .clientMetrics, .link]
+        case .consumerOffsets: [.positions, .deliveryState]
+        case .transactionState: [.producers]
+        }
+    }
+}

@@ -1,0 +1,64 @@
+import KafkaMessages
+import KafkaProtocol
+
+/// Takes the offsets of one partition of `__consumer_offsets` back into logs that have lost their end.
+///
+/// A group would otherwise skip the records that get those offsets again.
+package struct OffsetRewind {
+    private var table = OffsetTable()
+
+    package init() {}
+
+    /// Passes over what it cannot read, as a coordinator does.
+    package mutating func replay(_ batch: RecordBatch) {
+        guard !batch.isControl else {
+            if let marker = TransactionMarker(batch) { _ = table.end(marker) }
+            return
+        }
+        for record in (try? batch.records()) ?? [] {
+            guard let key = record.key,
+                case .offset(let group, let topic, let partition, let offset) =
+                    try? GroupRecords.decode(
+                        CoordinatorRecord(key: key, value: record.value, headers: record.headers)
+                    )
+            else { continue }
+            let place = OffsetTable.Key(group: group, topic: topic, partition: partition)
+            guard let offset else {
+                table.remove(place)
+                continue
+            }
+            let entry = OffsetTable.Entry(offset: offset, position: record.offset.rawValue)
+            if batch.isTransactional {
+                table.stage(entry, at: place, by: batch.producerID)
+            } else {
+                table.commit(entry, at: place)
+            }
+        }
+    }
+
+    /// The records to append; `ends` has the logs that may be shorter than they were.
+    ///
+    /// They also override an open transaction's offset beyond the end, whose outcome is not known.
+    package func records(
+        for ends: [TopicPartition: (topicID: KafkaUUID, end: Int64)]
+    ) -> [CoordinatorRecord] {
+        table.groups.keys.sorted().flatMap(table.slots).compactMap { key, slot in
+            guard let log = ends[TopicPartition(topic: key.topic, partition: key.partition)],
+                slot.entries.contains(where: {
+                    $0.belongs(to: log.topicID) && $0.offset.offset > log.end
+                })
+            else { return nil }
+            var offset = slot.committed?.offset
+            if offset?.offset ?? 0 > log.end {
+                offset?.offset = log.end
+                offset?.leaderEpoch = -1
+            }
+            return GroupRecords.offset(
+                group: key.group,
+                topic: key.topic,
+                partition: key.partition,
+                offset
+            )
+        }
+    }
+}
