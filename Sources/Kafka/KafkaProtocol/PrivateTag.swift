@@ -12,4 +12,9 @@ package enum PrivateTag {
     package static let cutOver: UInt32 = 10_001
     /// In a DescribeUserScramCredentials request and its response: see `UserKeys`.
     package static let userKeys: UInt32 = 10_050
+    /// Empty in an OffsetFetch request from version 8 on.
+    ///
+    /// Each offset of the response then has its commit time under the same tag, in milliseconds
+    /// since 1970, as an i64.
+    package static let commitTime: UInt32 = 10_090
 }
