@@ -30,5 +30,13 @@ extension PlantedMistake {
     package static let cutNotAwaited = Self()
     /// A cut does not wait for the markers of a transaction whose offsets are visible.
     package static let markersNotAwaited = Self()
+    /// A share group's state is imported before the mirrors have its dead letters and outputs.
+    package static let deliveriesOutrunOutputs = Self()
+    /// Only the start offsets of share groups follow, and nothing says so.
+    package static let settledRangesNotCarried = Self()
+    /// A share group that goes back on the source stays where it is here.
+    package static let shareRewindNotFollowed = Self()
+    /// The configuration of groups does not follow, and nothing says so.
+    package static let groupConfigsNotFollowed = Self()
 }
 #endif
