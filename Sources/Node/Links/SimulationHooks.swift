@@ -38,5 +38,7 @@ extension PlantedMistake {
     package static let shareRewindNotFollowed = Self()
     /// The configuration of groups does not follow, and nothing says so.
     package static let groupConfigsNotFollowed = Self()
+    /// An operator's denial of Write to everybody is taken for a fence, and is not copied.
+    package static let denialTakenForFence = Self()
 }
 #endif
