@@ -17,6 +17,7 @@ import Synchronization
 /// | `/admin/cluster/recovery-point`, `…/verify-recovery-point/{id}/{position}` | POST | Alter |
 /// | `/admin/cluster/take-over-bucket` | POST | Alter |
 /// | `/admin/links`, `/admin/links/{name}` | GET | Describe |
+/// | `/admin/links/{name}/compare` | POST | Describe |
 /// | `/admin/links/{name}/{action}` | POST | Alter |
 /// | `/admin/undo` | GET | Describe |
 /// | `/admin/undo/restore`, `…/purge` | POST | Describe; the node checks the topic or group |
@@ -43,18 +44,22 @@ package final class AdminRoutes: Sendable {
             case .metrics, .members, .partitions, .health, .survivors, .recoveryPoints: .describe
             case .transfer, .elect, .replace, .remove, .drain, .takeRecoveryPoint: .alter
             case .link(.change): .alter
-            case .link(.list), .link(.status), .undo: .describe
+            case .link(.list), .link(.status), .link(.compare), .undo: .describe
             }
         }
 
-        var isChange: Bool {
-            if case .undo(let route) = self { route != .list } else { needs == .alter }
+        var isPosted: Bool {
+            switch self {
+            case .undo(let route): route != .list
+            case .link(.compare): true
+            default: needs == .alter
+            }
         }
 
         var waitsForStore: Bool {
             switch self {
             case .recoveryPoints, .takeRecoveryPoint, .verifyRecoveryPoint, .takeOverBucket: true
-            case .link(.change), .undo: true
+            case .link(.change), .link(.compare), .undo: true
             default: false
             }
         }
@@ -239,7 +244,7 @@ package final class AdminRoutes: Sendable {
         } catch {
             return .now(error.response)
         }
-        let method = route.isChange ? "POST" : "GET"
+        let method = route.isPosted ? "POST" : "GET"
         guard request.method == method || (method == "GET" && request.method == "HEAD") else {
             let allowed = method == "GET" ? "GET, HEAD" : method
             return .now(
@@ -284,8 +289,13 @@ package final class AdminRoutes: Sendable {
         return switch route {
         case .live: .now(.plain("live\n"))
         case .link(let link):
-            if route.isChange {
+            if case .change = link {
                 .askingStore { audited(await respond(published.links, link, body, caller)) }
+            } else if route.waitsForStore {
+                .askingStore {
+                    let response = await respond(published.links, link, body, caller)
+                    return { response }
+                }
             } else {
                 .asking {
                     let response = await respond(published.links, link, body, caller)

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import ControlPlane
+import KafkaClient
 import KafkaProtocol
 import NodeCore
 import Platform
@@ -12,10 +13,12 @@ struct LinkContext: Sendable {
     let connector: SourceConnector
     let mirrors: ClusterMirrors
     let positions: PositionImporter
+    let stillness = Stillness()
     let log = Logger("links")
 
     var image: MetadataImage { cluster.image }
     var loop: EventLoop { cluster.loop }
+    var findings: FindingsCall { FindingsCall(cluster: cluster, board: mirrors.local.board) }
 
     func topicRules(of link: ClusterLink) -> TopicRules {
         TopicRules(link: link, image: image, nodeID: cluster.nodeID, staticConfigs: staticConfigs)
@@ -37,13 +40,16 @@ struct LinkContext: Sendable {
 
     func transition(
         _ topics: [MirroredTopic],
+        on terms: PromotionTerms? = nil,
         to state: (MirroredTopic) -> TopicMirror.State
     ) async throws(MetadataProblem) {
-        guard !topics.isEmpty else { return }
+        guard let link = topics.first?.link else { return }
         let steps = topics.map {
             LinkCommand.Transition($0.topic.id, from: $0.mirror.state, to: state($0))
         }
-        try await write(.link(.transition(steps)))
+        try await write(
+            .link(terms.map { .promotion(linkID: link.id, $0, steps) } ?? .transition(steps))
+        )
     }
 
     func fail(_ topic: MirroredTopic, because reason: String) async throws(MetadataProblem) {
@@ -71,6 +77,15 @@ extension [String] {
     /// The first few, and how many are left out.
     func abridged(to limit: Int) -> [String] {
         count <= limit ? self : prefix(limit) + ["and \(count - limit) more"]
+    }
+}
+
+/// Whether an error may end without an operator, as once an election is over.
+func isTransient(_ error: any Error) -> Bool {
+    switch error {
+    case let error as ClientError: error.isRetriable || error.code?.isTransient == true
+    case let problem as MetadataProblem: problem.code.isRetriable || problem.code.isTransient
+    default: false
     }
 }
 

@@ -22,8 +22,8 @@ package actor LinkService: LoopActor, LinkBackend {
     }
 
     private static let monitorInterval = Int64.milliseconds(500)
-    /// Before a step of a cut-over is tried again.
-    private static let retryPause = Int64.milliseconds(200)
+    /// Before a step of a cut-over is tried again; writers may be waiting, so the first are short.
+    private static let retryPauses: [Int64] = [2, 5, 10, 20, 20, 50, 50, 100, 100, 200]
 
     package nonisolated let loop: EventLoop
     private let context: LinkContext
@@ -33,7 +33,7 @@ package actor LinkService: LoopActor, LinkBackend {
     private var running: Set<Job> = []
     /// By the monotonic clock; a job without an entry is due.
     private var due: [Job: Int64] = [:]
-    private var waits: [Job: [String]] = [:]
+    private var waits: [Job: (reasons: [String], attempts: Int)] = [:]
     private var timer: LoopTimer?
     /// Whether the last check of the monitor saw a link, whose conditions the next may have to end.
     private var hadLinks = false
@@ -75,6 +75,7 @@ package actor LinkService: LoopActor, LinkBackend {
     package func start(calls: NodeCallRouter, gate: any ProduceAdmitting) async {
         calls.register(context.mirrors.local)
         calls.register(context.positions)
+        calls.register(context.findings)
         await context.mirrors.local.mirrors.start(sources: context.connector, gate: gate)
         await context.cluster.metadata.addObserver(Watch(service: self))
         schedule()
@@ -114,6 +115,7 @@ package actor LinkService: LoopActor, LinkBackend {
             followers[id] = nil
         }
         board.keep(only: led.map(\.id))
+        context.stillness.keep(only: image.links.all.map(\.id))
         guard !isStopped else { return }
         var wanted: Set<Job> = []
         if hadLinks || !image.links.all.isEmpty {
@@ -180,7 +182,7 @@ package actor LinkService: LoopActor, LinkBackend {
             jobs.append(step(job, of: "promotion") { try await cutOver.advance() })
         }
         if jobs.isEmpty { follower.onLoop { $0.disconnect() } }
-        let waiting = jobs.flatMap { waits[$0] ?? [] }
+        let waiting = jobs.flatMap { waits[$0]?.reasons ?? [] }
         board.update(link.id) { $0.ofCutOver = waiting }
         return jobs
     }
@@ -191,14 +193,16 @@ package actor LinkService: LoopActor, LinkBackend {
         of subject: String,
         _ advance: @escaping @Sendable () async throws -> [String]
     ) -> Job {
-        run(job, pause: Self.retryPause) { service in
+        let attempts = min(waits[job]?.attempts ?? 0, Self.retryPauses.count - 1)
+        run(job, pause: .milliseconds(Self.retryPauses[attempts])) { service in
             var found: [String]
             do {
                 found = try await advance()
             } catch {
                 found = [message(of: error)]
             }
-            service.waits[job] = found.abridged(to: 10).map { "the \(subject) waits: \($0)" }
+            let reasons = found.abridged(to: 10).map { "the \(subject) waits: \($0)" }
+            service.waits[job] = (reasons, attempts + 1)
         }
         return job
     }

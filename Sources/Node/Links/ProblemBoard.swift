@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaWire
 import Synchronization
 
@@ -6,6 +7,8 @@ final class ProblemBoard: Sendable {
     struct Entry: Sendable {
         var ofFollower: [String] = []
         var ofCutOver: [String] = []
+        /// Of the last round that the source answered.
+        var differences: [Difference]?
         /// When the source last answered a whole round, in milliseconds since 1970.
         var followedAt: Int64?
 

@@ -42,7 +42,7 @@ package struct ClusterLink: Sendable, Equatable {
     /// else at the source's end; `nil` for the source's log start.
     package var startTime: Int64?
     package var state = State.active
-    /// The `retention.ms` of new mirrors if the source describes no configurations. Since level 4.
+    /// The `retention.ms` of new mirrors if the source describes no configurations; since level 4.
     package var retention: Int64?
 
     package init(id: KafkaUUID, name: String, sourceClusterID: String, bootstrap: [BrokerEndpoint])

@@ -7,7 +7,7 @@ package enum SourceOwnedTopics {
         "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata",
         InternalTopic.clusterMetadata.rawValue,
     ]
-    /// Not marked as internal. Most are written all the time, so no cut-over would find them idle.
+    /// Not marked as internal; most are written all the time, so no cut-over would find them idle.
     private static let services = NameFilter(include: [
         "__remote_log_metadata", "__amazon_msk_canary*", "__confluent.support.metrics",
         "__redpanda.*", "__CruiseControlMetrics", "__KafkaCruiseControl*", "__strimzi*",

@@ -31,8 +31,27 @@ package enum LinkRequest: Sendable, Equatable {
         /// 0 for no limit.
         package var bytesPerSecond: Int?
         package var startTime: Int?
+        /// In milliseconds; -1 for no limit.
+        package var retention: Int?
 
         package init(bootstrap: [SocketAddress]? = nil) { self.bootstrap = bootstrap }
+    }
+
+    package struct PromotionOptions: Sendable, Equatable {
+        package static let maxWaitMilliseconds = 20_000
+
+        /// The ids of differences that do not stop it.
+        package var accepted: [String]
+        /// The caller has seen the plan and stopped the writers, so it begins without another.
+        package var isFenced: Bool
+        /// How long the response waits for its end.
+        package var waitMilliseconds: Int
+
+        package init(accepted: [String] = [], isFenced: Bool = false, waitMilliseconds: Int = 0) {
+            self.accepted = accepted
+            self.isFenced = isFenced
+            self.waitMilliseconds = waitMilliseconds
+        }
     }
 
     /// A topic as the status of the cluster that promoted it describes it.
@@ -65,7 +84,15 @@ package enum LinkRequest: Sendable, Equatable {
     case alter(String, Options)
     case pause(String, topics: [String]? = nil)
     case resume(String, topics: [String]? = nil)
-    case promote(String, topics: [String]? = nil, isForced: Bool = false, isDryRun: Bool = false)
+    /// With `isBack`, what this cluster has got since the promotion.
+    case compare(String, topics: [String]? = nil, isBack: Bool = false)
+    case promote(
+        String,
+        topics: [String]? = nil,
+        isForced: Bool = false,
+        isDryRun: Bool = false,
+        options: PromotionOptions = PromotionOptions()
+    )
     case rejoin(String, [PromotedTopic], mayMoveAside: Bool = false)
     case delete(String)
 }

@@ -6,8 +6,14 @@ package enum LinkRoute: Sendable {
         case create, alter, pause, resume, promote, failover, rejoin, delete
     }
 
+    private enum Direction: String, CaseIterable {
+        case forward, back
+    }
+
     case list
     case status(String)
+    /// Changes nothing, but has a body and asks the source.
+    case compare(String)
     case change(String, Action)
 
     package static let prefix = "/admin/links"
@@ -16,7 +22,7 @@ package enum LinkRoute: Sendable {
 
     private static let options = [
         "bootstrap", "credentials", "topics", "exclude_topics", "groups", "exclude_groups", "acls",
-        "quotas", "bytes_per_second",
+        "quotas", "bytes_per_second", "retention_ms",
     ]
 
     package static func serves(_ path: String) -> Bool { (path + "/").hasPrefix(prefix + "/") }
@@ -29,6 +35,7 @@ package enum LinkRoute: Sendable {
         switch parts.count {
         case 0: self = .list
         case 1: self = .status(parts[0])
+        case 2 where parts[1] == "compare": self = .compare(parts[0])
         case 2:
             guard let action = Action(rawValue: parts[1]) else { return nil }
             self = .change(parts[0], action)
@@ -37,15 +44,20 @@ package enum LinkRoute: Sendable {
     }
 
     static var templates: [String] {
-        [prefix, prefix + "/{name}"] + Action.allCases.map { "\(prefix)/{name}/\($0)" }
+        [prefix, prefix + "/{name}", prefix + "/{name}/compare"]
+            + Action.allCases.map { "\(prefix)/{name}/\($0)" }
     }
 
     func request(body: [UInt8]) throws(ConsoleError) -> LinkRequest {
+        let body = body.isEmpty ? Array("{}".utf8) : body
         switch self {
-        case .list: .list
-        case .status(let name): .status(name)
-        case .change(let name, let action):
-            try Self.request(action, of: name, body: body.isEmpty ? Array("{}".utf8) : body)
+        case .list: return .list
+        case .status(let name): return .status(name)
+        case .compare(let name):
+            let given = try ConsoleParameters(body: body, allowed: ["topics", "direction"])
+            let direction = try given.choice("direction", default: Direction.forward)
+            return .compare(name, topics: try given.patterns("topics"), isBack: direction == .back)
+        case .change(let name, let action): return try Self.request(action, of: name, body: body)
         }
     }
 
@@ -70,12 +82,15 @@ package enum LinkRoute: Sendable {
         case .pause: return .pause(name, topics: try read(["topics"]).patterns("topics"))
         case .resume: return .resume(name, topics: try read(["topics"]).patterns("topics"))
         case .promote, .failover:
-            let given = try read(["topics", "dry_run"])
+            let given = try read(
+                ["topics", "dry_run", "wait_ms"] + (action == .promote ? ["accept", "fenced"] : [])
+            )
             return .promote(
                 name,
                 topics: try given.patterns("topics"),
                 isForced: action == .failover,
-                isDryRun: try given.flag("dry_run", default: false)
+                isDryRun: try given.flag("dry_run", default: false),
+                options: try LinkRequest.PromotionOptions(given)
             )
         case .rejoin:
             let given = try read(["topics", "move_aside"])
@@ -115,6 +130,26 @@ extension LinkRequest.Options {
         if given.has("quotas") { copiesQuotas = try given.flag("quotas") }
         if given.has("bytes_per_second") { bytesPerSecond = try given.integer("bytes_per_second") }
         if given.has("start_time_ms") { startTime = try given.integer("start_time_ms") }
+        if given.has("retention_ms") {
+            retention = try given.integer("retention_ms", in: -1...Int.max)
+        }
+    }
+}
+
+extension LinkRequest.PromotionOptions {
+    fileprivate init(_ given: ConsoleParameters) throws(ConsoleError) {
+        self.init(
+            accepted: try given.list("accept", of: "ids of differences, as KIND:NAME", default: [])
+            {
+                $0.stringValue.flatMap { $0.contains(":") && $0.utf8.count <= 4_096 ? $0 : nil }
+            },
+            isFenced: try given.flag("fenced", default: false),
+            waitMilliseconds: try given.integer(
+                "wait_ms",
+                in: 0...Self.maxWaitMilliseconds,
+                default: 0
+            )
+        )
     }
 }
 

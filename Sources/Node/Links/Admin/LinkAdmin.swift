@@ -20,10 +20,13 @@ struct LinkAdmin {
         case .status(let name): return await status(of: try await link(name, mustBeCurrent: false))
         case .create(let name, let options, let isReverse, let isDryRun):
             _ = try await currentImage()
-            return try await LinkSetup(context: context)
+            return try await LinkSetup(context: context, audience: audience)
                 .create(name, options, isReverse: isReverse, isDryRun: isDryRun)
         case .alter(let name, let options):
-            try await LinkSetup(context: context).alter(try await link(name), options)
+            try await LinkSetup(context: context, audience: audience).alter(
+                try await link(name),
+                options
+            )
             return await status(of: try await link(name))
         case .pause(let name, let patterns):
             try await pause(try await link(name), patterns)
@@ -31,11 +34,19 @@ struct LinkAdmin {
         case .resume(let name, let patterns):
             try await resume(try await link(name), patterns)
             return await status(of: try await link(name))
-        case .promote(let name, let patterns, let isForced, let isDryRun):
+        case .compare(let name, let patterns, let isBack):
+            return try await compare(try await link(name), patterns, isBack: isBack)
+        case .promote(let name, let patterns, let isForced, let isDryRun, let options):
             let link = try await link(name)
             let topics = try topics(of: link, matching: patterns)
-            return try await PromotionPlan(context: context, link: link, isForced: isForced)
-                .respond(for: topics, isWholeLink: patterns == nil, isDryRun: isDryRun)
+            return try await PromotionPlan(
+                context: context,
+                link: link,
+                audience: audience,
+                isForced: isForced,
+                options: options
+            )
+            .respond(for: topics, isWholeLink: patterns == nil, isDryRun: isDryRun)
         case .rejoin(let name, let topics, let mayMoveAside):
             try await rejoin(topics, to: try await link(name), mayMoveAside: mayMoveAside)
             return await status(of: try await link(name))
@@ -75,12 +86,15 @@ struct LinkAdmin {
             reports.followedAt = nil
         }
         let image = context.image
-        return LinkStatus(
+        let status = LinkStatus(
             link: image.links[link.id] ?? link,
             topics: image.topics(of: link),
             reports: reports
         )
         .json(for: audience, withPartitions: withPartitions)
+        let compared = await LinkComparer(context: context, link: image.links[link.id] ?? link)
+            .statusMembers(reports, for: audience)
+        return .object((status.members ?? []) + compared)
     }
 
     /// Each pattern must match, so that a misspelt topic is not left behind unnoticed.
@@ -96,12 +110,26 @@ struct LinkAdmin {
         let filter = NameFilter(include: patterns)
         try filter.validate()
         let found = all.filter { filter.matches($0.topic.name) }
+        let known = found.map(\.topic.name).filter(audience.mayDescribe)
         for pattern in patterns {
             let single = NameFilter(include: [pattern])
-            guard !found.contains(where: { single.matches($0.topic.name) }) else { continue }
+            guard !known.contains(where: single.matches) else { continue }
             throw ConsoleError(404, "link '\(link.name)' has no topic \(pattern.quotedInput)")
         }
         return found
+    }
+
+    private func compare(
+        _ link: ClusterLink,
+        _ patterns: [String]?,
+        isBack: Bool
+    ) async throws -> JSONValue {
+        let selected = try topics(of: link, matching: patterns)
+        let found = try await LinkComparer(context: context, link: link).respond(
+            about: selected,
+            isBack: isBack
+        )
+        return .object([("name", .string(link.name))] + found.members(for: audience))
     }
 
     private func pause(_ link: ClusterLink, _ patterns: [String]?) async throws {
@@ -111,9 +139,18 @@ struct LinkAdmin {
         }
     }
 
-    /// Also tries failed topics again, and cancels a promotion that is still draining.
+    /// Also tries failed topics again, cancels a promotion that is still draining, and has promoted
+    /// topics copied anew that were deleted here.
     private func resume(_ link: ClusterLink, _ patterns: [String]?) async throws {
-        let stopped = try topics(of: link, matching: patterns).filter { known in
+        // Only by its full name: it may have been deleted for good.
+        let released = (patterns ?? []).filter { context.image.links.hasReleased($0, from: link) }
+        let others = patterns?.filter { !released.contains($0) }
+        let selected =
+            !released.isEmpty && others == [] ? [] : try topics(of: link, matching: others)
+        if !released.isEmpty {
+            try await context.write(.link(.reclaim(linkID: link.id, topics: released)))
+        }
+        let stopped = selected.filter { known in
             switch known.mirror.state {
             case .paused, .failed: true
             case .promoting: !known.mirror.isCommitted
@@ -121,7 +158,9 @@ struct LinkAdmin {
             }
         }
         try await context.transition(stopped) { _ in .mirroring }
-        if patterns == nil { try await set(link, to: .active) }
+        if patterns == nil || (link.state == .promoted && !released.isEmpty) {
+            try await set(link, to: .active)
+        }
     }
 
     private func set(_ link: ClusterLink, to state: ClusterLink.State) async throws {

@@ -8,6 +8,7 @@ import Platform
 /// Creates and changes links, once their source has shown that they would work.
 struct LinkSetup {
     let context: LinkContext
+    var audience = LinkAudience.unrestricted
 
     func create(
         _ name: String,
@@ -21,10 +22,12 @@ struct LinkSetup {
             ClusterLink(id: id, name: name, sourceClusterID: clusterID, bootstrap: []).with(options)
         }
         try link(to: "unknown").validate()
+        // A reverse link takes over filters that an earlier release has allowed.
+        if !isReverse { try refuseBrokerLogs(options.topics) }
         guard context.image.links[name] == nil else {
             throw ConsoleError(409, "link '\(name)' already exists")
         }
-        let (new, topics) = try await withSource(of: link(to: "unknown"), anyCluster: true) {
+        let (new, members) = try await withSource(of: link(to: "unknown"), anyCluster: true) {
             source in
             let (clusterID, listed) = try await source.topics()
             let new = link(to: clusterID)
@@ -32,19 +35,62 @@ struct LinkSetup {
             try refuseOwnCluster(clusterID)
             let plan = context.topicRules(of: new).plan(for: listed)
             if !isReverse { try refuse(plan.conflicts) }
-            return (new, try await preview(plan.new, of: new, at: source))
+            try await checkRetention(of: new, at: source)
+            let topics = try await preview(plan.new, of: new, at: source)
+            let compared =
+                isDryRun
+                ? try await check(new, at: source, conflicts: plan.conflicts, isReverse: isReverse)
+                : []
+            return (new, [("topics", JSONValue.array(topics))] + compared)
         }
         if !isDryRun { try await context.write(.link(.create(new))) }
-        return .object([
-            "name": .string(name), "source_cluster_id": .string(new.sourceClusterID),
-            "dry_run": .bool(isDryRun), "topics": .array(topics),
-        ])
+        let head: [(name: String, value: JSONValue)] = [
+            ("name", .string(name)), ("source_cluster_id", .string(new.sourceClusterID)),
+            ("dry_run", .bool(isDryRun)),
+        ]
+        return .object(head + members)
+    }
+
+    /// A reverse link rejoins the topics that exist here, and replaces the source's link of its name.
+    private func check(
+        _ link: ClusterLink,
+        at source: SourceCluster,
+        conflicts: [String],
+        isReverse: Bool
+    ) async throws -> [(name: String, value: JSONValue)] {
+        let scope = try await ComparisonScope(.check, of: link, at: source, in: context)
+        var found = await LinkComparer(context: context, link: link).compare(in: scope)
+        let expected = Set(isReverse ? conflicts.map { "topic:\($0)" } + ["link:\(link.name)"] : [])
+        found.differences.removeAll { expected.contains($0.id) }
+        return found.members(for: audience)
+    }
+
+    private func checkRetention(of link: ClusterLink, at source: SourceCluster) async throws {
+        switch (try await TopicConfigs.areDescribed(by: source), link.retention) {
+        case (false, nil): throw TopicConfigs.missingRetention
+        case (true, .some):
+            throw LinkError(
+                "the mirrors get the retention that the source describes; leave the link's out"
+            )
+        default: return
+        }
+    }
+
+    private func refuseBrokerLogs(_ patterns: [String]?) throws(LinkError) {
+        guard let name = patterns?.first(where: SourceOwnedTopics.isLog) else { return }
+        throw LinkError(
+            "topic \(name) is the brokers' own log, which no link mirrors; leave it out"
+        )
     }
 
     /// A change that needs no source, such as a lower rate, works while the source is down.
     func alter(_ old: ClusterLink, _ options: LinkRequest.Options) async throws {
         var new = old.with(options)
         try new.validate()
+        try refuseBrokerLogs(options.topics?.filter { !old.topics.include.contains($0) })
+        if new.retention != old.retention {
+            try await withSource(of: new) { try await checkRetention(of: new, at: $0) }
+        }
         if new.state == .promoted, new.topics != old.topics { new.state = .active }
         if new.bootstrap != old.bootstrap || new.credentials != old.credentials
             || new.topics != old.topics
@@ -79,7 +125,9 @@ struct LinkSetup {
 
     private func refuse(_ conflicts: [String]) throws(ConsoleError) {
         guard !conflicts.isEmpty else { return }
-        let names = conflicts.abridged(to: 20).joined(separator: ", ")
+        let known = conflicts.filter(audience.mayDescribe)
+        let hidden = known.count < conflicts.count ? ["some that you may not describe"] : []
+        let names = (known.abridged(to: 20) + hidden).joined(separator: ", ")
         throw ConsoleError(
             409,
             "topics of the source exist here already: \(names); exclude them, or delete them here"
@@ -90,12 +138,18 @@ struct LinkSetup {
         _ topics: [SourceTopic],
         of link: ClusterLink,
         at source: SourceCluster
-    ) async throws(ClientError) -> [JSONValue] {
+    ) async throws -> [JSONValue] {
         var shown: [JSONValue] = []
-        for batch in topics.batches(of: LinkFollower.configBatch) {
-            for (topic, configs) in zip(batch, try await source.configs(of: batch.map(\.name))) {
-                let skipped = context.topicRules(of: link)
-                    .changes(toFollow: try configs.get(), from: [:]).skipped
+        for batch in topics.filter({ audience.mayDescribe($0.name) }).batches(
+            of: TopicConfigs.batch
+        ) {
+            for (topic, configs) in zip(
+                batch,
+                try await TopicConfigs.ofNew(batch, for: link, at: source)
+            ) {
+                let skipped = context.topicRules(of: link).skipped(of: try configs.get()).map(
+                    \.description
+                )
                 shown.append(
                     .object([
                         "name": .string(topic.name), "partitions": .integer(topic.partitionCount),
@@ -125,6 +179,7 @@ extension ClusterLink {
         }
         if let rate = options.bytesPerSecond { link.bytesPerSecond = rate == 0 ? nil : Int64(rate) }
         if let time = options.startTime { link.startTime = Int64(time) }
+        if let retention = options.retention { link.retention = Int64(retention) }
         return link
     }
 }

@@ -1,20 +1,27 @@
 import Admin
 import ClusterMetadata
+import ControlPlane
 import KafkaClient
 import KafkaProtocol
+import NodeCore
 import Platform
 
 /// Says what a promotion would do and what stands in its way, and begins it.
 struct PromotionPlan {
+    private enum Outcome {
+        case planned, promoting, promoted, cancelled
+    }
+
     private struct Findings {
-        var obstacles: [String] = []
-        var warnings: [String] = []
+        var compared = LinkComparer.Result(differences: [])
+        /// Those of the differences that keep it from beginning.
+        var obstacles: [Difference] = []
     }
 
     private static let plannedSteps = [
         "wait until each partition ends where the source's does",
         "compare the last records of each partition with the source's",
-        "copy the configurations, ACLs, quotas and positions a last time",
+        "compare and copy all other state a last time",
         "check that the source was not written to meanwhile",
     ]
     private static let forcedSteps = [
@@ -29,7 +36,13 @@ struct PromotionPlan {
 
     let context: LinkContext
     let link: ClusterLink
+    let audience: LinkAudience
     let isForced: Bool
+    let options: LinkRequest.PromotionOptions
+
+    private var comparer: LinkComparer { LinkComparer(context: context, link: link) }
+    private var accepted: Set<String> { Set(options.accepted.filter(audience.mayKnow)) }
+    private var storesTerms: Bool { context.image.featureLevel >= .level4 }
 
     /// Topics that are being promoted already stay as they are, unless a failover overtakes them.
     func respond(
@@ -37,23 +50,165 @@ struct PromotionPlan {
         isWholeLink: Bool,
         isDryRun: Bool
     ) async throws -> JSONValue {
+        try validateAccepted()
         let topics = selected.filter(\.mirror.isReadOnly)
         let open = topics.filter { !$0.mirror.isCommitted }
+        // Only a promotion with terms is cancelled by what its last step finds.
+        let isFenced = options.isFenced && storesTerms && !isDryRun
         var findings = Findings()
         if selected.isEmpty {
-            findings.obstacles = ["link '\(link.name)' has no topics yet"]
+            let detail = "link '\(link.name)' has no topics yet"
+            findings.obstacles = [
+                Difference(.topic, Difference.wholeKind, .loses, .waiting, detail)
+            ]
+            findings.compared.differences = findings.obstacles
+        } else if isFenced {
+            findings.obstacles = RecordRules(topics: open).stopped
         } else if !isForced, !open.isEmpty {
-            findings = await examine(open, isWholeLink: isWholeLink)
+            findings = await examine(open)
         }
-        let obstacles = findings.obstacles.abridged(to: 20)
-        guard isDryRun || obstacles.isEmpty else {
-            throw ConsoleError(409, "nothing was promoted: " + obstacles.joined(separator: "; "))
+        guard isDryRun || findings.obstacles.isEmpty else {
+            let obstacles = sentences(findings.obstacles).joined(separator: "; ")
+            throw ConsoleError(409, "nothing was promoted: \(obstacles)")
         }
+        // While writers wait, nothing comes before the beginning.
+        var terms = isFenced ? try await begin(open, isWholeLink: isWholeLink) : nil
         let reports = await context.mirrors.ask(.status, of: link)
-        // Such as a topic, a group or an ACL that does not follow: the status ends with the link.
-        if !isForced, !open.isEmpty { findings.warnings += reports.problems }
-        if !isDryRun { try await begin(open) }
-        return json(of: topics, findings, reports, isDryRun: isDryRun)
+        if isForced, !open.isEmpty {
+            findings.compared = await comparer.lastKnown(of: open, reports)
+        }
+        guard !isDryRun else { return json(of: topics, findings, reports, .planned) }
+        if !isFenced { terms = try await begin(open, isWholeLink: isWholeLink) }
+        let outcome = await outcome(of: topics)
+        if outcome == .cancelled {
+            let stored = context.image.links.promotions(of: link)
+                .last { terms == nil || $0.startedAt == terms?.startedAt }
+            let failed = topics.compactMap { context.image.mirrored($0.topic.id) }
+            findings.obstacles = (stored?.cancelledBy ?? []) + RecordRules(topics: failed).stopped
+            findings.compared.differences = findings.obstacles
+        }
+        return json(of: topics, findings, reports, outcome)
+    }
+
+    private func validateAccepted() throws {
+        guard !accepted.isEmpty else { return }
+        guard storesTerms else {
+            let level = context.image.featureLevel
+            throw MetadataProblem(.invalidRequest, "accept", needs: .level4, at: level)
+        }
+        guard accepted.count <= PromotionTerms.maxAccepted else {
+            throw ConsoleError(
+                400,
+                "accept has at most \(PromotionTerms.maxAccepted) ids; narrow the link's filters"
+            )
+        }
+    }
+
+    private func examine(_ topics: [MirroredTopic]) async -> Findings {
+        var findings = Findings()
+        do {
+            try await LinkSetup(context: context).withSource(of: link) { source in
+                findings = try await examine(topics, at: source)
+            }
+        } catch {
+            let reports = await context.mirrors.ask(.status, of: link)
+            findings.compared = await comparer.lastKnown(of: topics, reports, because: error)
+            findings.obstacles = findings.compared.differences.filter { $0.resolution == .failover }
+        }
+        return findings
+    }
+
+    private func examine(
+        _ topics: [MirroredTopic],
+        at source: SourceCluster
+    ) async throws -> Findings {
+        let scope = try await ComparisonScope(
+            .cutOver,
+            of: link,
+            topics: topics,
+            accepted: accepted,
+            at: source,
+            in: context
+        )
+        let rules = RecordRules(topics: scope.continuedTopics)
+        let before = try await source.ends(of: rules.partitions)
+        let now = context.loop.clock.monotonicNanoseconds
+        let quietAt = context.stillness.note(before, of: link.id, at: now)
+        var findings = Findings(compared: await comparer.compare(in: scope))
+        // The promotion itself waits for the rest, such as the last records and positions.
+        findings.obstacles = findings.compared.differences.filter {
+            $0.blocks(accepting: accepted)
+                && ($0.resolution != .waiting || $0.kind == .topic || $0.kind == .producers)
+        }
+        guard findings.obstacles.isEmpty else { return findings }
+        findings.obstacles = rules.writes(
+            from: before,
+            to: try await source.ends(of: rules.partitions)
+        )
+        if findings.obstacles.isEmpty, context.loop.clock.monotonicNanoseconds < quietAt {
+            await context.loop.sleep(until: quietAt)
+            let after = try await source.ends(of: rules.partitions)
+            findings.obstacles = rules.writes(from: before, to: after)
+        }
+        findings.compared.differences += findings.obstacles
+        return findings
+    }
+
+    /// Returns the terms that it has stored.
+    @inline(never)
+    private func begin(_ topics: [MirroredTopic], isWholeLink: Bool) async throws -> PromotionTerms?
+    {
+        let current = context.image.links.promotions(of: link)
+        let isRunning = topics.allSatisfy { known in
+            guard case .promoting(let promotion) = known.mirror.state else { return false }
+            let terms = current.last { $0.startedAt == promotion.startedAt }
+            return accepted.isSubset(of: terms?.accepted ?? [])
+        }
+        guard isForced || !isRunning else { return nil }
+        // The time also tells the promotions of a link apart, whatever the nodes' clocks say.
+        let time = max(context.loop.clock.wallMilliseconds, (current.last?.startedAt ?? 0) &+ 1)
+        let promotion = Promotion(startedAt: time, isForced: isForced)
+        let terms = PromotionTerms(
+            startedAt: time,
+            isWholeLink: isWholeLink,
+            accepted: accepted.sorted()
+        )
+        let stored = storesTerms && !isForced ? terms : nil
+        try await context.transition(topics, on: stored) { _ in .promoting(promotion) }
+        return stored
+    }
+
+    private func outcome(of topics: [MirroredTopic]) async -> Outcome {
+        let ids = topics.map(\.topic.id)
+        @Sendable func outcome(in image: MetadataImage) -> Outcome {
+            var isPromoted = true
+            for id in ids {
+                switch image.links.mirror(of: id)?.state {
+                case .promoting: return .promoting
+                case .promoted, nil: continue
+                default: isPromoted = false
+                }
+            }
+            return isPromoted ? .promoted : .cancelled
+        }
+        guard !ids.isEmpty else { return .promoted }
+        // This node must have applied the beginning, or it would take the old states for the end.
+        guard options.waitMilliseconds > 0,
+            (try? await context.cluster.metadata.linearizableImage()) != nil
+        else { return .promoting }
+        await context.cluster.published.wait(
+            on: context.loop,
+            nanoseconds: .milliseconds(Int64(options.waitMilliseconds))
+        ) { outcome(in: $0) != .promoting }
+        return outcome(in: context.image)
+    }
+
+    private func sentences(_ differences: [Difference]) -> [String] {
+        differences.shown(to: audience).map { one in
+            let isAcceptable = one.blocks(accepting: accepted) && !one.blocks(accepting: [one.id])
+            return one.sentence + (isAcceptable && audience.mayKnow(one.id) ? " (\(one.id))" : "")
+        }
+        .abridged(to: 20)
     }
 
     // Swift 6.3's optimizer crashes when it splits a coroutine that has this inlined.
@@ -62,89 +217,43 @@ struct PromotionPlan {
         of topics: [MirroredTopic],
         _ findings: Findings,
         _ reports: ClusterMirrors.Reports,
-        isDryRun: Bool
+        _ outcome: Outcome
     ) -> JSONValue {
-        let obstacles = findings.obstacles.abridged(to: 20)
         let status = LinkStatus(link: link, topics: topics, reports: reports)
-        return .object([
-            "name": .string(link.name), "forced": .bool(isForced), "dry_run": .bool(isDryRun),
-            "ready": .bool(obstacles.isEmpty), "obstacles": .texts(obstacles),
-            "warnings": .texts(findings.warnings.abridged(to: 20)),
-            "topics": .array(
-                topics.map { known in
-                    let open = known.partitions.map {
-                        reports.partitions[$0]?.openTransactions ?? 0
-                    }
-                    return .object([
-                        "name": .string(known.topic.name),
-                        "partitions": .integer(known.topic.partitions.count),
-                        "lag": .optional(status.lag(of: [known])),
-                        "open_transactions": .integer(open.map(Int64.init).saturatedSum),
-                    ])
-                }
-            ),
-            "steps": .texts((isForced ? Self.forcedSteps : Self.plannedSteps) + Self.lastSteps),
-        ])
-    }
-
-    @inline(never)
-    private func begin(_ topics: [MirroredTopic]) async throws {
-        guard isForced || topics.contains(where: { $0.mirror.state == .mirroring }) else { return }
-        let promotion = Promotion(
-            startedAt: context.loop.clock.wallMilliseconds,
-            isForced: isForced
-        )
-        try await context.transition(topics) { _ in .promoting(promotion) }
-    }
-
-    private func examine(_ topics: [MirroredTopic], isWholeLink: Bool) async -> Findings {
-        let rules = CutOverRules(topics: topics)
-        var findings = Findings(obstacles: rules.stateObstacles)
-        guard findings.obstacles.isEmpty else { return findings }
-        do {
-            try await LinkSetup(context: context).withSource(of: link) { source in
-                let listed = try await source.topics().topics
-                findings.obstacles = rules.obstacles(in: listed)
-                if isWholeLink {
-                    findings.obstacles += context.topicRules(of: link).plan(for: listed).new.map {
-                        "topic \($0.name.quotedInput) is not mirrored yet; wait, or exclude it"
-                    }
-                }
-                guard findings.obstacles.isEmpty else { return }
-                let before = try await source.ends(of: rules.partitions)
-                let quietAt = context.loop.clock.monotonicNanoseconds + CutOverRules.quietTime
-                findings.warnings = (try? await activeGroups(on: topics, at: source)) ?? []
-                let left = quietAt - context.loop.clock.monotonicNanoseconds
-                if left > 0 { await context.loop.sleep(nanoseconds: left) }
-                let after = try await source.ends(of: rules.partitions)
-                findings.obstacles = rules.obstacles(from: before, to: after)
+        let passed = findings.compared.differences.filter {
+            $0.resolution != .waiting && (isForced || !$0.blocks(accepting: accepted))
+        }
+        var warnings = sentences(passed)
+        if findings.compared.sourceTopics != nil {
+            let known = Set(findings.compared.differences.map(\.id).filter(audience.mayKnow))
+            warnings += options.accepted.filter { !known.contains($0) }.map {
+                "there is no difference \($0.quotedInput) to accept; it is misspelt, or has ended"
             }
-        } catch {
-            findings.obstacles = [
-                "the source cannot be asked, so the topics can only fail over: \(message(of: error))"
-            ]
+            .abridged(to: 20)
         }
-        return findings
-    }
-
-    private func activeGroups(
-        on topics: [MirroredTopic],
-        at source: SourceCluster
-    ) async throws(ClientError) -> [String] {
-        let names = Set(topics.map(\.topic.name))
-        let groups = try await source.groups().filter {
-            $0.hasMembers && link.groups.matches($0.id)
+        // Such as a mirror that is delayed: the status ends with the link.
+        if !isForced, !audience.isRestricted {
+            warnings += reports.problems.filter { !warnings.contains($0) }.abridged(to: 20)
         }
-        return zip(groups, try await source.positions(of: groups, stable: [])).compactMap {
-            group,
-            positions in
-            guard
-                (try? positions.get())?.contains(where: { names.contains($0.partition.topic) })
-                    == true
-            else { return nil }
-            return
-                "group \(group.id.quotedInput) still has members on the source; what they consume"
-                + " after the promotion is consumed again here"
+        let members: [(name: String, value: JSONValue)] = [
+            ("name", .string(link.name)), ("forced", .bool(isForced)),
+            ("dry_run", .bool(outcome == .planned)), ("outcome", .string("\(outcome)")),
+            ("ready", .bool(findings.obstacles.isEmpty && outcome != .cancelled)),
+            ("obstacles", .texts(sentences(findings.obstacles))), ("warnings", .texts(warnings)),
+            ("followed_ms", .optional(reports.followedAt)),
+            ("steps", .texts((isForced ? Self.forcedSteps : Self.plannedSteps) + Self.lastSteps)),
+        ]
+        let rows = topics.filter { audience.mayDescribe($0.topic.name) }.map { known in
+            let open = known.partitions.map { reports.partitions[$0]?.openTransactions ?? 0 }
+            return JSONValue.object([
+                "name": .string(known.topic.name),
+                "partitions": .integer(known.topic.partitions.count),
+                "lag": .optional(status.lag(of: [known])),
+                "open_transactions": .integer(open.map(Int64.init).saturatedSum),
+            ])
         }
+        return .object(
+            members + [("topics", .array(rows))] + findings.compared.members(for: audience)
+        )
     }
 }

@@ -3,21 +3,40 @@ import Platform
 
 /// The differences between a link's source and this cluster, for every kind of state.
 struct Comparison: Sendable {
+    struct Findings {
+        var differences: [Difference] = []
+        /// Those of them that stand for a part which has failed.
+        var unknown: [Difference] = []
+
+        /// What a status and the health complain of.
+        var problems: [String] {
+            // While the source is in use, these kinds are always a little behind.
+            let moving: Set<StateKind> = [.positions, .deliveryState, .schemas]
+            return differences.filter {
+                unknown.contains($0)
+                    || ($0.stops && !($0.resolution == .waiting && moving.contains($0.kind)))
+            }
+            .map(\.sentence)
+        }
+    }
+
     /// In the order in which they follow.
     private let parts: [any FollowedState]
 
     init(_ context: LinkContext) {
-        parts = []
+        parts = [
+            TopicFollowing(), TopicConfigs(), RecordFollowing(), ProducerListing(), LinkListing(),
+        ]
     }
 
     /// Changes nothing.
     func differences(in scope: ComparisonScope) async -> [Difference] {
-        await collect { try await $0.compare(in: scope).differences }
+        await collect(in: scope) { try await $0.compare(in: $1).differences }.differences
     }
 
     /// Makes the state follow, and returns what still differs.
-    func follow(in scope: ComparisonScope) async -> [Difference] {
-        await collect { try await $0.follow(in: scope) }
+    func follow(in scope: ComparisonScope) async -> Findings {
+        await collect(in: scope) { try await $0.follow(in: $1) }
     }
 
     func finish(
@@ -29,17 +48,24 @@ struct Comparison: Sendable {
     }
 
     private func collect(
-        _ differences: (any FollowedState) async throws -> [Difference]
-    ) async -> [Difference] {
-        var all: [Difference] = []
+        in scope: ComparisonScope,
+        _ differences: (any FollowedState, ComparisonScope) async throws -> [Difference]
+    ) async -> Findings {
+        var (found, scope) = (Findings(), scope)
         for part in parts {
             do {
-                all += try await differences(part)
+                found.differences += try await differences(part, scope)
             } catch {
-                all.append(part.unknown(because: error))
+                let unknown = part.unknown(because: error, in: scope)
+                found.differences.append(unknown)
+                found.unknown.append(unknown)
+            }
+            // The other state of a new mirror follows in the same round.
+            if scope.occasion == .round, part is TopicFollowing {
+                scope.topics = scope.context.image.topics(of: scope.link)
             }
         }
-        return all
+        return found
     }
 }
 
@@ -50,12 +76,14 @@ extension FollowedState {
         return differences.filter { $0.resolution != .waiting } + remaining
     }
 
-    fileprivate func unknown(because error: any Error) -> Difference {
-        Difference(
+    /// An error that may pass is waited for, unless the operator has accepted not to know.
+    fileprivate func unknown(because error: any Error, in scope: ComparisonScope) -> Difference {
+        let isAccepted = scope.accepted.contains("\(kind.rawValue):\(Difference.wholeKind)")
+        return Difference(
             kind,
             Difference.wholeKind,
             effectIfUnknown,
-            .decision,
+            isTransient(error) && !isAccepted ? .waiting : .decision,
             "the state of kind \(kind.rawValue) cannot be compared: \(message(of: error))"
         )
     }

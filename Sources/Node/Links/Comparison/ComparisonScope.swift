@@ -22,17 +22,21 @@ struct ComparisonScope: Sendable {
     let source: SourceCluster
     let occasion: Occasion
     /// Those of the cut-over, or all of the link's; in any state.
-    let topics: [MirroredTopic]
+    var topics: [MirroredTopic]
     /// Whether `topics` are all that the link has left to cut over.
     let isWholeLink: Bool
+    /// The ids of the differences that the operator has accepted.
+    let accepted: Set<String>
     /// All that the source listed when the comparison began.
     let sourceTopics: [SourceTopic]
 
-    /// Without `topics`, the scope is the whole link.
+    /// Without `topics`, the scope is the whole link; with `isWholeLink`, they are meant to be.
     init(
         _ occasion: Occasion,
         of link: ClusterLink,
         topics: [MirroredTopic]? = nil,
+        isWholeLink: Bool = false,
+        accepted: Set<String> = [],
         at source: SourceCluster,
         in context: LinkContext
     ) async throws(ClientError) {
@@ -40,12 +44,26 @@ struct ComparisonScope: Sendable {
         self.link = link
         self.source = source
         self.occasion = occasion
+        self.accepted = accepted
         sourceTopics = try await source.topics().topics
         let all = context.image.topics(of: link)
         let selected = topics ?? all
         let ids = Set(selected.map(\.topic.id))
         self.topics = selected
-        isWholeLink = all.allSatisfy { ids.contains($0.topic.id) || $0.mirror.isCommitted }
+        self.isWholeLink =
+            isWholeLink || all.allSatisfy { ids.contains($0.topic.id) || $0.mirror.isCommitted }
+    }
+
+    /// Those of `topics` that are fetched, and that the source still has.
+    var continuedTopics: [MirroredTopic] { continued(among: topics.filter(\.isFetched)) }
+
+    /// Those that the source lists as the topics that were mirrored.
+    func continued(among topics: [MirroredTopic]) -> [MirroredTopic] {
+        let listed = Dictionary(sourceTopics.map { ($0.name, $0) }) { first, _ in first }
+        return topics.filter { ours in
+            listed[ours.topic.name].map { TopicRules.divergence(of: ours, from: $0) == nil }
+                ?? false
+        }
     }
 
     /// The partitions as their leaders see them now; each call asks every node.

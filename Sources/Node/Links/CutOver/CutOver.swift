@@ -31,72 +31,31 @@ struct CutOver: Sendable {
         }
         return switch promotion.step {
         case .draining where link.state == .paused: ["the link is paused"]
-        case .draining: try await follower.withSource(of: link) { try await drain($0) }
+        case .draining:
+            try await follower.withSource(of: link) {
+                try await Drain(
+                    context: context,
+                    follower: follower,
+                    link: link,
+                    promotion: promotion,
+                    topics: topics,
+                    source: $0
+                ).advance()
+            }
         case .committing: try await commit()
         }
     }
 
-    /// The source must stand still from before the comparison until after the positions are read.
-    private func drain(_ source: SourceCluster) async throws -> [String] {
-        var waits = rules.obstacles(in: try await source.topics().topics)
-        guard waits.isEmpty else { return waits }
-        let before = try await source.ends(of: rules.partitions)
-        let quietAt = context.loop.clock.monotonicNanoseconds + CutOverRules.quietTime
-        waits = rules.obstacles(from: before, to: before)
-        waits += rules.undrained(
-            await context.mirrors.ask(.status, of: link).partitions,
-            source: before
-        )
-        guard waits.isEmpty else { return waits }
-
-        let compared = await context.mirrors.ask(.compare, of: link, topics: topics)
-        let (pending, differing) = rules.unfinished(compared.partitions)
-        for (topic, reason) in differing { try await context.fail(topic, because: reason) }
-        guard pending.isEmpty, differing.isEmpty else { return pending }
-        let names = topics.map(\.topic.name)
-        waits = try await follower.followConfigs(of: names, link: link, at: source)
-        // A revocation that is missed now is missed for good. Other problems are only in the status.
-        let followed = await RuleFollower(context: context, link: link, source: source).follow()
-        if let failure = followed.aclFailure, context.cluster.metadata.authorizer.enforcesAcls {
-            waits.append("\(failure); to go on without them, turn the link's ACLs off")
-        }
-        // No broker lists a group whose coordinator is being elected; one found now is asked below.
-        _ = try await follower.readPositions(of: link, at: source)
-
-        let left = quietAt - context.loop.clock.monotonicNanoseconds
-        if left > 0 { await context.loop.sleep(nanoseconds: left) }
-        let read = try await follower.readPositions(of: link, at: source, stable: Set(names))
-        #if CHRONIK_PLANT
-        let positions = PlantedMistake.inForce == .lastPositionsSkipped ? [] : read.groups
-        #else
-        let positions = read.groups
-        #endif
-        waits += read.problems + (await follower.importPositions(positions, of: topics).problems)
-        let scope = try await ComparisonScope(
-            .lastStep,
-            of: link,
-            topics: topics,
-            at: source,
-            in: context
-        )
-        waits += await follower.comparison.follow(in: scope).filter(\.stops).map(\.sentence)
-        waits += rules.obstacles(in: try await source.topics().topics)
-        waits += rules.obstacles(from: before, to: try await source.ends(of: rules.partitions))
-        guard waits.isEmpty else { return waits }
-        CoverageMark.drainFinished.hit()
-        var next = promotion
-        next.step = .committing
-        try await context.transition(topics) { _ in .promoting(next) }
-        return []
-    }
-
     /// Writers are admitted last, when every partition has forgotten the source's producers.
     private func commit() async throws -> [String] {
+        // A planned promotion expects nothing new, so its writers need not wait for both in turn.
+        let early =
+            promotion.isForced ? nil : Task(executorPreference: context.loop) { await lastLook() }
         let reports = await context.mirrors.ask(.promote, of: link, topics: topics).partitions
         let pending = rules.unfinished(reports).pending
         guard pending.isEmpty else { return pending }
         CoverageMark.partitionsPromoted.hit()
-        let ends = await lastLook()
+        let ends = if let early { await early.value } else { await lastLook() }
         // Every round has imported what it could, so a failover does not wait for a coordinator.
         if promotion.isForced { _ = await follower.importPositions(follower.positions, of: topics) }
         try await follower.comparison.finish(promotion, of: topics, in: context)

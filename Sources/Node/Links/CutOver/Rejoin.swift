@@ -77,13 +77,14 @@ struct Rejoin: Sendable {
             try await context.fail(old, because: "\(reason); \(remedy)")
             return []
         }
-        let problems = try await follower.add(
-            [new],
+        let configs = try await TopicConfigs.ofNew([new], for: link, at: source)[0].get()
+        let refusals = try await TopicFollowing.add(
+            [(new, configs)],
             to: link,
-            from: source,
-            replacing: old.topic.id
+            replacing: old.topic.id,
+            in: context
         )
-        guard problems.isEmpty else { return problems }
+        guard refusals.isEmpty else { return refusals.map(\.detail) }
         CoverageMark.topicMovedAside.hit()
         context.log.warning(
             "a topic was moved to the quarantine, and is copied anew",

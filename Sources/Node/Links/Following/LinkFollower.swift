@@ -12,15 +12,12 @@ import Platform
 actor LinkFollower: LoopActor {
     typealias Positions = [(group: SourceCluster.Group, positions: [GroupPosition])]
 
-    /// Per request, and per round of the topics that exist already.
-    static let configBatch = 200
-
     nonisolated let loop: EventLoop
     nonisolated let comparison: Comparison
     private let context: LinkContext
     private var connection: (link: ClusterLink, source: SourceCluster)?
-    /// Where the next round goes on with the configurations.
-    private var configCursor = 0
+    /// Those who wait for ``exclusively(_:)``; `nil` while nobody is in it.
+    private var queue: [Signal]?
     /// As last seen on the source, sorted by group.
     private(set) var positions: Positions = []
 
@@ -63,11 +60,28 @@ actor LinkFollower: LoopActor {
 
     // MARK: A round
 
+    /// A round must not overlap a cut-over's last step, whose readings it could replace with older ones.
+    func exclusively<Value: Sendable>(
+        _ body: @Sendable () async throws -> Value
+    ) async rethrows -> Value {
+        if queue == nil {
+            queue = []
+        } else {
+            let turn = Signal()
+            queue?.append(turn)
+            await turn.wait()
+        }
+        defer { if queue?.isEmpty == false { queue?.removeFirst().fire() } else { queue = nil } }
+        return try await body()
+    }
+
     func follow(_ link: ClusterLink) async {
         let board = context.mirrors.local.board
         var found: [String]
         do {
-            found = try await withSource(of: link) { try await self.round(of: link, at: $0) }
+            found = try await withSource(of: link) { source in
+                try await self.exclusively { try await self.round(of: link, at: source) }
+            }
             board.update(link.id) { $0.followedAt = loop.clock.wallMilliseconds }
         } catch {
             found = ["the source cannot be followed: \(message(of: error))"]
@@ -79,14 +93,14 @@ actor LinkFollower: LoopActor {
     }
 
     private func round(of link: ClusterLink, at source: SourceCluster) async throws -> [String] {
-        var problems = try await followTopics(of: link, at: source)
+        let scope = try await ComparisonScope(.round, of: link, at: source, in: context)
+        let found = await comparison.follow(in: scope)
+        context.mirrors.local.board.update(link.id) {
+            $0.differences = found.differences.limited(to: 500)
+        }
+        var problems = found.problems
         problems += await RuleFollower(context: context, link: link, source: source).follow()
             .problems
-        let scope = try await ComparisonScope(.round, of: link, at: source, in: context)
-        problems += await comparison.follow(in: scope).filter {
-            $0.stops && $0.resolution != .waiting
-        }
-        .map(\.sentence)
         let topics = context.image.topics(of: link).filter(\.isFetched)
         guard !topics.isEmpty else { return problems }
         let read = try await readPositions(of: link, at: source)
@@ -96,99 +110,6 @@ actor LinkFollower: LoopActor {
                 "group \($0.quotedInput) has had members here, so it does not follow its later"
                     + " positions on the source; delete it here, or exclude it from the link"
             }
-    }
-
-    private func followTopics(
-        of link: ClusterLink,
-        at source: SourceCluster
-    ) async throws -> [String] {
-        let listed = try await source.topics().topics
-        let plan = context.topicRules(of: link).plan(for: listed)
-        var problems = plan.conflicts.map {
-            "topic \($0) is not mirrored, as another of that name exists here; exclude it from the"
-                + " link, or delete it here"
-        }
-        problems += plan.missing.map {
-            "the source does not list topic \($0); fail it over, or delete it here"
-        }
-        for (topic, reason) in plan.failures { try await context.fail(topic, because: reason) }
-        for batch in plan.new.batches(of: Self.configBatch) {
-            problems += try await add(batch, to: link, from: source)
-        }
-        if !plan.growths.isEmpty {
-            CoverageMark.mirrorGrown.hit()
-            let outcomes = try await context.outcomes(of: .link(.addPartitions(plan.growths)))
-            problems += Self.refusals(
-                outcomes,
-                plan.growths.map { "topic \($0.topic) cannot grow" }
-            )
-        }
-        if configCursor >= plan.followed.count { configCursor = 0 }
-        let due = Array(plan.followed[configCursor...].prefix(Self.configBatch))
-        configCursor += due.count
-        return problems + (try await followConfigs(of: due, link: link, at: source))
-    }
-
-    /// `replacing` is a rejoining topic that the only new one takes the place of.
-    func add(
-        _ topics: [SourceTopic],
-        to link: ClusterLink,
-        from source: SourceCluster,
-        replacing: KafkaUUID? = nil
-    ) async throws -> [String] {
-        var (mirrors, problems): ([LinkCommand.NewMirror], [String]) = ([], [])
-        func subject(_ name: String) -> String { "topic \(name.quotedInput) is not mirrored" }
-        for (topic, configs) in zip(topics, try await source.configs(of: topics.map(\.name))) {
-            let id = await context.cluster.metadata.newTopicID()
-            do {
-                var mirror = try context.topicRules(of: link)
-                    .mirror(of: topic, configs: try configs.get(), id: id)
-                mirror.replacing = replacing
-                mirrors.append(mirror)
-            } catch {
-                problems.append("\(subject(topic.name)): \(message(of: error))")
-            }
-        }
-        guard !mirrors.isEmpty else { return problems }
-        await context.cluster.metadata.waitForFellowNodes()
-        let outcomes = try await context.outcomes(of: .link(.addTopics(linkID: link.id, mirrors)))
-        return problems + Self.refusals(outcomes, mirrors.map { subject($0.topic.name) })
-    }
-
-    func followConfigs(
-        of names: [String],
-        link: ClusterLink,
-        at source: SourceCluster
-    ) async throws(ClientError) -> [String] {
-        var problems: [String] = []
-        for batch in names.batches(of: Self.configBatch) {
-            for (name, configs) in zip(batch, try await source.configs(of: batch)) {
-                guard let topic = context.image.topic(name), topic.isReadOnly else { continue }
-                do {
-                    let changes = context.topicRules(of: link)
-                        .changes(toFollow: try configs.get(), from: topic.configs).values
-                        .map { MetadataCommand.ConfigAlteration($0.key, .set($0.value)) }
-                    guard !changes.isEmpty else { continue }
-                    try await context.write(
-                        .alterTopicConfigs(topic: name, changes, validateOnly: false)
-                    )
-                } catch {
-                    problems.append(
-                        "the configuration of topic \(name) does not follow: \(message(of: error))"
-                    )
-                }
-            }
-        }
-        return problems
-    }
-
-    private static func refusals(
-        _ outcomes: [MetadataAnswer.Outcome],
-        _ subjects: [String]
-    ) -> [String] {
-        zip(outcomes, subjects).filter { $0.0.code != .none }.map {
-            "\($1): \($0.message ?? $0.code.name)"
-        }
     }
 
     // MARK: Positions

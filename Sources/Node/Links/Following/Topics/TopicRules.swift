@@ -6,14 +6,10 @@ struct TopicRules {
     /// What is to be done about the source's list of topics; never a deletion.
     struct Plan {
         var new: [SourceTopic] = []
-        /// Those that are fetched, and so follow the source's configuration.
-        var followed: [String] = []
         var growths: [MetadataCommand.PartitionGrowth] = []
         var failures: [(topic: MirroredTopic, reason: String)] = []
         /// Names that another topic has here.
         var conflicts: [String] = []
-        /// Mirrors that the source does not list.
-        var missing: [String] = []
     }
 
     /// These decide when records go, so they are set even where they equal this cluster's defaults.
@@ -29,6 +25,11 @@ struct TopicRules {
         "remote.copy.lag.ms",
     ]
 
+    /// Redpanda gives -1 for these where there is no limit.
+    private static let unlimitedKeys: Set = [
+        "delete.retention.ms", "max.compaction.lag.ms", "segment.ms",
+    ]
+
     let link: ClusterLink
     let image: MetadataImage
     let nodeID: Int32
@@ -40,15 +41,11 @@ struct TopicRules {
         let own = image.topics(of: link)
         for known in own where known.isFetched {
             let name = known.topic.name
-            guard let theirs = listed[name] else {
-                plan.missing.append(name)
-                continue
-            }
+            guard let theirs = listed[name] else { continue }
             if let reason = Self.divergence(of: known, from: theirs) {
                 plan.failures.append((known, reason))
                 continue
             }
-            plan.followed.append(name)
             if theirs.partitionCount > known.topic.partitions.count {
                 plan.growths.append(.init(topic: name, count: Int32(theirs.partitionCount)))
             }
@@ -65,8 +62,7 @@ struct TopicRules {
     }
 
     private func selects(_ name: String) -> Bool {
-        !name.hasPrefix("__") && link.topics.matches(name)
-            && !image.links.hasReleased(name, from: link)
+        link.topics.selects(topic: name) && !image.links.hasReleased(name, from: link)
     }
 
     /// A lower count of partitions is none: a broker of the source may have old metadata.
@@ -80,37 +76,46 @@ struct TopicRules {
     func changes(
         toFollow source: [SourceConfig],
         from overrides: [String: String]
-    ) -> (values: [(key: String, value: String)], skipped: [String]) {
+    ) -> (values: [(key: String, value: String)], skipped: [SkippedConfig]) {
         let lookup = ConfigurationLookup(
             topic: overrides,
             on: nodeID,
             in: image,
             staticBroker: staticConfigs
         )
-        var (values, skipped): ([(key: String, value: String)], [String]) = ([], [])
+        var (values, skipped): ([(key: String, value: String)], [SkippedConfig]) = ([], [])
         for config in source.sorted(by: { $0.key < $1.key }) {
-            let subject = "\(config.key)=\(config.value.prefix(100))"
+            func skip(_ reason: String) {
+                skipped.append(SkippedConfig(key: config.key, value: config.value, reason: reason))
+            }
             guard let key = TopicConfigurationKey.named(config.key),
                 !Self.localKeys.contains(key.name)
             else {
                 let isLocal = Self.localKeys.contains(config.key)
                 let reason = isLocal ? "each cluster sets its own" : "unknown here"
-                if config.isOverride { skipped.append("\(subject): \(reason)") }
+                if config.isOverride { skip(reason) }
                 continue
             }
             do {
-                let value = try key.validated(config.value, at: image.featureLevel)
+                let value = try key.validated(Self.inKafkaTerms(config), at: image.featureLevel)
                 let current =
                     Self.pinnedKeys.contains(key.name)
                     ? overrides[key.name] : lookup.layers(of: key).first?.value
                 if value != current { values.append((key.name, value)) }
             } catch {
-                if config.value != key.defaultValue {
-                    skipped.append("\(subject): \(error.message)")
-                }
+                if config.value != key.defaultValue { skip(error.message) }
             }
         }
         return (values, skipped)
+    }
+
+    func skipped(of source: [SourceConfig]) -> [SkippedConfig] {
+        changes(toFollow: source, from: [:]).skipped
+    }
+
+    private static func inKafkaTerms(_ config: SourceConfig) -> String {
+        if config.value == "-1", unlimitedKeys.contains(config.key) { return "\(Int64.max)" }
+        return config.value == "none" && config.key == "cleanup.policy" ? "" : config.value
     }
 
     /// Refuses a topic whose retention is not known: this cluster's default could expire its records.

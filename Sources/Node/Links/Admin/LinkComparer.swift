@@ -1,0 +1,107 @@
+import Admin
+import ClusterMetadata
+import KafkaClient
+import Platform
+
+/// Compares a link with its source for a request, on any node.
+struct LinkComparer {
+    struct Result {
+        var differences: [Difference]
+        /// All that the link's login sees on the source; `nil` if it was not listed.
+        var sourceTopics: [String]?
+        var sourceGroups: [String]?
+
+        func members(for audience: LinkAudience) -> [(name: String, value: JSONValue)] {
+            func names(_ all: [String]?) -> JSONValue {
+                audience.isRestricted ? .null : all.map(JSONValue.texts) ?? .null
+            }
+            return [
+                ("differences", differences.shown(to: audience).json),
+                ("source_topics", names(sourceTopics)), ("source_groups", names(sourceGroups)),
+            ]
+        }
+    }
+
+    let context: LinkContext
+    let link: ClusterLink
+
+    func compare(in scope: ComparisonScope) async -> Result {
+        Result(
+            differences: await Comparison(context).differences(in: scope),
+            sourceTopics: scope.sourceTopics.map(\.name),
+            sourceGroups: (try? await scope.source.groups()).map { Set($0.map(\.id)).sorted() }
+        )
+    }
+
+    /// For the compare route.
+    func respond(about topics: [MirroredTopic], isBack: Bool) async throws -> Result {
+        do {
+            return try await LinkSetup(context: context).withSource(of: link) { source in
+                await compare(
+                    in: try await ComparisonScope(
+                        isBack ? .copyBack : .cutOver,
+                        of: link,
+                        topics: topics,
+                        at: source,
+                        in: context
+                    )
+                )
+            }
+        } catch  where !isBack {
+            let reports = await context.mirrors.ask(.status, of: link)
+            return await lastKnown(of: topics, reports, because: error)
+        }
+    }
+
+    /// What a status has beside the link's state and lag.
+    func statusMembers(
+        _ reports: ClusterMirrors.Reports,
+        for audience: LinkAudience
+    ) async -> [(name: String, value: JSONValue)] {
+        let rules = RecordRules(topics: context.image.topics(of: link).filter(\.mirror.isReadOnly))
+        let here = rules.stopped + rules.gaps(reports.partitions)
+        let followed = link.state == .promoted ? [] : await context.findings.differences(of: link)
+        let known = followed == nil && here.isEmpty ? nil : here + (followed ?? [])
+        let promotions = context.image.links.promotions(of: link).map { terms in
+            JSONValue.object([
+                "started_ms": .integer(terms.startedAt),
+                "accepted": .texts(terms.accepted.filter(audience.mayKnow)),
+                "cancelled_by": terms.cancelledBy.shown(to: audience).json,
+            ])
+        }
+        return [
+            ("retention_ms", .optional(link.retention)), ("promotions", .array(promotions)),
+            ("differences", known?.shown(to: audience).json ?? .null),
+        ]
+    }
+
+    /// Without the source: what the last round and the mirrors have seen, and since when they are blind.
+    func lastKnown(
+        of topics: [MirroredTopic],
+        _ reports: ClusterMirrors.Reports,
+        because error: (any Error)? = nil
+    ) async -> Result {
+        let all = context.image.topics(of: link)
+        let rules = RecordRules(topics: topics.filter { !$0.mirror.isCommitted })
+        let others = Set(all.map(\.topic.name)).subtracting(rules.topics.map(\.topic.name))
+        let remembered = (await context.findings.differences(of: link) ?? []).filter { one in
+            one.kind != .topic || !others.contains(String(one.name.prefix { $0 != "/" }))
+        }
+        let since =
+            reports.followedAt.map {
+                "in the last \(max(0, context.loop.clock.wallMilliseconds - max(0, $0)) / 1_000 + 1) s"
+            } ?? "since before the metadata got its present leader"
+        let cause = error.map { "the source cannot be asked (\(message(of: $0))), so " } ?? ""
+        let unknown = Difference(
+            .records,
+            Difference.wholeKind,
+            .loses,
+            .failover,
+            "\(cause)what has changed on the source \(since) is not known",
+            remedy: error == nil ? "" : "until it responds, the topics can only fail over"
+        )
+        let here =
+            rules.stopped + rules.gaps(reports.partitions) + rules.atFailover(reports.partitions)
+        return Result(differences: [unknown] + here + remembered)
+    }
+}

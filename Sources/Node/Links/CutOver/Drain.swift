@@ -1,0 +1,131 @@
+import ClusterMetadata
+import ControlPlane
+import KafkaClient
+import KafkaProtocol
+import NodeCore
+import Platform
+
+/// The last step of a planned promotion that needs the source: writers are down while it runs.
+///
+/// The source must stand still from before the comparison until after it.
+struct Drain: Sendable {
+    let context: LinkContext
+    let follower: LinkFollower
+    let link: ClusterLink
+    let promotion: Promotion
+    let topics: [MirroredTopic]
+    let source: SourceCluster
+
+    /// `nil` for a promotion that began below feature level 4.
+    private var terms: PromotionTerms? {
+        context.image.links.promotions(of: link).last { $0.startedAt == promotion.startedAt }
+    }
+
+    /// Returns what it waits for; nothing once the promotion is committing or cancelled.
+    func advance() async throws -> [String] {
+        let scope = try await ComparisonScope(
+            .lastStep,
+            of: link,
+            topics: topics,
+            isWholeLink: terms?.isWholeLink == true,
+            accepted: Set(terms?.accepted ?? []),
+            at: source,
+            in: context
+        )
+        let rules = RecordRules(topics: scope.continuedTopics)
+        let isFenced = await SourceDetails(source: source)
+            .hasStoppedWriters(of: rules.topics.map(\.topic.name))
+        let before = try await source.ends(of: rules.partitions)
+        let now = context.loop.clock.monotonicNanoseconds
+        let quietAt = context.stillness.note(before, of: link.id, at: now)
+        let reports = await scope.reports()
+        var behind = rules.behind(reports, source: before)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .drainSkipped { behind = [] }
+        #endif
+        if !behind.isEmpty { CoverageMark.drainAwaited.hit() }
+        let waits = rules.openTransactions(at: before) + behind
+        guard waits.isEmpty else { return waits.map(\.sentence) }
+
+        let lastBatches = Task(executorPreference: context.loop) {
+            await context.mirrors.ask(.compare, of: link, topics: rules.topics).partitions
+        }
+        if !isFenced || hasOwnWriter(reports) { await context.loop.sleep(until: quietAt) }
+        return try await follower.exclusively {
+            let found =
+                await follower.comparison.follow(in: scope).differences + rules.gaps(reports)
+            let blocking = found.filter { $0.blocks(accepting: scope.accepted) }
+            let (pending, differing) = CutOverRules(topics: rules.topics)
+                .unfinished(await lastBatches.value)
+            for (topic, reason) in differing { try await context.fail(topic, because: reason) }
+            guard differing.isEmpty else { return [] }
+            if try await cancel(for: blocking.filter { $0.resolution != .waiting }) { return [] }
+            let waits = blocking.map(\.sentence) + pending + (try await followRest())
+            guard waits.isEmpty else { return waits }
+            return try await finish(scope, rules, since: before)
+        }
+    }
+
+    private func followRest() async throws -> [String] {
+        var waits: [String] = []
+        let followed = await RuleFollower(context: context, link: link, source: source).follow()
+        if let failure = followed.aclFailure, context.cluster.metadata.authorizer.enforcesAcls {
+            waits.append("\(failure); to go on without them, turn the link's ACLs off")
+        }
+        let names = Set(topics.map(\.topic.name))
+        let read = try await follower.readPositions(of: link, at: source, stable: names)
+        waits += read.problems + (await follower.importPositions(read.groups, of: topics).problems)
+        return waits
+    }
+
+    /// Whether the source's brokers have lately written schemas or dead letters, which no ACL stops.
+    private func hasOwnWriter(_ reports: [TopicPartition: MirrorReport]) -> Bool {
+        topics.contains { known in
+            let takesLetters = known.topic.configs[ConfigurationKey.acceptsDeadLetters] == "true"
+            return (known.topic.holdsSchemas || takesLetters)
+                && known.partitions.contains { reports[$0]?.bytesPerSecond != 0 }
+        }
+    }
+
+    /// Writers must not stay shut out for what waiting cannot end.
+    private func cancel(for reasons: [Difference]) async throws -> Bool {
+        guard let first = reasons.first, let terms else { return false }
+        try await context.transition(topics, on: terms.cancelled(by: reasons)) { _ in .mirroring }
+        context.log.warning(
+            "a promotion is cancelled",
+            ["link": link.name, "difference": first.id, "reason": first.detail]
+        )
+        return true
+    }
+
+    private func finish(
+        _ scope: ComparisonScope,
+        _ rules: RecordRules,
+        since before: RecordRules.Ends
+    ) async throws -> [String] {
+        func shapes(_ listed: [SourceTopic]) -> [SourceTopic] {
+            let names = Set(topics.map(\.topic.name))
+            return listed.filter {
+                names.contains($0.name)
+                    || (scope.isWholeLink && link.topics.selects(topic: $0.name))
+            }
+            .map { SourceTopic(name: $0.name, id: $0.id, partitionCount: $0.partitionCount) }
+        }
+        // Partitions that the comparison has just added have not been drained.
+        let hasGrown = topics.contains {
+            context.image.topic($0.topic.id)?.partitions.count != $0.topic.partitions.count
+        }
+        guard !hasGrown, shapes(try await source.topics().topics) == shapes(scope.sourceTopics)
+        else {
+            return ["the source's topics have just changed"]
+        }
+        let after = try await source.ends(of: rules.partitions)
+        let waits = rules.writes(from: before, to: after) + rules.openTransactions(at: after)
+        guard waits.isEmpty else { return waits.map(\.sentence) }
+        CoverageMark.drainFinished.hit()
+        var next = promotion
+        next.step = .committing
+        try await context.transition(topics) { _ in .promoting(next) }
+        return []
+    }
+}

@@ -1,0 +1,39 @@
+import KafkaProtocol
+import KafkaWire
+import Platform
+import Synchronization
+
+/// Remembers since when the ends of a source have stood still, so that a plan and its promotion
+/// share one quiet period.
+final class Stillness: Sendable {
+    /// The ends must stand still for so long, unless the source confirms that its writers have stopped.
+    static let quietTime = Int64.seconds(1)
+
+    private let seen = Mutex<[KafkaUUID: [TopicPartition: (end: Int64, since: Int64)]]>([:])
+
+    /// Takes ends that have just been read. Returns when the quiet period is over, if a reading from
+    /// then on has the same; both times are of the monotonic clock.
+    func note(_ ends: RecordRules.Ends, of link: KafkaUUID, at now: Int64) -> Int64 {
+        seen.withLock { seen in
+            var (own, latest) = (seen.removeValue(forKey: link) ?? [:], now - Self.quietTime)
+            for (id, found) in ends {
+                if own[id]?.end != found.end { own[id] = (found.end, now) }
+                latest = max(latest, own[id]?.since ?? now)
+            }
+            seen[link] = own
+            return latest + Self.quietTime
+        }
+    }
+
+    func keep(only links: [KafkaUUID]) {
+        seen.withLock { $0 = $0.filter { links.contains($0.key) } }
+    }
+}
+
+extension EventLoop {
+    /// `time` is of the monotonic clock.
+    func sleep(until time: Int64) async {
+        let left = time - clock.monotonicNanoseconds
+        if left > 0 { await sleep(nanoseconds: left) }
+    }
+}

@@ -1,0 +1,123 @@
+import ClusterMetadata
+import KafkaProtocol
+import Platform
+
+/// Names where the records of some topics are not the source's, or may not stay so.
+struct RecordRules {
+    typealias Ends = [TopicPartition: SourceEnd]
+
+    let topics: [MirroredTopic]
+
+    var partitions: [TopicPartition] { topics.flatMap(\.partitions) }
+
+    /// The topics that are not being copied.
+    var stopped: [Difference] {
+        topics.filter { !$0.mirror.isCommitted }.compactMap { known in
+            let name = known.topic.name
+            let found: (state: String, remedy: String)? =
+                switch known.mirror.state {
+                case .failed(let reason):
+                    ("has failed: \(reason)", "resume it, fail it over, or delete it here")
+                case _ where known.link.state == .paused: ("is paused", "resume the link")
+                case .paused: ("is paused", "resume it")
+                case .rejoining: ("is still rejoining", "wait until it is mirrored")
+                case .mirroring, .promoting, .promoted: nil
+                }
+            return found.map {
+                let detail = "topic \(name) \($0.state)"
+                return Difference(.records, name, .loses, .failover, detail, remedy: $0.remedy)
+            }
+        }
+    }
+
+    /// Where a mirror does not end with its source.
+    func behind(_ reports: [TopicPartition: MirrorReport], source: Ends) -> [Difference] {
+        perTopic(.records, .waiting) { id in
+            guard let report = reports[id] else { return "\(id) has no leader" }
+            guard let end = source[id]?.end else { return "the source's end of \(id) is not known" }
+            guard !report.isBeingVerified else { return "\(id) is being compared with the source" }
+            guard report.mirroredEnd != end else { return nil }
+            return "\(id) ends at \(report.mirroredEnd) here, and at \(end) on the source"
+        }
+    }
+
+    /// Where the source has brought back records that it had deleted before they were copied.
+    func gaps(_ reports: [TopicPartition: MirrorReport]) -> [Difference] {
+        perTopic(.records, .decision, remedy: "delete the topic here to have it copied anew") {
+            id in
+            reports[id]?.missing.map {
+                "\(id) lacks offsets \($0.lowerBound) to \($0.upperBound - 1), which the source has again"
+            }
+        }
+    }
+
+    /// Where the source was in use between two readings of its ends.
+    func writes(from before: Ends, to after: Ends) -> [Difference] {
+        perTopic(.records, .waiting, remedy: "stop its producers") { id in
+            guard let first = before[id], let second = after[id] else {
+                return "the source's end of \(id) is not known"
+            }
+            guard first.end != second.end else { return nil }
+            return "topic \(id.topic) is still written to on the source"
+        }
+    }
+
+    /// No producer can go on with a transaction in another cluster.
+    func openTransactions(at ends: Ends) -> [Difference] {
+        perTopic(.producers, .waiting, remedy: "let it end, or abort it there") { id in
+            ends[id]?.end == ends[id]?.lastStable
+                ? nil : "\(id) has an open transaction on the source"
+        }
+    }
+
+    /// The promoted topics to which the source has added more than their promotion has reported.
+    func writesSincePromotion(at ends: Ends) -> [Difference] {
+        topics.compactMap { known in
+            guard case .promoted(let result) = known.mirror.state,
+                zip(known.partitions, result.partitions).contains(where: { id, promoted in
+                    ends[id]?.end ?? -1 > max(promoted.offset, promoted.sourceEnd)
+                })
+            else { return nil }
+            return Difference(
+                .records,
+                known.topic.name,
+                .loses,
+                .decision,
+                "the source has records of topic \(known.topic.name) from beyond its promotion",
+                remedy: "to have them, delete the topic here and resume it"
+            )
+        }
+    }
+
+    /// What a failover would give up, by what the mirrors last heard.
+    func atFailover(_ reports: [TopicPartition: MirrorReport]) -> [Difference] {
+        topics.flatMap { known in
+            let (name, own) = (known.topic.name, known.partitions.compactMap { reports[$0] })
+            let lag = own.map { max(0, $0.sourceEnd) - $0.mirroredEnd }.saturatedSum
+            let open = own.map { Int64($0.openTransactions) }.saturatedSum
+            let found: [(count: Int64, kind: StateKind, detail: String)] = [
+                (lag, .records, "topic \(name) lacks at least \(lag) offsets of the source"),
+                (open, .producers, "topic \(name) has \(open) open transactions to abort"),
+            ]
+            return found.filter { $0.count > 0 }.map {
+                Difference($0.kind, name, .loses, .waiting, $0.detail)
+            }
+        }
+    }
+
+    /// One for each topic, from the first of its partitions that has a `reason`.
+    private func perTopic(
+        _ kind: StateKind,
+        _ resolution: Difference.Resolution,
+        remedy: String = "",
+        reason: (TopicPartition) -> String?
+    ) -> [Difference] {
+        topics.compactMap { known in
+            for id in known.partitions {
+                guard let detail = reason(id) else { continue }
+                return Difference(kind, id.topic, .loses, resolution, detail, remedy: remedy)
+            }
+            return nil
+        }
+    }
+}
