@@ -81,7 +81,7 @@ enum TopicTruncate: Command {
                     let id = TopicPartition(topic: topic.name, partition: $0.partitionIndex)
                     // The response has no messages.
                     let isPolicy = $0.errorCode == ErrorCode.policyViolation.rawValue
-                    let message = isPolicy ? policy : nil
+                    let message = isPolicy ? "the topic's cleanup.policy must include delete" : nil
                     return .init(
                         id,
                         $0.lowWatermark,
