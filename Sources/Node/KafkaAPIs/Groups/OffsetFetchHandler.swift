@@ -1,3 +1,4 @@
+import Bytes
 import ClusterMetadata
 import ControlPlane
 import Coordination
@@ -27,6 +28,7 @@ struct OffsetFetchHandler: RequestHandler {
         var memberID: String?
         var memberEpoch: Int32 = -1
         let requiresStable: Bool
+        var wantsCommitTimes = false
     }
 
     private struct Refusal: Error {
@@ -83,6 +85,7 @@ struct OffsetFetchHandler: RequestHandler {
             return response
         }
         var size = ResponseSize(limit: context.limits.maxResponseBytes)
+        let wantsTimes = request.unknownTaggedFields.contains { $0.tag == PrivateTag.commitTime }
         for entries in request.groups.grouped(by: \.groupId) {
             let wantsAll = entries.contains { $0.topics == nil }
             let topics = wantsAll ? nil : entries.flatMap { $0.topics ?? [] }
@@ -90,13 +93,15 @@ struct OffsetFetchHandler: RequestHandler {
                 group: entries[0].groupId,
                 memberID: entries[0].memberId,
                 memberEpoch: entries[0].memberEpoch,
-                requiresStable: request.requireStable
+                requiresStable: request.requireStable,
+                wantsCommitTimes: wantsTimes
             )
             let group = await fetch(for: reader, topics, version: version, context.access)
             for topic in group.topics {
-                // Index, offset, leader epoch and error code.
+                // Index, offset, leader epoch, error code and the tagged time.
+                let fixed = wantsTimes ? 29 : 18
                 try size.add(
-                    topic.partitions.reduce(0) { $0 + 18 + ($1.metadata?.wireByteCount ?? 0) }
+                    topic.partitions.reduce(0) { $0 + fixed + ($1.metadata?.wireByteCount ?? 0) }
                 )
             }
             response.groups.append(group)
@@ -123,7 +128,7 @@ struct OffsetFetchHandler: RequestHandler {
                 usesIDs: usesIDs,
                 access
             )
-            response.topics = found.map(Self.response)
+            response.topics = found.map { Self.response($0, withTimes: reader.wantsCommitTimes) }
             return response
         } catch {
             refusal = error.code
@@ -280,7 +285,8 @@ struct OffsetFetchHandler: RequestHandler {
     }
 
     private static func response(
-        _ offsets: TopicOffsets
+        _ offsets: TopicOffsets,
+        withTimes: Bool = false
     ) -> OffsetFetchResponse.OffsetFetchResponseTopics {
         var topic = OffsetFetchResponse.OffsetFetchResponseTopics()
         topic.name = offsets.name
@@ -291,6 +297,13 @@ struct OffsetFetchHandler: RequestHandler {
             entry.committedOffset = partition.offset?.offset ?? -1
             entry.committedLeaderEpoch = partition.offset?.leaderEpoch ?? -1
             entry.metadata = partition.offset?.metadata ?? ""
+            if withTimes, let time = partition.offset?.commitTimestamp {
+                var writer = ByteWriter(capacity: 8)
+                writer.write(time)
+                entry.unknownTaggedFields = [
+                    TaggedField(tag: PrivateTag.commitTime, data: writer.finishContiguous())
+                ]
+            }
             let isUnstable = offsets.unstable.contains(partition.index)
             entry.errorCode = (isUnstable ? .unstableOffsetCommit : offsets.error).rawValue
             return entry

@@ -1,3 +1,4 @@
+import Bytes
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
@@ -6,6 +7,12 @@ import KafkaProtocol
 struct GroupQueries {
     typealias Offsets = [TopicPartition: Int64]
     typealias Descriptions = [String: Result<GroupInfo, ClientError>]
+
+    struct Commit {
+        let offset: Int64
+        /// In milliseconds since 1970; only Chronik gives it, from release 0.4.0 on.
+        var time: Int64?
+    }
 
     let client: BatchClient
 
@@ -140,9 +147,18 @@ struct GroupQueries {
     func committed(
         _ ids: [String]
     ) async throws(ClientError) -> [String: Result<Offsets, ClientError>] {
+        try await commits(ids).mapValues { $0.map { $0.mapValues(\.offset) } }
+    }
+
+    func commits(
+        _ ids: [String]
+    ) async throws(ClientError) -> [String: Result<[TopicPartition: Commit], ClientError>] {
         // Version 8 is the first for several groups, and 9 the last with the names of topics.
         try await client.ask(about: ids, .coordinator(.group, \.self), versions: 8...9) { batch in
             var request = OffsetFetchRequest()
+            request.unknownTaggedFields = [
+                TaggedField(tag: PrivateTag.commitTime, data: ByteSlice())
+            ]
             request.groups = batch.map { id in
                 var group = OffsetFetchRequest.OffsetFetchRequestGroup()
                 (group.groupId, group.topics) = (id, nil)
@@ -151,13 +167,20 @@ struct GroupQueries {
             return request
         } entries: { response, _ in
             response.groups.map { group in
-                var (offsets, code): (Offsets, Int16) = ([:], group.errorCode)
+                var (offsets, code): ([TopicPartition: Commit], Int16) = ([:], group.errorCode)
                 for topic in group.topics {
                     for entry in topic.partitions {
                         if code == 0 { code = entry.errorCode }
                         guard entry.committedOffset >= 0 else { continue }
                         let id = TopicPartition(topic: topic.name, partition: entry.partitionIndex)
-                        offsets[id] = entry.committedOffset
+                        let field = entry.unknownTaggedFields.first {
+                            $0.tag == PrivateTag.commitTime
+                        }
+                        var reader = ByteReader(field?.data ?? ByteSlice())
+                        offsets[id] = Commit(
+                            offset: entry.committedOffset,
+                            time: try? reader.read(Int64.self)
+                        )
                     }
                 }
                 return .init(group.groupId, offsets, code: code, "group \(group.groupId)")
