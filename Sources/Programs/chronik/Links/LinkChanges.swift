@@ -24,13 +24,26 @@ enum LinkOptions {
     static let excludedGroups = patterns("--exclude-group", "Leave these groups out.")
     static let acls = Option("--acls", yesOrNo, "Whether ACLs are copied [yes].")
     static let quotas = Option("--quotas", yesOrNo, "Whether quotas are copied [yes].")
+    static let users = Option(
+        "--users",
+        yesOrNo,
+        "Whether a Chronik source's users are copied [yes]."
+    )
     static let throttle = Option(
         "--throttle",
         MoveRun.rateKind,
         "Bytes per second that all nodes together fetch [none]."
     )
+    static let retention = Option(
+        "--retention",
+        ValueKind<Int>("TIME|forever", expected: "a duration such as 7d, or forever") {
+            $0 == "forever" ? -1 : ValueKind<Int>.duration(1...315_360_000_000).parse($0)
+        },
+        "The mirrors' retention, for a source that does not give its configurations."
+    )
     static let parameters: [any Parameter] = [
-        from, credentials, topics, excludedTopics, groups, excludedGroups, acls, quotas, throttle,
+        from, credentials, topics, excludedTopics, groups, excludedGroups, acls, quotas, users,
+        throttle, retention,
     ]
 
     private static let yesOrNo = ValueKind<Bool>.choice(["yes": true, "no": false])
@@ -74,6 +87,8 @@ enum LinkOptions {
             "groups": list(groups), "exclude_groups": list(excludedGroups),
             "acls": arguments[acls].map { .bool($0) },
             "quotas": arguments[quotas].map { .bool($0) },
+            "users": arguments[users].map { .bool($0) },
+            "retention_ms": arguments[retention].map { .integer($0) },
             "bytes_per_second": arguments[throttle].map { .integer($0 ?? 0) },
         ]
         return all.compactMap { name, value in value.map { (name, $0) } }
@@ -91,7 +106,8 @@ enum LinkCreate: Command {
         "Creates a link, which starts to mirror the source's topics.",
         details: """
             The topics are read-only until they are promoted. New topics and partitions, \
-            configurations, ACLs, quotas and committed offsets follow. The source is not changed.
+            configurations, ACLs, quotas and the positions of groups follow, and from Chronik also \
+            users and delivery state. The source is not changed.
             """,
         parameters: [LinkClient.name] + LinkOptions.parameters + [since, Plan.dryRun]
     )
@@ -114,7 +130,9 @@ enum LinkCreate: Command {
         let source = try result.text("source_cluster_id")
         guard !isDryRun else {
             let summary = "Mirror \(counted(topics.count, "topic")) of cluster \(source)."
-            return context.output.print(Plan(summary, steps: table))
+            return context.output.print(
+                Differences(in: result.json).below(Plan(summary, steps: table))
+            )
         }
         context.output.print(
             Details(
@@ -149,7 +167,7 @@ enum LinkPause: Command {
     static let spec = CommandSpec(
         "pause",
         "Stops mirroring, for the whole link or some topics.",
-        details: "A topic fails if the source's retention passes it meanwhile.",
+        details: "What the source's retention deletes meanwhile is never copied.",
         parameters: [LinkClient.name, LinkClient.topics]
     )
 
@@ -178,9 +196,9 @@ enum LinkResume: Command {
         let link = try LinkView(await client.post("resume", client.selection))
         let topics = try client.selectedTopics(of: link)
         if context.arguments[allowsWriters] {
-            // A promotion that was past cancelling completes, and its source must stay closed.
-            let open = topics.filter { !$0.isPromoted && $0.state != "promoting" }
-            try await WriteFence(LinkSource.connect(to: link, context)).lift(from: open.map(\.name))
+            let fence = WriteFence(try await LinkSource.connect(to: link, context))
+            let open = topics.filter(\.isLeftToSource).map(\.name)
+            fence.warn(ofDenials: try await fence.lift(from: open))
         }
         context.output.print(LinkStatus.details(of: link, topics: topics))
     }

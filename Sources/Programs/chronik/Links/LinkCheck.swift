@@ -4,80 +4,89 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
-import Security
 
 enum LinkCheck: Command {
     static let spec = CommandSpec(
         "check",
         "Says how much a link would copy, and what would not carry over.",
-        details:
-            "It changes nothing. Exits with 1 if the link could not be created, or would not fit.",
-        parameters: LinkOptions.parameters + LinkSource.parameters
+        details: """
+            It changes nothing. Exits with 1 if the link could not be created, would not fit, or \
+            would have a difference that stops a cut-over.
+            """,
+        parameters: LinkOptions.parameters + [Differences.accept] + LinkSource.parameters
     )
 
     static func run(_ context: CommandContext) async throws {
-        let bootstrap = try LinkOptions.bootstrap(context.arguments)
+        let arguments = context.arguments
+        let bootstrap = try LinkOptions.bootstrap(arguments)
         let here = BatchClient(context, try await context.connect())
-        var findings = try await rehearse(context)
+        let topics = LinkOptions.filter(
+            LinkOptions.topics,
+            LinkOptions.excludedTopics,
+            in: arguments
+        )
+        let groups = LinkOptions.filter(
+            LinkOptions.groups,
+            LinkOptions.excludedGroups,
+            in: arguments
+        )
+        var (surveyed, hidden): ([Finding], HiddenState?)
         do {
             let source = try await LinkSource.connect(to: bootstrap, context)
-            findings += try await SourceSurvey(source, here).findings()
+            hidden = try await HiddenState(at: source, topics: topics, groups: groups)
+            surveyed = try await SourceSurvey(source, here, topics: topics).findings()
         } catch {
-            findings.append(Finding(.failed, "source", CommandError(error)))
+            surveyed = [Finding(.failed, "source", CommandError(error))]
         }
-        context.output.print(Findings(all: findings))
-        if findings.contains(where: { $0.status == .failed }) { throw CommandError(nil) }
+        let (reached, response) = try await rehearse(context)
+        var differences = Differences(in: .null)
+        if let response { differences = try await Differences(in: response, with: hidden, context) }
+        let findings = Findings(all: [reached] + surveyed)
+        let rows = (findings.json.arrayValue ?? []) + differences.all.map { row($0, differences) }
+        context.output.print(differences.below(findings.text, json: .array(rows)))
+        if response != nil { differences.warn(context.output) }
+        if findings.all.contains(where: { $0.status == .failed }) || !differences.obstacles.isEmpty
+        {
+            throw CommandError(nil)
+        }
     }
 
-    /// A node connects to the source as the link would, and decides about each configuration.
-    private static func rehearse(_ context: CommandContext) async throws -> [Finding] {
+    /// A difference with the fields of a finding, since the JSON is an array of those.
+    private static func row(_ entry: Differences.Entry, _ differences: Differences) -> JSONValue {
+        let status: Finding.Status = differences.isObstacle(entry) ? .failed : .warning
+        let finding: JSONFields = [
+            ("status", .string(status.rawValue)), ("check", entry.json["kind"] ?? .null),
+        ]
+        return .object(finding + (entry.json.members ?? []))
+    }
+
+    /// A node connects to the source as the link would, and compares the two clusters.
+    private static func rehearse(_ context: CommandContext) async throws -> (Finding, JSONValue?) {
         let fields = LinkOptions.fields(context.arguments) + [("dry_run", .bool(true))]
         let result: AdminDocument
         do {
             result = try await LinkClient(context, name: "link-check").post("create", fields)
         } catch let refusal as AdminClient.Refusal where ![401, 403].contains(refusal.status) {
-            return [Finding(.failed, "link", refusal.commandError)]
-        }
-        var skipped: [String: [String]] = [:]
-        let topics = try result.list("topics")
-        for topic in topics {
-            for entry in try topic.texts("skipped_configs") {
-                skipped[entry, default: []].append(try topic.text("name"))
-            }
+            return (Finding(.failed, "link", refusal.commandError), nil)
         }
         let reached =
-            "a node reaches cluster \(try result.text("source_cluster_id")), and sees \(counted(topics.count, "topic"))"
-        return [Finding(.ok, "link", reached)]
-            + skipped.sorted { $0.key < $1.key }.map {
-                Finding(
-                    .warning,
-                    "configuration",
-                    "not copied for \(abridged($0.value)): \($0.key)"
-                )
-            }
+            "a node reaches cluster \(try result.text("source_cluster_id")), and sees "
+            + counted(try result.list("topics").count, "topic")
+        return (Finding(.ok, "link", reached), result.json)
     }
 }
 
-/// Reads what a source has, for the findings of `link check`.
+/// Reads what needs more rights on the source than a link has: sizes and transactional ids.
 private struct SourceSurvey {
-    private static let shortTombstoneMilliseconds: Int64 = 3_600_000
-
     let source: BatchClient
     let here: BatchClient
     private let topics: [TopicInfo]
 
-    private var arguments: ParsedArguments { here.context.arguments }
-
-    init(_ source: BatchClient, _ here: BatchClient) async throws {
+    init(_ source: BatchClient, _ here: BatchClient, topics filter: NameFilter) async throws {
         self.source = source
         self.here = here
-        let filter = LinkOptions.filter(
-            LinkOptions.topics,
-            LinkOptions.excludedTopics,
-            in: here.context.arguments
-        )
         topics = try await TopicQueries(client: source).topics(nil).filter {
-            !$0.name.hasPrefix("__") && filter.matches($0.name)
+            !$0.isInternal && filter.selects(topic: $0.name)
         }
     }
 
@@ -90,13 +99,7 @@ private struct SourceSurvey {
                 return [Finding(.skipped, check, CommandError(error))]
             }
         }
-        var all = await attempt("records", records)
-        all += await attempt("topics", configurations)
-        all += await attempt("groups", groups)
-        all += await attempt("transactions", transactions)
-        all += await attempt("users", users)
-        all += await attempt("acls", acls)
-        return all
+        return await attempt("records", records) + attempt("transactions", transactions)
     }
 
     private func records() async throws -> [Finding] {
@@ -146,144 +149,17 @@ private struct SourceSurvey {
         )
     }
 
-    private func configurations() async throws -> [Finding] {
-        let keys = ["cleanup.policy", "delete.retention.ms", "remote.storage.enable"]
-        let values = try await ConfigValues(client: source.cluster).read(
-            topics.flatMap { topic in
-                keys.map { .init(resource: .topic, name: topic.name, key: $0) }
-            }
-        )
-        func value(_ key: String, _ topic: String) -> String {
-            values[.init(resource: .topic, name: topic, key: key)]?.text ?? ""
-        }
-        let brief = topics.map(\.name).filter {
-            value("cleanup.policy", $0).split(separator: ",").contains("compact")
-                && Int64(value("delete.retention.ms", $0)) ?? .max < Self.shortTombstoneMilliseconds
-        }
-        let tiered = topics.map(\.name).filter { value("remote.storage.enable", $0) == "true" }
-        return warning(
-            "topics",
-            brief,
-            "keep tombstones for less than an hour, and fail if the link is behind for longer",
-            remedy: "raise their delete.retention.ms on the source until the cut-over"
-        )
-            + warning(
-                "topics",
-                tiered,
-                "are tiered: the size lacks their remote records, and they are not tiered here",
-                remedy: "set remote.storage.enable=true on the mirrors"
-            )
-    }
-
-    private func groups() async throws -> [Finding] {
-        let filter = LinkOptions.filter(
-            LinkOptions.groups,
-            LinkOptions.excludedGroups,
-            in: arguments
-        )
-        let listed = try await source.askEveryBroker(ListGroupsRequest()) { $0.errorCode }
-            .flatMap { try $0.get().groups }.filter { filter.matches($0.groupId) }
-        let ids = listed.map(\.groupId).distinct.sorted()
-        let own = Set(await GroupQueries(client: here).ids())
-        // Kafka before 4.0 has no group configurations, and responds with an error.
-        let configurations = await source.cluster.concurrently(ids) {
-            [cluster = source.cluster] id async throws(ClientError) in
-            try await ConfigResource.group(id).read(from: cluster).contains { $0.source == "group" }
-        }
-        let configured = zip(ids, configurations).filter { (try? $1.get()) == true }.map(\.0)
-        let shared = listed.filter { $0.groupType.lowercased() == "share" }.map(\.groupId).sorted()
-        return [Finding(.ok, "groups", "the offsets of \(counted(ids.count, "group")) follow")]
-            + warning(
-                "groups",
-                ids.filter(own.contains),
-                "exist here too, and do not follow once they have had a member",
-                remedy: "delete them here, or add --exclude-group"
-            )
-            + warning(
-                "groups",
-                configured,
-                "have a configuration, which is not copied",
-                remedy: "set it with `chronik config set --group`"
-            )
-            + warning(
-                "groups",
-                shared,
-                "are share groups, of which only the start offsets follow",
-                remedy: "let them finish their records, or expect some again"
-            )
-    }
-
     private func transactions() async throws -> [Finding] {
-        let states = try await source.askEveryBroker(ListTransactionsRequest()) { $0.errorCode }
-            .flatMap { try $0.get().transactionStates }
-        return warning(
-            "transactions",
-            states.map(\.transactionalId).distinct.sorted(),
-            "are transactional ids, whose epochs are not copied",
-            remedy: "stop their producers before the cut-over, and start them anew here"
-        )
-    }
-
-    private func users() async throws -> [Finding] {
-        let theirs = try await Credentials(client: source).all().keys
-        let ours = try await Credentials(client: here).all().keys
-        return warning(
-            "users",
-            Set(theirs).subtracting(ours).sorted(),
-            "do not exist here, and no cluster gives out passwords",
-            remedy: "create them with `chronik user create`"
-        )
-    }
-
-    private func acls() async throws -> [Finding] {
-        guard arguments[LinkOptions.acls] ?? true,
-            let acls = try await WriteFence(source).existing(), !acls.isEmpty
-        else { return [] }
-        var findings: [Finding] = []
-        if try await WriteFence(here).existing() == nil {
-            findings.append(
-                Finding(
-                    .warning,
-                    "acls",
-                    "the source has \(counted(acls.count, "ACL")), and this cluster enforces none",
-                    remedy: "start every node with authorization.enable=true, or add --acls no"
-                )
+        let ids = try await source.askEveryBroker(ListTransactionsRequest()) { $0.errorCode }
+            .flatMap { try $0.get().transactionStates }.map(\.transactionalId).distinct.sorted()
+        guard !ids.isEmpty else { return [] }
+        return [
+            Finding(
+                .warning,
+                "transactions",
+                "these are transactional ids, whose epochs are not copied: \(abridged(ids))",
+                remedy: "stop their producers before the cut-over, and start them anew here"
             )
-        }
-        let left = acls.filter { acl in
-            switch acl.resourceType {
-            case .topic, .group, .transactionalID: false
-            case .cluster: acl.operation != .idempotentWrite
-            case .delegationToken, .user: true
-            }
-        }
-        let wide = acls.filter {
-            $0.permission == .allow && $0.resourceType != .cluster
-                && ($0.pattern == .prefixed || $0.resourceName == AclBinding.wildcard)
-        }
-        return findings
-            + warning(
-                "acls",
-                wide.map { "\($0.principal)" }.distinct.sorted(),
-                "are allowed by a wildcard or a prefix, whose copy also covers the topics, groups"
-                    + " and transactional ids that are created here later",
-                remedy: "narrow those ACLs on the source, or add --acls no and grant them here"
-            )
-            + warning(
-                "acls",
-                left.map { "\($0.principal)" }.distinct.sorted(),
-                "have ACLs for the cluster, its users or tokens, which are not copied",
-                remedy: "grant what they need with `chronik acl grant`"
-            )
-    }
-
-    private func warning(
-        _ check: String,
-        _ names: [String],
-        _ text: String,
-        remedy: String
-    ) -> [Finding] {
-        names.isEmpty
-            ? [] : [Finding(.warning, check, "these \(text): \(abridged(names))", remedy: remedy)]
+        ]
     }
 }

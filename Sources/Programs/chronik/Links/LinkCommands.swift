@@ -69,6 +69,20 @@ struct LinkClient {
         try await admin.post(path(action), body: .object(fields))
     }
 
+    /// The node's comparison of the selected topics; release 0.3.0 has none, and gives `null`.
+    func compare(isBack: Bool = false) async throws -> JSONValue {
+        do {
+            return try await post(
+                "compare",
+                selection + (isBack ? [("direction", .string("back"))] : [])
+            ).json
+        } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
+            // The link or a topic may be what was not found.
+            guard try await !read().hasComparison else { throw refusal }
+            return .null
+        }
+    }
+
     /// The field that limits a request to the topics of `--topic`.
     var selection: JSONFields { patterns.isEmpty ? [] : [("topics", .strings(patterns))] }
 

@@ -4,7 +4,6 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
-import Security
 
 /// The command's own connection to a link's source.
 ///
@@ -18,6 +17,11 @@ enum LinkSource {
     static let profile = Option("--source-profile", .name(), "A profile for the same purpose.")
     static let admin = Option("--source-admin", .name("URL"), "An admin port of the source.")
     static let parameters: [any Parameter] = [config, profile]
+
+    /// Whether the command line has a login for the source.
+    static func isConfigured(_ context: CommandContext) -> Bool {
+        context.arguments[config] ?? context.arguments[profile] != nil
+    }
 
     /// With `prefersConfigured`, brokers in the file or the profile win over `bootstrap`.
     static func connect(
@@ -37,8 +41,9 @@ enum LinkSource {
             interrupt: context.interrupt,
             connection: options
         )
-        let isConfigured = context.arguments[config] ?? context.arguments[profile] != nil
-        if try !prefersConfigured || !isConfigured || ConnectionOptions(source)[.brokers] == nil {
+        if try !prefersConfigured || !isConfigured(context)
+            || ConnectionOptions(source)[.brokers] == nil
+        {
             source.connection?[ConnectionKey.brokers.option] = bootstrap.joined(separator: ",")
         }
         do {
@@ -68,78 +73,5 @@ enum LinkSource {
             )
         }
         return source
-    }
-}
-
-/// The ACLs that keep producers off a source's topics; no link copies ACLs of this shape.
-struct WriteFence {
-    let source: BatchClient
-
-    init(_ source: BatchClient) { self.source = source }
-
-    private static func acl(_ topic: String) -> AclBinding {
-        let everyone = Principal(user: AclBinding.wildcard)
-        return AclBinding(.deny, everyone, host: "*", .write, on: .topic, topic, pattern: .literal)
-    }
-
-    /// Fails if the source has no authorizer, and warns of topics that would close to readers.
-    func check(_ topics: [String]) async throws {
-        guard let acls = try await existing() else {
-            throw CommandError(
-                "--stop-writers needs ACLs, and the source has no authorizer",
-                remedy: "stop the producers yourself, and leave the option out"
-            )
-        }
-        let ofTopics = acls.filter { $0.resourceType == .topic }
-        let named = Set(ofTopics.map(\.resourceName))
-        let prefixes = ofTopics.filter { $0.pattern == .prefixed }.map(\.resourceName)
-        let open = topics.filter { topic in
-            named.isDisjoint(with: [topic, AclBinding.wildcard])
-                && !prefixes.contains(where: topic.hasPrefix)
-        }
-        guard !open.isEmpty else { return }
-        source.context.output.warn(
-            "the source has no ACL for \(abridged(open)); under allow.everyone.if.no.acl.found, the "
-                + "first one also shuts out its readers, and the link unless it is a super user"
-        )
-    }
-
-    func raise(on topics: [String]) async throws {
-        _ = try await AclGrant.create(topics.map(Self.acl), with: source)
-        try source.failures.check()
-    }
-
-    /// Returns once no broker has the ACLs any more.
-    func lift(from topics: [String]) async throws {
-        let wanted = Set(topics.map(Self.acl))
-        let found: [AclBinding]
-        do {
-            found = try await existing()?.filter(wanted.contains) ?? []
-        } catch {
-            guard error.code?.isDenial == true else { throw error }
-            return source.context.output.warn(
-                "this user may not read the source's ACLs, so any of --stop-writers stay"
-            )
-        }
-        guard !found.isEmpty else { return }
-        _ = try await AclRevoke.delete(found, with: source)
-        try source.failures.check()
-        for broker in source.cluster.routes.brokers.keys.sorted() {
-            _ = try? await source.context.readBack {
-                try await AclList.all(in: source.cluster, at: .broker(broker))
-            } until: {
-                wanted.isDisjoint(with: $0)
-            }
-        }
-    }
-
-    /// `nil` without an authorizer.
-    func existing() async throws(ClientError) -> [AclBinding]? {
-        do {
-            return try await AclList.all(in: source.cluster)
-        } catch {
-            guard error.code == .securityDisabled else { throw error }
-            return nil
-        }
     }
 }

@@ -15,9 +15,11 @@ enum LinkVerify: Command {
         "Reads the topics from both clusters, and compares their records.",
         details: """
             It compares the offsets, timestamps, keys, values and headers that a read_committed \
-            consumer gets, as far as both clusters have them. Exits with 1 if they differ.
+            consumer gets, as far as both clusters have them, and lists the link's other \
+            differences. Exits with 1 if records differ, or a difference would stop a cut-over.
             """,
-        parameters: [LinkClient.name, LinkClient.topics, last] + LinkSource.parameters
+        parameters: [LinkClient.name, LinkClient.topics, last, Differences.accept]
+            + LinkSource.parameters
     )
 
     private struct Check: Sendable {
@@ -31,37 +33,70 @@ enum LinkVerify: Command {
         let link = try await client.readWhole()
         let topics = try client.selectedTopics(of: link)
         let here = try await context.connect()
-        let source = try await LinkSource.connect(to: link, context).cluster
+        let source = try await LinkSource.connect(to: link, context)
+        let hidden = try await HiddenState(at: source, of: link, patterns: client.patterns)
+        let differences = try await Differences(in: client.compare(), with: hidden, context)
         let policy = { ConfigValues.Key(resource: .topic, name: $0, key: "cleanup.policy") }
         let policies = try await ConfigValues(client: here).read(topics.map { policy($0.name) })
         var table = Table(["topic", "status", "records", "compacted", "unchecked", "difference"])
-        var differing: [String] = []
+        var (differing, missing): ([String], [String]) = ([], [])
         for (index, topic) in topics.enumerated() {
             context.output.progress(topic.name, done: Int64(index), of: Int64(topics.count))
-            let result = try await verify(
-                topic,
-                isCompacted: policies[policy(topic.name)]?.text?.split(separator: ",").contains(
-                    "compact"
-                ) == true,
-                isWhole: !link.hasStartTime && !topic.isPromoted,
-                last: context.arguments[last] ?? .max,
-                here: here,
-                source: source
-            )
+            var result = Outcome(difference: "the source does not have the topic")
+            do {
+                result = try await verify(
+                    topic,
+                    isCompacted: policies[policy(topic.name)]?.text?.split(separator: ",")
+                        .contains("compact") == true,
+                    isWhole: !link.hasStartTime && !topic.isPromoted,
+                    last: context.arguments[last] ?? .max,
+                    here: here,
+                    source: source.cluster
+                )
+                if result.difference != nil { differing.append(topic.name) }
+            } catch let error as ClientError where error.code == .unknownTopicOrPartition {
+                guard
+                    try await !source.cluster.metadata(of: nil).topics.contains(where: {
+                        $0.name == topic.name
+                    })
+                else { throw error }
+                missing.append(topic.name)
+            }
             table.append([
                 .text(topic.name), result.difference == nil ? "equal" : "different",
                 .integer(result.equal), .integer(result.compacted), .integer(result.unchecked),
                 .text(result.difference),
             ])
-            if result.difference != nil { differing.append(topic.name) }
         }
-        context.output.print(table)
+        let rows =
+            (table.json.arrayValue ?? []) + (differences.all.isEmpty ? [] : [row(of: differences)])
+        context.output.print(differences.below(table.text, json: .array(rows)))
+        differences.warn(context.output)
         guard differing.isEmpty else {
             throw CommandError(
-                "the clusters differ in \(abridged(differing))",
+                "the clusters differ in \(abridged(differing + missing))",
                 remedy: "to copy a mirrored topic anew, delete it here"
             )
         }
+        guard missing.isEmpty else {
+            throw CommandError(
+                "the source no longer has \(abridged(missing))",
+                remedy:
+                    "keep the records with `chronik link failover --topic`, or delete the topic here"
+            )
+        }
+        if let refusal = differences.refusal("a cut-over would stop") { throw refusal }
+    }
+
+    /// The JSON is an array of topics, so the differences are in a last row, for the topic `*`.
+    private static func row(of differences: Differences) -> JSONValue {
+        let ids = differences.obstacles.map(\.id)
+        return .object([
+            "topic": .string("*"), "status": .string(ids.isEmpty ? "equal" : "different"),
+            "records": .integer(0), "compacted": .integer(0), "unchecked": .integer(0),
+            "difference": .optional(ids.isEmpty ? nil : abridged(ids)),
+            "differences": differences.json,
+        ])
     }
 
     private struct Outcome {

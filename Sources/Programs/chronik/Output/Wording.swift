@@ -1,6 +1,6 @@
-/// The first few of a list, with commas between them.
-func abridged(_ items: [some CustomStringConvertible]) -> String {
-    let shown = items.prefix(5).map(\.description).joined(separator: ", ")
+/// The first few of a list.
+func abridged(_ items: [some CustomStringConvertible], separator: String = ", ") -> String {
+    let shown = items.prefix(5).map(\.description).joined(separator: separator)
     return items.count > 5 ? "\(shown) and \(items.count - 5) more" : shown
 }
 

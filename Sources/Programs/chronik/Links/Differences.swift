@@ -1,0 +1,176 @@
+import Arguments
+import ClusterMetadata
+import Platform
+
+/// The comparison of a link's two clusters, as every command prints it.
+struct Differences: Printable {
+    /// Kept as JSON, since a later release may have kinds and effects that this one does not know.
+    struct Entry {
+        let json: JSONValue
+
+        var id: String { text("id") }
+        var kind: StateKind? { StateKind(rawValue: text("kind")) }
+        var name: String { text("name") }
+        var resolution: Difference.Resolution { .init(rawValue: text("resolution")) ?? .decision }
+        var stops: Bool { json["stops"]?.boolValue ?? true }
+        var detail: String { text("detail") }
+        var remedy: String? { text("remedy").isEmpty ? nil : text("remedy") }
+
+        fileprivate func text(_ name: String) -> String { json[name]?.stringValue ?? "" }
+    }
+
+    static let accept = Option<String>(
+        "--accept",
+        .name("ID"),
+        "Go on despite the difference with this id, such as topic:orders; repeatable."
+    )
+
+    private(set) var all: [Entry]
+    /// False if the response had no comparison, as those of release 0.3.0.
+    let isCompared: Bool
+    /// How many the node has left out, since the user may not describe what they name.
+    private let withheld: Int64
+    /// The ids that the operator has accepted.
+    private var accepted: Set<String> = []
+
+    /// From any response of the admin API that has `differences`.
+    init(in response: JSONValue, accepting ids: [String] = []) {
+        accepted = Set(ids)
+        withheld = response["hidden_differences"]?.integerValue ?? 0
+        let listed = response["differences"]?.arrayValue
+        (all, isCompared) = ((listed ?? []).map(Entry.init), listed != nil)
+    }
+
+    /// With what the link's login does not see, and the ids of `--accept`.
+    init(in response: JSONValue, with hidden: HiddenState?, _ context: CommandContext) async throws
+    {
+        self.init(in: response, accepting: context.arguments.all(Self.accept))
+        add(try await hidden?.differences(from: response) ?? [])
+    }
+
+    /// Adds what only the command can find.
+    mutating func add(_ differences: [Difference]) {
+        all += differences.map { Entry(json: $0.json) }
+    }
+
+    /// Those that stop a planned cut-over now.
+    var stopping: [Entry] { all.filter { $0.stops && !isAccepted($0) } }
+
+    /// Those that stop a planned cut-over, and that waiting does not end.
+    var obstacles: [Entry] { all.filter(isObstacle) }
+
+    func isObstacle(_ entry: Entry) -> Bool {
+        entry.stops && entry.resolution != .waiting && !isAccepted(entry)
+    }
+
+    /// Those that are left once the link has caught up.
+    var lasting: Differences {
+        var copy = self
+        copy.all.removeAll { $0.resolution == .waiting }
+        return copy
+    }
+
+    /// `nil` without obstacles; the remedy has the options that accept them.
+    func refusal(_ outcome: String) -> CommandError? {
+        let obstacles = obstacles
+        guard !obstacles.isEmpty else { return nil }
+        let message = "\(outcome): \(abridged(obstacles.map(\.detail), separator: "; "))"
+        let final = obstacles.filter { $0.resolution == .failover }.map(\.id).distinct
+        guard final.isEmpty else {
+            return CommandError(
+                message,
+                remedy: "\(abridged(final)) cannot be accepted; follow the remedies above"
+            )
+        }
+        let options = obstacles.map(\.id).distinct.map { "--accept \(Self.shellWord($0))" }
+        return CommandError(
+            message,
+            remedy: "follow the remedies above, or add \(options.joined(separator: " "))"
+        )
+    }
+
+    /// A group or a principal may have any name.
+    private static func shellWord(_ text: String) -> String {
+        let isPlain = text.allSatisfy {
+            $0.isASCII && ($0.isLetter || $0.isNumber || "._-:/@=,+".contains($0))
+        }
+        return isPlain ? text : "'" + text.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
+    }
+
+    /// Says so if nothing was compared, and names accepted ids that are probably misspelt.
+    func warn(_ output: Output) {
+        guard isCompared else {
+            return output.warn(
+                "nothing was compared but topics and records: the node runs release 0.3.0, so "
+                    + "groups, ACLs and users may differ unnoticed"
+            )
+        }
+        if withheld > 0 {
+            output.warn(
+                "\(counted(withheld, "difference")) left out; they need Describe on every topic and group"
+            )
+        }
+        for id in accepted.subtracting(all.map(\.id)).sorted() {
+            output.warn("no difference has the id \(id)")
+        }
+    }
+
+    /// Shows the differences with the plan, and asks.
+    func confirm(_ plan: Plan, _ context: CommandContext) async throws -> Bool {
+        guard !context.arguments[Plan.dryRun] else {
+            context.output.print(below(plan))
+            return false
+        }
+        if !all.isEmpty { context.output.writeError(text + "\n") }
+        return try await plan.confirm(context)
+    }
+
+    /// The result of a command that refuses; a dry run has its plan all the same.
+    func print(refusing plan: Plan?, _ context: CommandContext) {
+        if let plan, context.arguments[Plan.dryRun] { return context.output.print(below(plan)) }
+        context.output.print(below(Details([:])))
+    }
+
+    /// The result of a command that has shown the differences with its plan; only JSON repeats them.
+    func added(to result: some Printable) -> some Printable {
+        Combined(text: result.text, json: below(result).json)
+    }
+
+    private func isAccepted(_ entry: Entry) -> Bool {
+        entry.resolution == .decision && accepted.contains(entry.id)
+    }
+
+    var json: JSONValue { isCompared || !all.isEmpty ? .array(all.map(\.json)) : .null }
+
+    /// Those that stop come first, and each remedy is on a line of its own.
+    var text: String {
+        guard !all.isEmpty else { return "" }
+        let lines = (all.filter(\.stops) + all.filter { !$0.stops }).flatMap { entry in
+            [[entry.id, entry.text("effect"), verdict(on: entry), entry.detail]]
+                + (entry.remedy.map { [["", "", "", "remedy: \($0)"]] } ?? [])
+        }
+        let heading = ["DIFFERENCE", "EFFECT", "CUT-OVER", "DETAIL"]
+        return Table.aligned([heading] + lines, heading.map { _ in false })
+    }
+
+    private func verdict(on entry: Entry) -> String {
+        guard entry.stops else { return "passes" }
+        return isAccepted(entry) ? "accepted" : entry.resolution == .waiting ? "waits" : "stops"
+    }
+
+    /// A result whose JSON is an object, with the differences below it or in its field `differences`.
+    func below(_ result: some Printable) -> some Printable {
+        let members = (result.json.members ?? []) + [(name: "differences", value: json)]
+        return below(result.text, json: .object(members))
+    }
+
+    /// For a result that places the differences in its JSON itself.
+    func below(_ result: String, json: JSONValue) -> some Printable {
+        Combined(text: [result, text].filter { !$0.isEmpty }.joined(separator: "\n"), json: json)
+    }
+
+    private struct Combined: Printable {
+        let text: String
+        let json: JSONValue
+    }
+}

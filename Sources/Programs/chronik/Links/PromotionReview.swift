@@ -1,0 +1,83 @@
+import ClusterMetadata
+import Platform
+
+/// What the dry run of a promotion has found, sorted by what ends it.
+struct PromotionReview {
+    /// Running clients keep these apart, so the link catches up with them only behind the fence.
+    private static let kindsInUse: [StateKind?] = [
+        .records, .producers, .positions, .deliveryState, .schemas,
+    ]
+    /// Release 0.3.0 has only sentences: those of obstacles that the fence ends, and that time does.
+    private static let oldEndedByFence = ["is still written to", "has an open transaction"]
+    private static let oldEndedByTime = ["is not mirrored yet", "partitions on the source"]
+
+    let differences: Differences
+    let obstacles: [String]
+    /// Those that are not among the differences.
+    let warnings: [String]
+    let steps: Table
+
+    init(_ response: AdminDocument, _ differences: Differences) throws {
+        self.differences = differences
+        obstacles = try response.texts("obstacles")
+        warnings = differences.isCompared ? [] : try response.texts("warnings")
+        let rows: [[Cell]] = try response.list("topics").map {
+            [
+                .text(try $0.text("name")), .integer(try $0.integer("partitions")),
+                .integer($0.json["lag"]?.integerValue),
+                .integer($0.json["open_transactions"]?.integerValue),
+            ]
+        }
+        steps = Table(["topic", "partitions", "lag", "open_transactions"], rows: rows)
+    }
+
+    /// Why the promotion cannot begin; with `mayWait`, only for a reason that waiting cannot end.
+    func refusal(mayWait: Bool) -> CommandError? {
+        if let refusal = differences.refusal("nothing was promoted") { return refusal }
+        let endless =
+            differences.isCompared
+            ? differences.stopping.isEmpty ? obstacles : []
+            : obstacles.filter {
+                !Self.isAny(of: Self.oldEndedByFence + Self.oldEndedByTime, in: $0)
+            }
+        guard !(mayWait ? endless : obstacles).isEmpty else { return nil }
+        return CommandError(
+            "nothing was promoted: \(obstacles.joined(separator: "; "))",
+            remedy: (endless.isEmpty
+                ? "stop the source's producers, or add --stop-writers"
+                : "see `chronik link status`")
+                + "; if the source is lost, use `chronik link failover`"
+        )
+    }
+
+    /// What the link can catch up with before the writers are stopped.
+    var preconditions: [String] {
+        guard differences.isCompared else {
+            return obstacles.filter { Self.isAny(of: Self.oldEndedByTime, in: $0) }
+        }
+        return differences.stopping.filter { !Self.kindsInUse.contains($0.kind) }.map(\.detail)
+    }
+
+    private static func isAny(of phrases: [String], in sentence: String) -> Bool {
+        phrases.contains { phrase in
+            sentence.utf8.indices.contains { sentence.utf8[$0...].starts(with: phrase.utf8) }
+        }
+    }
+}
+
+extension LinkView {
+    /// Empty if the link would copy what these topics lack within a second, at its present rate.
+    func lagBeyondASecond(of topics: [Topic]) -> [String] {
+        let mirrors = topics.filter { !$0.isPromoted }
+        guard let own = mirrors.map(\.lag).total else {
+            return [
+                "the lag of \(abridged(mirrors.filter { $0.lag == nil }.map(\.name))) is not known"
+            ]
+        }
+        var perSecond: Int64 = 0
+        if let lag, let seconds = json["seconds_left"]?.integerValue, seconds > 0 {
+            perSecond = lag / seconds
+        }
+        return own <= perSecond ? [] : ["the mirrors are \(counted(own, "offset")) behind"]
+    }
+}
