@@ -128,6 +128,19 @@ def test_deleted_records_and_shortened_retention_print_their_undo(chronik):
     assert "becomes 7 days, was unlimited. About 0 records would go. It can be undone" in plan
 
 
+def test_a_deletion_names_the_groups_that_have_not_read_its_records(chronik):
+    fill(chronik, "unread")
+    for group, offset in [("behind", 1), ("level", 2), ("done", 3)]:
+        chronik.run("group", "seek", group, "--topic", "unread", "--to-offset", offset, "--yes")
+
+    def named(*words):
+        return [one["id"] for one in chronik.json(*words, "--dry-run")["differences"]]
+
+    behind = ["records:unread", "positions:behind"]
+    assert named("topic", "truncate", "unread", "--before-offset", 2) == behind
+    assert named("topic", "delete", "unread") == [*behind, "positions:level"]
+
+
 def test_a_default_counts_the_topics_that_inherit_it(start):
     chronik = Chronik(CHRONIK_BROKERS=start().address)
     for topic in ["one", "two", "own"]:

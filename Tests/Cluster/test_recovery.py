@@ -10,6 +10,7 @@ import types
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
+import group_offsets
 import record_batches
 from broker import ENVIRONMENT, SERVER
 from cluster import eventually
@@ -138,6 +139,28 @@ def test_one_survivor_of_three_leads_and_new_nodes_join(cluster_factory):
     wait_end(survivor, "orders", 4)
     assert values(survivor, "orders") == [b"a", b"b", b"d", b"e"]
     assert all(node.partitions()["elsewhere", 0]["leader"] is None for node in [survivor, *new])
+
+
+def test_an_offset_beyond_a_recovered_log_goes_back_to_its_end(cluster_factory):
+    settings = ["offsets.topic.num.partitions=1", "wal.file.bytes=1MiB"]
+    cluster = cluster_factory(count=2, options=[w for s in settings for w in ("--set", s)]).start()
+    survivor = cluster.node(1)
+    create(cluster, both=[1, 2], elsewhere=[2])
+    for topic in "both", "elsewhere":
+        produce(cluster, topic, b"a", b"b")
+    for group, topic, offset in [("g", "both", 1), ("g", "elsewhere", 2), ("ahead", "both", 3)]:
+        group_offsets.commit(survivor.address, group, topic, 0, offset)
+    cluster.kill_all()
+
+    reset = ["--reset-lost-partitions"]
+    plan = plan_of(documented(survivor, "/var/lib/chronik", extra=reset))
+    assert "Applied" in documented(survivor, "chronik --apply PLAN", plan, reset).stdout
+    survivor.start().wait_ready()
+    assert group_offsets.committed(survivor.address, "g") == {
+        "both-0": (1, ""),
+        "elsewhere-0": (0, ""),
+    }
+    assert group_offsets.committed(survivor.address, "ahead") == {"both-0": (2, "")}
 
 
 def test_two_survivors_of_five_keep_the_longest_log_of_each_partition(cluster_factory):
