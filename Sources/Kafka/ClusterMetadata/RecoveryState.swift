@@ -8,6 +8,8 @@ package enum RecoveryRecord: Sendable, Equatable {
     /// 0 once the topic has that many replicas again.
     case replicationFactor(topicID: KafkaUUID, UInt16)
     case heldPoints([String], awaitsAnother: Bool)
+    /// An unclean election in `_schemas`; needs ``FeatureLevel/level4``.
+    case schemasElection(epoch: Int32)
 
     func write(to writer: inout ByteWriter) {
         switch self {
@@ -19,6 +21,9 @@ package enum RecoveryRecord: Sendable, Equatable {
             writer.write(UInt8(2))
             writer.write(list: points) { $0.write(text: $1) }
             writer.write(flag: awaitsAnother)
+        case .schemasElection(let epoch):
+            writer.write(UInt8(3))
+            writer.write(epoch)
         }
     }
 
@@ -30,6 +35,7 @@ package enum RecoveryRecord: Sendable, Equatable {
                 try reader.readText()
             }
             self = .heldPoints(points, awaitsAnother: try reader.readFlag())
+        case 3: self = .schemasElection(epoch: try reader.read())
         case let other: throw .unsupportedVersion(Int16(other))
         }
     }
@@ -43,6 +49,8 @@ package struct RecoveryState: Sendable {
     package private(set) var heldPoints: [String] = []
     /// Set from a recovery until its point is among them; no point is written meanwhile.
     package private(set) var awaitsHeldPoint = false
+    /// The epoch of the last unclean election in `_schemas`.
+    private(set) var schemasElection: Int32?
 
     package var lacksReplicas: Bool { !factors.isEmpty }
 
@@ -52,9 +60,10 @@ package struct RecoveryState: Sendable {
 
     /// For a snapshot; none for a cluster that was never recovered.
     var records: [RecoveryRecord] {
-        let records = sortedFactors.map {
+        var records = sortedFactors.map {
             RecoveryRecord.replicationFactor(topicID: $0.key, $0.value)
         }
+        if let schemasElection { records.append(.schemasElection(epoch: schemasElection)) }
         guard awaitsHeldPoint || !heldPoints.isEmpty else { return records }
         return records + [.heldPoints(heldPoints, awaitsAnother: awaitsHeldPoint)]
     }
@@ -65,6 +74,7 @@ package struct RecoveryState: Sendable {
             factors[topicID] = factor > 0 ? factor : nil
         case .heldPoints(let points, let awaitsAnother):
             (heldPoints, awaitsHeldPoint) = (points, awaitsAnother)
+        case .schemasElection(let epoch): schemasElection = epoch
         }
     }
 }

@@ -21,20 +21,23 @@ extension MetadataImage.Topic {
 }
 
 extension MetadataImage {
-    /// Names the last recovery and the last failover, either of which may have lost the end of
-    /// `_schemas`.
+    /// Names the last event of each kind that may have lost the end of `_schemas`.
     ///
     /// The names travel with the log, so they differ from those of any other cluster.
     package var schemaLosses: [String] {
         guard let topic = topic(SchemasTopic.name) else { return [] }
-        let recoveries = recoveryCount > 0 ? ["recovery-\(recoveryCount)-\(topic.id)"] : []
         // If it never was a mirror, the source may have made its own just before it was lost.
         let mirrors = links.mirrors[topic.id] == nil ? Array(links.mirrors.keys) : [topic.id]
         let failovers = mirrors.compactMap { id -> Int64? in
             guard case .promoted(let result) = links.mirrors[id]?.state else { return nil }
             return result.isForced ? result.time : nil
         }
-        return recoveries + (failovers.max().map { ["failover-\($0)-\(topic.id)"] } ?? [])
+        let events: [(kind: String, number: Int64?)] = [
+            ("recovery", recoveryCount > 0 ? recoveryCount : nil),
+            ("election", recovery.schemasElection.map(Int64.init)),
+            ("failover", failovers.max()),
+        ]
+        return events.compactMap { kind, number in number.map { "\(kind)-\($0)-\(topic.id)" } }
     }
 }
 

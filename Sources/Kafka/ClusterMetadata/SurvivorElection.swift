@@ -78,7 +78,12 @@ extension MetadataController {
                 stale: Set(next.renewing + (next.election?.stale ?? [])).sorted()
             )
             next.revision &+= 1
-            return decide([.assignment(groupID: groupID, next)], ())
+            let losesSchemas =
+                isUnclean && decided.featureLevel >= .level4
+                && decided.topic(SchemasTopic.name)?.partitions.first?.groupID == groupID
+            let loss: [MetadataRecord] =
+                losesSchemas ? [.recovery(.schemasElection(epoch: epoch))] : []
+            return decide(loss + [.assignment(groupID: groupID, next)], ())
         case .discarded(let groupID, let node, let epoch):
             var next = try assignment(ofGroup: groupID)
             guard var election = next.election, !election.isPending, election.epoch == epoch,
