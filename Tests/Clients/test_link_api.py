@@ -162,6 +162,7 @@ def test_a_link_follows_is_promoted_and_is_reversed(site):
     assert new.post("alter", bytes_per_second=1 << 30)["bytes_per_second"] == 1 << 30
     assert new.caller.get("links")["links"][0]["name"] == "move"
     assert len(new.caller.request("GET", "/admin/links")[1]["links"]) == 1
+    assert "orders" in new.post("compare")["source_topics"]
     new.post("delete", 409)
 
     transactional = Producer(old.kafka | {"transactional.id": "till"})

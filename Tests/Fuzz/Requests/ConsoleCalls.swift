@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import FuzzDriver
 import JSONParsing
+import KafkaWire
 import Platform
 import Security
 
@@ -49,6 +50,9 @@ enum ConsoleCalls {
         }
         if let value = try? JSONReader.parse(String(decoding: payload.array, as: UTF8.self)[...]) {
             require((try? JSONReader.parse(value.text[...])) != nil, "\(value.text) is not JSON")
+            if let difference = Difference(json: value) {
+                require(Difference(json: difference.json) == difference, "\(difference)")
+            }
         }
     }
 
@@ -64,8 +68,18 @@ enum ConsoleCalls {
         policy.wanted.exemptions.superUsers = [client.principal]
         let command = MetadataCommand(.security(.declare(policy, node: 1, epoch: 2, members: 3)))
         let forwarded = ForwardedClient(node: 1, identity: client).prepended(to: command.encoded())
+        let difference = Difference(.topic, "a", .loses, .decision, "d", remedy: "r")
+        let terms = PromotionTerms(startedAt: 1, isWholeLink: true, accepted: ["topic:b"])
+        let cancel = MetadataCommand(
+            .link(.promotion(linkID: .zero, terms.cancelled(by: [difference]), []))
+        )
+        let cancellation = ForwardedClient(node: 1, identity: client).prepended(
+            to: cancel.encoded()
+        )
         return [
             ("forwarded-command", [kind] + forwarded.array),
+            ("forwarded-promotion", [kind] + cancellation.array),
+            ("link-difference", [kind] + difference.json.text.utf8),
             ("console-request", [kind] + request.encoded().array),
             ("console-filter", [kind] + "value.a.0 >= 1 and key ~ 'b c'\n{\"a\":[2]}".utf8),
             ("console-activity", [kind] + activity.encoded().array),

@@ -251,6 +251,44 @@ import Testing
         #expect(restored.image.topic("b")?.isReadOnly == true)
     }
 
+    @Test mutating func `terms, releases and a retention wait for level 4, and are in a snapshot`()
+        throws
+    {
+        let terms = PromotionTerms(startedAt: 1, isWholeLink: true, accepted: ["topic:x"])
+        let steps = [
+            LinkCommand.Transition(Cluster.id(2), from: .mirroring, to: .promoting(Self.draining))
+        ]
+        var kept = Self.link
+        kept.retention = -1
+        let commands: [LinkCommand] = [
+            .promotion(linkID: kept.id, terms, steps), .reclaim(linkID: kept.id, topics: ["none"]),
+            .replace(Self.link, with: kept),
+        ]
+        for command in commands { #expect(run(command) == .invalidRequest) }
+        cluster.commit(cluster.controller.decide([.featureLevel(.level4)], ()))
+        for command in commands { #expect(run(command) == nil) }
+        #expect(cluster.image.links.promotions(of: kept) == [terms])
+
+        let cancelled = terms.cancelled(by: [
+            Difference(.acl, "x", .opens, .decision, "d", remedy: "r")
+        ])
+        let back = [LinkCommand.Transition(Cluster.id(2), from: steps[0].to, to: .mirroring)]
+        #expect(run(.promotion(linkID: kept.id, cancelled, back)) == nil && state(2) == .mirroring)
+        for release in [TopicRelease.unknown, .failedOver, .promoted(offsets: 7)] {
+            let record = LinkRecord.released(linkID: kept.id, topic: "\(release)", release)
+            cluster.commit(cluster.controller.decide([.link(record)], ()))
+        }
+        #expect(run(.reclaim(linkID: kept.id, topics: ["unknown"])) == nil)
+        for record in cluster.log {
+            #expect(try MetadataRecord(decoding: record.encoded()) == record)
+        }
+        let saved = try MetadataImage(
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        )
+        #expect(saved.links.promotions(of: kept) == [cancelled] && saved.links["move"] == kept)
+        #expect(saved.links.releases(of: kept).count == 2)
+    }
+
     @Test func `a star stands for any run of characters, and an exclusion wins`() {
         let filter = NameFilter(include: ["shop.*", "*-log*s", "exact"], exclude: ["*.tmp"])
         let names = [

@@ -156,6 +156,14 @@ private func login(_ user: String) -> String { basic(user + ":pass:word") }
         #expect(await ask(path, login("operator")).body == "\"all\"\n")
     }
 
+    @Test func `comparing a link needs only Describe, and is no change`() async {
+        let path = "/admin/links/move/compare"
+        #expect(await ask(path, login("nobody"), method: "POST").status == 403)
+        #expect(await ask(path, login("reader"), method: "POST").body == "\"some\"\n")
+        #expect(await ask(path, login("reader")).status == 405)
+        #expect(!access.events.contains { "\($0)".contains("link:move") })
+    }
+
     @Test func `with a token nobody is anonymous`() async {
         let response = await ask("/metrics", nil, users: .optional, hasToken: true)
         #expect(response.status == 401 && response.headers.count == 2)

@@ -14,47 +14,33 @@ import Testing
 
     private var rules: CutOverRules { CutOverRules(topics: mirrors.topics) }
 
-    @Test func `an idle source that we have all of is no obstacle`() {
-        let ends = mirrors.ends(at: 10)
-        #expect(rules.stateObstacles.isEmpty && rules.obstacles(in: Mirrors.source).isEmpty)
-        #expect(rules.obstacles(from: ends, to: ends).isEmpty)
-        #expect(rules.undrained(mirrors.reports(endingAt: 10), source: ends).isEmpty)
+    private var records: Links.RecordRules { .init(topics: mirrors.topics) }
+
+    @Test func `an idle source that we have all of is no difference`() {
+        let (ends, reports) = (mirrors.ends(at: 10), mirrors.reports(endingAt: 10))
+        #expect(records.stopped.isEmpty && records.openTransactions(at: ends).isEmpty)
+        #expect(records.writes(from: ends, to: ends).isEmpty && records.gaps(reports).isEmpty)
+        #expect(records.behind(reports, source: ends).isEmpty)
     }
 
-    @Test func `a write or an open transaction on the source is named`() {
+    @Test func `a write or an open transaction on the source is named, and cannot be accepted`() {
         var after = mirrors.ends(at: 10)
-        after[a1] = SourceEnd(end: 11, lastStable: 11)
-        #expect(
-            rules.obstacles(from: mirrors.ends(at: 10), to: after).map { $0.prefix(24) } == [
-                "topic a is still written"
-            ]
-        )
-        after[a1] = SourceEnd(end: 10, lastStable: 8)
-        #expect(
-            rules.obstacles(from: after, to: after).map { $0.prefix(27) } == [
-                "a-1 has an open transaction"
-            ]
-        )
+        after[a1] = SourceEnd(end: 11, lastStable: 8)
+        let found =
+            records.writes(from: mirrors.ends(at: 10), to: after)
+            + records.openTransactions(at: after)
+        #expect(found.map(\.id) == ["records:a", "producers:a"])
+        #expect(found.allSatisfy { $0.blocks(accepting: [$0.id]) })
+        after[a1] = nil
+        #expect(records.writes(from: after, to: after).map(\.id) == ["records:a"])
     }
 
     @Test func `a partition that is behind, ahead or without a leader is not drained`() {
         for end: Int64? in [9, 11, nil] {
             var reports = mirrors.reports(endingAt: 10)
             reports[a1] = end.map { MirrorReport(id: a1, mirroredEnd: $0) }
-            #expect(
-                rules.undrained(reports, source: mirrors.ends(at: 10)).map { $0.prefix(3) } == [
-                    "a-1"
-                ]
-            )
-        }
-    }
-
-    @Test func `another topic, more partitions, or none on the source are obstacles`() {
-        for a in [
-            [SourceTopic(name: "a", id: Mirrors.id(99), partitionCount: 2)],
-            [SourceTopic(name: "a", id: Mirrors.id(51), partitionCount: 3)], [],
-        ] {
-            #expect(rules.obstacles(in: a + [Mirrors.source[1]]).count == 1)
+            let found = records.behind(reports, source: mirrors.ends(at: 10))
+            #expect(found.map { $0.detail.prefix(3) } == ["a-1"])
         }
     }
 
@@ -64,7 +50,43 @@ import Testing
     ])
     mutating func `a topic that is not being copied can only fail over`(state: TopicMirror.State) {
         mirrors.set(2, to: state)
-        #expect(rules.stateObstacles.count == 1)
+        #expect(records.stopped.map(\.resolution) == [.failover])
+    }
+
+    @Test mutating func `a drilled topic is named once the source has more than its failover saw`()
+    {
+        let partitions = [PromotionResult.Partition(offset: 5, sourceEnd: 7)]
+        mirrors.set(2, to: .promoted(.init(time: 0, isForced: true, partitions: partitions)))
+        #expect(records.writesSincePromotion(at: mirrors.ends(at: 7)).isEmpty)
+        #expect(records.writesSincePromotion(at: mirrors.ends(at: 8)).map(\.id) == ["records:b"])
+    }
+
+    @Test func `the quiet period begins when an end was first seen, and anew when one moves`() {
+        let (stillness, link, quiet) = (Stillness(), mirrors.link.id, Stillness.quietTime)
+        var ends = mirrors.ends(at: 10)
+        #expect(stillness.note(ends, of: link, at: 100) == 100 + quiet)
+        #expect(stillness.note(ends, of: link, at: 900) == 100 + quiet)
+        ends[a1] = SourceEnd(end: 11, lastStable: 11)
+        #expect(stillness.note(ends, of: link, at: 950) == 950 + quiet)
+        #expect(stillness.note(ends, of: Mirrors.id(7), at: 990) == 990 + quiet)
+    }
+
+    @Test func `a restricted reader learns that differences stop, but not their names`() {
+        let all = [
+            Difference(.topic, "a/retention.ms", .loses, .decision, "topic a"),
+            Difference(.topic, "secret", .loses, .decision, "topic secret"),
+            Difference(.topic, "*/key", .differs, .decision, "topic secret, and more"),
+            Difference(.positions, "a", .skips, .decision, "group secret"),
+        ]
+        let shown = all.shown(to: .restricted { $0 != "secret" })
+        #expect(!shown.json.text.contains("secret"))
+        #expect(
+            shown.filter(\.stops).map(\.id) == [
+                "topic:a/retention.ms", "topic:hidden", "positions:hidden",
+            ]
+        )
+        #expect(Set(all.shown(to: .unrestricted)) == Set(all))
+        #expect(all.limited(to: 2).filter(\.stops).map(\.id).last == "positions:more")
     }
 
     @Test func `a step is finished only when every partition has reported it`() {

@@ -25,7 +25,7 @@ import Testing
     @Test
     mutating func `new topics and partitions follow by the filter, but not onto a local topic`() {
         mirrors.link.topics.exclude = ["tmp.*"]
-        let names = ["new", "tmp.1", "__internal", "own"]
+        let names = ["new", "tmp.1", "__amazon_msk_canary", "own"]
         let plan = rules.plan(
             for: [topic("a", 51, partitions: 5), topic("b", 52)] + names.map { topic($0, 60) }
         )
@@ -33,16 +33,16 @@ import Testing
         #expect(plan.growths == [.init(topic: "a", count: 5)] && plan.failures.isEmpty)
     }
 
-    @Test func `scenario 72: a re-created topic fails, and a deleted one is only reported`() {
+    @Test func `scenario 72: a re-created topic fails, and a deleted one does not`() {
         let plan = rules.plan(for: [topic("a", 99, partitions: 9)])
-        #expect(plan.failures.map(\.topic.topic.name) == ["a"] && plan.missing == ["b"])
-        #expect(plan.growths.isEmpty && plan.followed.isEmpty)
+        #expect(plan.failures.map(\.topic.topic.name) == ["a"])
+        #expect(plan.growths.isEmpty)
     }
 
     @Test mutating func `a promoted topic follows no more`() {
         mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
         let plan = rules.plan(for: [topic("a", 99, partitions: 9), topic("b", 52)])
-        #expect(plan.followed == ["b"] && plan.failures.isEmpty && plan.conflicts.isEmpty)
+        #expect(plan.growths.isEmpty && plan.failures.isEmpty && plan.conflicts.isEmpty)
     }
 
     @Test func `effective values follow, and retention even where it is our default`() throws {
@@ -58,7 +58,7 @@ import Testing
         ]
         let (values, skipped) = rules.changes(toFollow: source, from: [:])
         #expect(values.map(\.key) == ["cleanup.policy", "max.message.bytes", "retention.ms"])
-        #expect(skipped.map { $0.prefix(7) } == ["min.ins", "unclean", "vendor."])
+        #expect(skipped.map { $0.key.prefix(7) } == ["min.ins", "unclean", "vendor."])
         let set = Dictionary(uniqueKeysWithValues: values.map { ($0.key, $0.value) })
         #expect(rules.changes(toFollow: source, from: set).values.isEmpty)
     }

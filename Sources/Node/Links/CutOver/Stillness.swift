@@ -11,8 +11,9 @@ final class Stillness: Sendable {
 
     private let seen = Mutex<[KafkaUUID: [TopicPartition: (end: Int64, since: Int64)]]>([:])
 
-    /// Takes ends that have just been read. Returns when the quiet period is over, if a reading from
-    /// then on has the same; both times are of the monotonic clock.
+    /// Takes ends that have just been read, and returns when the quiet period is over.
+    ///
+    /// A reading from then on must have the same. Both times are of the monotonic clock.
     func note(_ ends: RecordRules.Ends, of link: KafkaUUID, at now: Int64) -> Int64 {
         seen.withLock { seen in
             var (own, latest) = (seen.removeValue(forKey: link) ?? [:], now - Self.quietTime)

@@ -1,0 +1,91 @@
+import ClusterMetadata
+import KafkaWire
+import Testing
+
+@testable import Links
+
+@Suite struct TopicDifferenceTests {
+    private var mirrors = Mirrors()
+
+    private var rules: TopicRules {
+        TopicRules(link: mirrors.link, image: mirrors.image, nodeID: 1, staticConfigs: [:])
+    }
+
+    private func differences(from source: [SourceTopic]) -> TopicDifferences {
+        TopicDifferences(link: mirrors.link, image: mirrors.image, source: source)
+    }
+
+    private func topic(_ name: String, _ number: Int = 60, partitions: Int = 1) -> SourceTopic {
+        SourceTopic(name: name, id: Mirrors.id(number), partitionCount: partitions)
+    }
+
+    @Test func `another topic, more partitions, or none on the source each end in their own way`() {
+        let sources = [[topic("a", 99, partitions: 2)], [topic("a", 51, partitions: 3)], []]
+        let found = sources.flatMap {
+            differences(from: $0 + [Mirrors.source[1]]).ofMirrors(mirrors.topics)
+        }
+        #expect(found.map(\.resolution) == [.failover, .waiting, .decision])
+        #expect(found.map { $0.blocks(accepting: ["topic:a"]) } == [true, true, false])
+        #expect(differences(from: Mirrors.source).ofMirrors(mirrors.topics).isEmpty)
+    }
+
+    @Test
+    mutating func `only the source's own topics need their full name, and its logs never follow`() {
+        let names = [
+            "__connect-offsets", "__amazon_msk_connect_offsets_x", "__amazon_msk_canary",
+            "__remote_log_metadata", "__consumer_offsets",
+        ]
+        let source = names.map { topic($0) }
+        #expect(rules.plan(for: source).new.map(\.name) == Array(names[..<2]))
+        #expect(differences(from: source).unselected.map(\.name) == Array(names[2...]))
+        mirrors.link.topics.include = names + ["misspelt"]
+        #expect(rules.plan(for: source).new.map(\.name) == Array(names[..<4]))
+        #expect(differences(from: source).unselected.map(\.name) == [names[4], "misspelt"])
+    }
+
+    @Test func `a deleted topic stops a cut-over only after a failover or further writes`() {
+        let releases: [TopicRelease] = [
+            .failedOver, .promoted(offsets: 9), .promoted(offsets: 10), .unknown,
+        ]
+        let found = releases.map { TopicDifferences.released("a", $0, sourceEnds: 10) }
+        #expect(found.map(\.stops) == [true, true, false, false])
+    }
+
+    @Test func `a topic that a promotion of the whole link lacks is named`() {
+        let found = differences(from: []).latecomers([topic("new")], beside: ["a"])
+        #expect(found.map(\.id) == ["topic:new", "topic:b"])
+    }
+
+    @Test func `Redpanda's values for no limit and no clean-up are understood`() throws {
+        let source = [
+            SourceConfig(key: "cleanup.policy", value: "none"),
+            SourceConfig(key: "delete.retention.ms", value: "-1", isOverride: false),
+            SourceConfig(key: "retention.ms", value: "-1"),
+        ]
+        let (values, skipped) = rules.changes(toFollow: source, from: [:])
+        #expect(values.map(\.value) == ["", "\(Int64.max)", "-1"] && skipped.isEmpty)
+        _ = try rules.mirror(of: topic("new"), configs: source, id: Mirrors.id(4))
+    }
+
+    @Test func `a value that keeps records stops for each topic, and another is named once`() {
+        let source = [
+            SourceConfig(key: "min.compaction.lag.ms", value: "soon"),
+            SourceConfig(key: "min.insync.replicas", value: "2"),
+        ]
+        let found = SkippedConfig.merging(
+            ["a", "b"].flatMap { name in rules.skipped(of: source).map { $0.difference(of: name) } }
+        )
+        #expect(
+            found.map(\.name) == [
+                "a/min.compaction.lag.ms", "*/min.insync.replicas", "b/min.compaction.lag.ms",
+            ]
+        )
+        #expect(found.map(\.stops) == [true, false, true])
+    }
+
+    @Test mutating func `going back names what exists only here since the promotion`() {
+        mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
+        let found = differences(from: [topic("a", 51)]).back(of: mirrors.topics, isWholeLink: true)
+        #expect(found.map(\.id) == ["topic:a", "topic:own"])
+    }
+}
