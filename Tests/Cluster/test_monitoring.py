@@ -215,6 +215,11 @@ def test_lag_is_absent_while_a_leader_is_away_and_read_from_segments_after(busy)
         del lags[str(node.number - 1),]
         wait_for(busy, "kafka_consumergroup_lag", lags, **group)
         assert series(busy, "kafka_consumergroup_lag_sum", **group) == {}
+
+        def nodes_down():
+            return sorted(series(busy, "chronik_health_errors", kind="node_down")[()])
+
+        eventually(lambda: nodes_down() == [0, 1], "the metadata leader alone counts the node")
         node.start().wait_ready()
         busy.wait_healthy()
     check_billing_lag(busy)

@@ -4,9 +4,9 @@ import { request } from "../api.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
 import {
-    badge, heading, lines, muted, name, notice, placeholder, show, tiles, topicLink,
+    badge, card, heading, lines, muted, name, notice, placeholder, show, tiles, topicLink,
 } from "../parts.js";
-import { Listing } from "../table.js";
+import { Listing, table } from "../table.js";
 import { address } from "../visit.js";
 
 /** @typedef {Api.Operations["GET links"]["response"]["links"][number]} Link */
@@ -53,14 +53,30 @@ function details(link, listing) {
         link.problems.map((problem) => notice("warning", name(problem))),
         tiles([
             ["State", linkState(link), ["from ", name(link.source_cluster_id)]],
-            ["Lag", format.count(link.lag), "offsets"],
+            ["Lag", lag(link), link.lag === null ? lastContact(link) : "offsets"],
             ["Copying", format.byteRate(link.copy_bytes_per_second), throttle],
             ["Time left", format.seconds(link.seconds_left)],
         ]),
         h("section.card", {}, listing.view(listing.slice(topics), topics.length,
             (topic) => topic.name, TOPIC_COLUMNS, "The source has none that the filters match.")),
+        differences(link),
     ];
 }
+
+/** What the link's last round found; those that stop a planned cut-over come first.
+ * @param {Link} link */
+function differences(link) {
+    const lasting = (link.differences || []).filter((one) => one.resolution !== "waiting")
+        .sort((a, b) => Number(b.stops) - Number(a.stops));
+    return lasting.length > 0 && card("What a cut-over would not carry",
+        table("differences", lasting, (one) => one.id + one.detail, DIFFERENCE_COLUMNS));
+}
+
+const lag = (/** @type {Link | Mirror} */ one) =>
+    (one.lag === null ? "Unknown" : format.count(one.lag));
+
+const lastContact = (/** @type {Link | Mirror} */ { last_contact_ms: time }) =>
+    (time === null ? "The last contact is not known" : `Last contact at ${format.dateTime(time)}`);
 
 const hasFailed = (/** @type {Mirror} */ topic) => topic.state === "failed";
 
@@ -68,12 +84,21 @@ const hasFailed = (/** @type {Mirror} */ topic) => topic.state === "failed";
 function linkState(link) {
     const failed = link.topics.filter(hasFailed).length;
     if (failed > 0) return badge(`${format.plural(failed, "topic")} failed`, "bad");
-    if (link.state !== "active") return badge(format.words(link.state));
-    return link.problems.length > 0 ? badge("Delayed", "warning") : badge("Active", "good");
+    if (link.state !== "active") return badge(format.words(link.state), TONES[link.state]);
+    const isDelayed = link.problems.length > 0 || link.lag === null;
+    return isDelayed ? badge("Delayed", "warning") : badge("Active", "good");
+}
+
+/** @param {Mirror} topic */
+function topicState(topic) {
+    if (topic.state === "mirroring" && topic.lag === null) return badge("Delayed", "warning");
+    return badge(format.words(topic.state), TONES[topic.state]);
 }
 
 /** @type {Record<string, import("../parts.js").Tone>} */
-const TONES = { mirroring: "good", failed: "bad", rejoining: "info", promoting: "info" };
+const TONES = {
+    mirroring: "good", paused: "warning", failed: "bad", rejoining: "info", promoting: "info",
+};
 
 /** @type {import("../table.js").Column<Link>[]} */
 const LINK_COLUMNS = [
@@ -88,7 +113,7 @@ const LINK_COLUMNS = [
             lines(bootstrap.slice(0, 3).map((one) => h("code", {}, one)), bootstrap.length),
     },
     { title: "Topics", kind: "number", cell: (link) => format.count(link.topics.length) },
-    { title: "Lag", kind: "number", cell: (link) => format.count(link.lag) },
+    { title: "Lag", kind: "number", cell: lag },
     { title: "Copying", kind: "number", cell: (one) => format.byteRate(one.copy_bytes_per_second) },
     { title: "Time left", kind: "number", cell: (link) => format.seconds(link.seconds_left) },
 ];
@@ -96,19 +121,31 @@ const LINK_COLUMNS = [
 /** @type {import("../table.js").Column<Mirror>[]} */
 const TOPIC_COLUMNS = [
     { title: "Topic", cell: (topic) => topicLink(topic.name) },
-    { title: "State", cell: (topic) => badge(format.words(topic.state), TONES[topic.state]) },
+    { title: "State", cell: topicState },
     { title: "Partitions", kind: "number", cell: (topic) => format.count(topic.partition_count) },
-    { title: "Lag", kind: "number", cell: (topic) => format.count(topic.lag) },
+    { title: "Lag", kind: "number", cell: lag },
     { title: "Note", isWide: true, cell: note },
 ];
 
+/** @type {import("../table.js").Column<NonNullable<Link["differences"]>[number]>[]} */
+const DIFFERENCE_COLUMNS = [
+    { title: "Difference", cell: (one) => h("code", {}, one.id) },
+    { title: "Effect", cell: (one) => badge(format.words(one.effect), one.stops ? "bad" : "info") },
+    { title: "Detail", isWide: true, cell: (one) => name(one.detail) },
+    { title: "Remedy", isWide: true, cell: (one) => name(one.remedy) },
+];
+
 /** @param {Mirror} topic */
-function note({ error, promotion }) {
+function note(topic) {
+    const { error, promotion } = topic;
     if (error) return name(error);
-    if (!promotion) return muted(format.UNKNOWN);
+    if (!promotion) return topic.lag === null ? lastContact(topic) : muted(format.UNKNOWN);
     const time = format.dateTime(promotion.time_ms);
+    const lost = promotion.lost === null
+        ? `unknown, at least ${format.count(promotion.lost_at_least)}`
+        : format.count(promotion.lost);
     return promotion.forced
-        ? `Failed over at ${time}. Offsets lost: ${format.count(promotion.lost)}. `
+        ? `Failed over at ${time}. Offsets lost: ${lost}. `
             + `Transactions aborted: ${format.count(promotion.aborted_count)}.`
         : `Promoted at ${time}.`;
 }

@@ -273,3 +273,87 @@ tests:
             exp_annotations:
               summary: "Node a leaves 40 series out of its metrics."
               remedy: "Raise metrics.max.series, or delete unused groups and topics."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_health_errors{job="chronik", instance="a", kind="object_store"}'
+        values: 1x60
+      - series: 'chronik_health_errors{job="chronik", instance="a", kind="disk_full"}'
+        values: 0x60
+      - series: 'chronik_health_errors{job="chronik", instance="a", kind="leaderless"}'
+        values: 3x60
+    alert_rule_test:
+      - {alertname: ChronikUnhealthy, eval_time: 4m}
+      - alertname: ChronikUnhealthy
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, kind: object_store}
+            exp_annotations:
+              summary: "The health has an error of kind object_store."
+              remedy: "Run chronik cluster health; it names the cause and the remedy."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_link_topics{job="chronik", instance="a", link="standby", state="failed"}'
+        values: 2x60
+      - series: 'chronik_link_topics{job="chronik", instance="a", link="move", state="mirroring"}'
+        values: 9x60
+    alert_rule_test:
+      - {alertname: ChronikLinkFailed, eval_time: 0m}
+      - alertname: ChronikLinkFailed
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, link: standby}
+            exp_annotations:
+              summary: "Link standby has 2 failed topics."
+              remedy: "Run chronik link status; it says why, and what to do."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_link_unknown_lag_partitions{job="chronik", instance="a", link="standby"}'
+        values: 2x60
+      - series: 'chronik_link_unknown_lag_partitions{job="chronik", instance="b", link="standby"}'
+        values: 1x60
+      - series: 'chronik_link_unknown_lag_partitions{job="chronik", instance="a", link="move"}'
+        values: 0x60
+    alert_rule_test:
+      - {alertname: ChronikLinkLagUnknown, eval_time: 9m}
+      - alertname: ChronikLinkLagUnknown
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, link: standby}
+            exp_annotations:
+              summary: "Link standby has had no contact with its source in 3 partitions."
+              remedy: "A failover would lose what was written since. Resume the link, or repair the source."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_link_lag{job="chronik", instance="a", link="standby"}'
+        values: 2000+500x60
+      - series: 'chronik_link_lag{job="chronik", instance="a", link="move"}'
+        values: 900000-500x60
+    alert_rule_test:
+      - {alertname: ChronikLinkFallingBehind, eval_time: 29m}
+      - alertname: ChronikLinkFallingBehind
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, link: standby}
+            exp_annotations:
+              summary: "Link standby copies more slowly than its source is written."
+              remedy: "Raise its throttle, or check the network and the disks."
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_link_problems{job="chronik", instance="a", link="standby"}'
+        values: 1x60
+      - series: 'chronik_link_problems{job="chronik", instance="a", link="move"}'
+        values: 0x60
+    alert_rule_test:
+      - {alertname: ChronikLinkProblems, eval_time: 14m}
+      - alertname: ChronikLinkProblems
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, link: standby}
+            exp_annotations:
+              summary: "Something does not follow the source of link standby."
+              remedy: "Run chronik link status; it lists what a cut-over would not carry."

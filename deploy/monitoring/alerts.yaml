@@ -106,6 +106,55 @@ groups:
           summary: "The newest recovery point is over an hour old."
           remedy: "Run chronik cluster health; it says why the object store cannot be used."
 
+      # Every error of the health that has no alert of its own.
+      - alert: ChronikUnhealthy
+        expr: >-
+          max by (job, kind) (chronik_health_errors{kind!~"leaderless|under_replicated|damaged|link_failed"}) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The health has an error of kind {{ $labels.kind }}."
+          remedy: "Run chronik cluster health; it names the cause and the remedy."
+
+      - alert: ChronikLinkFailed
+        expr: max by (job, link) (chronik_link_topics{state="failed"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Link {{ $labels.link }} has {{ $value }} failed topics."
+          remedy: "Run chronik link status; it says why, and what to do."
+
+      - alert: ChronikLinkLagUnknown
+        expr: sum by (job, link) (chronik_link_unknown_lag_partitions) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Link {{ $labels.link }} has had no contact with its source in {{ $value }} partitions."
+          remedy: "A failover would lose what was written since. Resume the link, or repair the source."
+
+      - alert: ChronikLinkFallingBehind
+        expr: >-
+          sum by (job, link) (chronik_link_lag) > 1000
+          and sum by (job, link) (chronik_link_lag) > sum by (job, link) (chronik_link_lag offset 15m)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Link {{ $labels.link }} copies more slowly than its source is written."
+          remedy: "Raise its throttle, or check the network and the disks."
+
+      - alert: ChronikLinkProblems
+        expr: max by (job, link) (chronik_link_problems) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Something does not follow the source of link {{ $labels.link }}."
+          remedy: "Run chronik link status; it lists what a cut-over would not carry."
+
       - alert: ChronikUndoYielded
         expr: max by (job) (increase(chronik_undo_yielded_total[1h])) > 0
         labels:

@@ -1,8 +1,8 @@
 import Platform
 
 extension ClusterHealth {
-    /// Counts every problem, and explains those that the caller may see.
-    func json(for caller: AdminCaller) -> JSONValue {
+    /// The number of problems per kind; the kinds of conditions are listed only while they hold.
+    package var counts: [(name: String, value: Int)] {
         var counts: [(name: String, value: Int)] = [
             "leaderless", "under_replicated", "node_down", "disk_full", "other", "offline",
             "damaged", "object_store",
@@ -14,6 +14,11 @@ extension ClusterHealth {
                 counts.append((problem.kind, 1))
             }
         }
+        return counts
+    }
+
+    /// Counts every problem, and explains those that the caller may see.
+    func json(for caller: AdminCaller) -> JSONValue {
         let causes = HealthCause.group(caller.visible(problems))
         let risks = HealthCause.group(caller.visible(warnings))
         return .object([

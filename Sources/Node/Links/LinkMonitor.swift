@@ -10,60 +10,17 @@ import Synchronization
 
 /// On every node: turns the state of the partitions that it leads into health, metrics and failures.
 final class LinkMonitor: Sendable {
-    private struct Reading: Sendable {
-        let link: String
-        var lag: Int64 = 0
-        var delayedPartitions = 0
-        /// The rest only on the metadata leader.
-        var topics: [(state: String, count: Int)] = []
-        var followedAt: Int64?
-    }
-
-    private struct State {
-        var readings: [Reading] = []
-        var conditionKeys: Set<String> = []
-    }
-
     private static let maxConditions = 10
+    /// A source that is silent for so many milliseconds is reported, even without an error.
+    private static let maxSilence: Int64 = 30_000
 
     private let context: LinkContext
-    private let state = Mutex(State())
+    private let metrics: LinkMetrics
+    private let conditionKeys = Mutex<Set<String>>([])
 
     init(_ context: LinkContext, metrics: MetricsRegistry) {
         self.context = context
-        func register(
-            _ name: String,
-            _ help: String,
-            labels: [String] = [],
-            _ samples: @escaping @Sendable (Reading) -> [MetricsRegistry.Sample]
-        ) {
-            metrics.collected(name, help, kind: .gauge, labels: ["link"] + labels) { [weak self] in
-                (self?.state.withLock { $0.readings } ?? []).flatMap { reading in
-                    samples(reading).map { .init([reading.link] + $0.labels, $0.value) }
-                }
-            }
-        }
-        register(
-            "chronik_link_lag",
-            "Offsets that the partitions this node leads have yet to copy."
-        ) {
-            [.init([], Double($0.lag))]
-        }
-        register(
-            "chronik_link_delayed_partitions",
-            "Partitions that this node leads and cannot copy now."
-        ) { [.init([], Double($0.delayedPartitions))] }
-        register(
-            "chronik_link_topics",
-            "Topics of a link; on the metadata leader.",
-            labels: ["state"]
-        ) {
-            $0.topics.map { .init([$0.state], Double($0.count)) }
-        }
-        register(
-            "chronik_link_followed_timestamp_seconds",
-            "When topics and positions last followed the source; on the metadata leader."
-        ) { $0.followedAt.map { [.init([], Double($0) / 1_000)] } ?? [] }
+        self.metrics = LinkMetrics(in: metrics)
     }
 
     func check(isLeader: Bool) async {
@@ -71,7 +28,7 @@ final class LinkMonitor: Sendable {
         // First: a status from before a topic was resumed must not fail it again.
         let image = context.image
         let byLink = Dictionary(grouping: await local.statuses(in: image), by: \.linkID)
-        var (readings, shares): ([Reading], [KafkaUUID: Double]) = ([], [:])
+        var (readings, shares): ([LinkMetrics.Reading], [KafkaUUID: Double]) = ([], [:])
         var conditions: [String: NodeCondition] = [:]
         var failures: [(topic: MirroredTopic, reason: String)] = []
         for link in image.links.all {
@@ -88,17 +45,15 @@ final class LinkMonitor: Sendable {
                 failures.append((topic, "\(status.partition): \(reason)"))
             }
 
-            var reading = Reading(link: link.name)
-            let mirrors = Set(topics.filter(\.mirror.isReadOnly).map(\.topic.name))
-            reading.lag =
-                (byLink[link.id] ?? []).filter { mirrors.contains($0.partition.topic) }
-                .compactMap(\.lag).saturatedSum
+            let mirrors = Set(topics.filter { !$0.mirror.isCommitted }.map(\.topic.name))
+            let own = (byLink[link.id] ?? []).filter { mirrors.contains($0.partition.topic) }
+            var reading = LinkMetrics.Reading(link: link.name, partitions: own)
             reading.delayedPartitions = led.count { $0.delay != nil }
             let entry = local.board[link.id]
             var found = Self.conditions(
                 .warning,
                 "link_delayed",
-                entry.problems + LocalMirrors.delays(in: led),
+                silence(of: led) + entry.problems + LocalMirrors.delays(in: led),
                 of: link
             )
             if isLeader {
@@ -106,6 +61,13 @@ final class LinkMonitor: Sendable {
                     (name, topics.count { $0.stateName == name })
                 }
                 reading.followedAt = entry.followedAt
+                reading.problems = entry.problems.count
+                found += Self.conditions(
+                    .warning,
+                    "link_paused",
+                    Self.pause(of: topics, lastContact: reading.lastContact ?? entry.followedAt),
+                    of: link
+                )
                 found += Self.conditions(
                     .error,
                     "link_failed",
@@ -119,9 +81,37 @@ final class LinkMonitor: Sendable {
             readings.append(reading)
         }
         context.connector.setShares(shares)
-        publish(readings, conditions)
+        metrics.set(readings)
+        publish(conditions)
         // What is not recorded now is found again by the next check.
         for (topic, reason) in failures { try? await context.fail(topic, because: reason) }
+    }
+
+    /// Since when partitions that should be copied have not heard from the source.
+    private func silence(of fetched: [MirrorStatus]) -> [String] {
+        let overdue = context.loop.clock.wallMilliseconds - Self.maxSilence
+        let silent = fetched.filter {
+            $0.lag == nil && ($0.delay != nil || $0.lastContact ?? .max < overdue)
+        }
+        guard !silent.isEmpty else { return [] }
+        let contact = Self.lastContact(silent.map(\.lastContact).oldest)
+        return ["the lag of \(counted(silent.count, "partition")) is unknown; \(contact)"]
+    }
+
+    private static func pause(of topics: [MirroredTopic], lastContact time: Int64?) -> [String] {
+        let paused = topics.filter { $0.stateName == "paused" }
+        guard let link = paused.first?.link else { return [] }
+        // Of single topics, the time would be that of the others.
+        let subject =
+            link.state == .paused
+            ? "it is paused, so its lag is unknown; \(lastContact(time))"
+            : "the lag of \(counted(paused.count, "paused topic")) is unknown"
+        return ["\(subject); run `chronik link resume \(link.name)`"]
+    }
+
+    private static func lastContact(_ time: Int64?) -> String {
+        "the last contact with the source "
+            + (time.map { "was at \(UTCText.iso8601(milliseconds: $0))" } ?? "is not known")
     }
 
     private static func conditions(
@@ -135,10 +125,10 @@ final class LinkMonitor: Sendable {
         }
     }
 
-    private func publish(_ readings: [Reading], _ conditions: [String: NodeCondition]) {
-        let old = state.withLock { state in
-            defer { state = State(readings: readings, conditionKeys: Set(conditions.keys)) }
-            return state.conditionKeys
+    private func publish(_ conditions: [String: NodeCondition]) {
+        let old = conditionKeys.withLock { keys in
+            defer { keys = Set(conditions.keys) }
+            return keys
         }
         let health = context.cluster.shards[0].environment.conditions
         for key in old.union(conditions.keys) { health.set(key, to: conditions[key]) }
@@ -162,8 +152,8 @@ extension MirrorStatus {
 extension MirroredTopic {
     fileprivate var failure: String? {
         guard case .failed(let reason) = mirror.state else { return nil }
-        return
-            "topic \(topic.name) has failed: \(reason). Resume it, fail it over, or delete it here to"
-            + " have it copied anew"
+        // Most reasons end with their own remedy.
+        let remedy = "; fail it over to use its records, or delete it here to have it copied anew"
+        return "topic \(topic.name) has failed: \(reason)" + (reason.contains(";") ? "" : remedy)
     }
 }

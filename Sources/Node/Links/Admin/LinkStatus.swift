@@ -18,6 +18,13 @@ struct LinkStatus {
         return lags.contains(nil) ? nil : lags.compactMap { $0 }.saturatedSum
     }
 
+    /// When the source last responded for all of these topics' partitions that are still mirrors.
+    private func lastContact(of topics: [MirroredTopic]) -> Int64? {
+        topics.filter(\.mirror.isReadOnly).flatMap(\.partitions).map {
+            reports.partitions[$0]?.lastContact
+        }.oldest
+    }
+
     func json(for audience: LinkAudience, withPartitions: Bool) -> JSONValue {
         var (shown, problems) = (topics, reports.problems.abridged(to: 100))
         if case .restricted(let mayDescribe) = audience {
@@ -49,6 +56,7 @@ struct LinkStatus {
             "start_time_ms": .optional(link.startTime), "lag": .optional(lag),
             "copy_bytes_per_second": .integer(fetched.map(\.bytesPerSecond).saturatedSum),
             "seconds_left": .optional(secondsLeft), "followed_ms": .optional(reports.followedAt),
+            "last_contact_ms": .optional(lastContact(of: shown)),
             "problems": .texts(problems), "hidden_topics": .integer(topics.count - shown.count),
             "topics": .array(shown.map { json(of: $0, withPartitions: withPartitions) }),
         ])
@@ -70,37 +78,37 @@ struct LinkStatus {
             ("error", .optional(error)),
             ("partition_count", .integer(known.topic.partitions.count)),
             ("lag", .optional(lag(of: [known]))), ("promotion", result?.json ?? .null),
+            ("last_contact_ms", .optional(lastContact(of: [known]))),
         ]
         if withPartitions {
             let partitions =
-                result?.partitions.enumerated().map { index, promoted in
-                    Self.json(index, promoted.offset, promoted.sourceEnd, isPromoted: true)
-                }
-                ?? known.partitions.map { id in
-                    let report = reports.partitions[id]
-                    return Self.json(
-                        Int(id.partition),
-                        report?.mirroredEnd,
-                        report?.sourceEnd ?? -1
-                    )
-                }
+                result?.partitions.enumerated().map(Self.json)
+                ?? known.partitions.map { Self.json($0.partition, reports.partitions[$0]) }
             members.append(("partitions", .array(partitions)))
         }
         return .object(members)
     }
 
-    private static func json(
-        _ partition: Int,
-        _ end: Int64?,
-        _ sourceEnd: Int64,
-        isPromoted: Bool = false
-    ) -> JSONValue {
-        let known = sourceEnd < 0 ? nil : sourceEnd
-        let lag = known.flatMap { known in end.map { max(0, known - $0) } }
+    /// `source_end` is as last seen, so the lag is not derived from it.
+    private static func json(_ partition: Int32, _ report: MirrorReport?) -> JSONValue {
+        let gap: JSONValue? = report?.gap.map {
+            .object([
+                "first_offset": .integer($0.lowerBound), "last_offset": .integer($0.upperBound - 1),
+            ])
+        }
         return .object([
-            "partition": .integer(partition), "end": .optional(end), "source_end": .optional(known),
-            "lag": .optional(isPromoted ? 0 : lag),
-            "promotion_offset": .optional(isPromoted ? end : nil),
+            "partition": .integer(partition), "end": .optional(report?.mirroredEnd),
+            "source_end": .offset(report?.sourceEnd ?? -1), "lag": .optional(report?.lag),
+            "promotion_offset": .null, "gap": gap ?? .null,
+        ])
+    }
+
+    private static func json(_ partition: Int, _ promoted: PromotionResult.Partition) -> JSONValue {
+        .object([
+            "partition": .integer(partition), "end": .integer(promoted.offset),
+            "source_end": .offset(max(promoted.sourceEnd, promoted.lastSeenEnd)),
+            "lag": .integer(0),
+            "promotion_offset": .integer(promoted.offset), "gap": .null,
         ])
     }
 }
@@ -121,7 +129,7 @@ extension MirroredTopic {
 }
 
 extension PromotionResult {
-    /// Offsets that are known to be on the source alone; `nil` if a partition's end was never seen.
+    /// Offsets that are on the source alone; `nil` unless it told all its ends at the promotion.
     var lost: Int64? {
         guard partitions.allSatisfy({ $0.sourceEnd >= 0 }) else { return nil }
         return partitions.map { max(0, $0.sourceEnd - $0.offset) }.saturatedSum
@@ -130,7 +138,7 @@ extension PromotionResult {
     fileprivate var json: JSONValue {
         .object([
             "time_ms": .integer(time), "forced": .bool(isForced), "lost": .optional(lost),
-            "aborted_count": .integer(abortedCount),
+            "lost_at_least": .integer(lostAtLeast), "aborted_count": .integer(abortedCount),
             "aborted": .array(
                 aborted.map {
                     .object([
@@ -144,6 +152,11 @@ extension PromotionResult {
 }
 
 extension JSONValue {
+    /// Null for an offset that is not known.
+    fileprivate static func offset(_ value: Int64) -> JSONValue {
+        value < 0 ? .null : .integer(value)
+    }
+
     static func texts(_ texts: [String]) -> JSONValue { .array(texts.map { .string($0) }) }
 }
 

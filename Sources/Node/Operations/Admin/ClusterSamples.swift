@@ -13,6 +13,7 @@ final class ClusterSamples: Sendable {
         var underReplicated = 0
         var awake = 0
         var damagedSegments = 0
+        var healthErrors: [(name: String, value: Int)] = []
         /// The first ``ReplicaReport/maxListedDamage`` of this node.
         var damage: [DamagedRecords] = []
         /// By topic and partition.
@@ -58,6 +59,14 @@ final class ClusterSamples: Sendable {
         }
         gauge("chronik_damaged_segments", "Segments of this node with unrepaired damage.") {
             $0.damagedSegments
+        }
+        registry.collected(
+            "chronik_health_errors",
+            "Problems that make the cluster unhealthy; the metadata leader counts those of all nodes.",
+            kind: .gauge,
+            labels: ["kind"]
+        ) { [self] in
+            values.withLock { $0.healthErrors }.map { .init([$0.name], Double($0.value)) }
         }
         registry.collected(
             "chronik_damaged_offsets",

@@ -66,9 +66,7 @@ final class HealthCheck: NodeCallHandler {
     func health() async -> ClusterHealth {
         async let others = cluster.statusOfOthers(ReplicaReport.request)
         async let ofPoints = recoveryPoints?.problems() ?? []
-        var problems: [ClusterHealth.Problem] = []
-        if let reasonToRestart { problems.append(.other(reasonToRestart)) }
-        if wal.pressure.admission(of: .produce) == .wait { problems.append(.other(Self.fullLog)) }
+        var problems = ownLogProblems
         let readings = await cluster.readings()
         let isDiskFull = await cluster.status().isDiskFull
         let found = await others
@@ -100,6 +98,20 @@ final class HealthCheck: NodeCallHandler {
         }
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
         return ClusterHealth(problems, warnings: warnings, unlistedDamage: unlisted)
+    }
+
+    /// Only a node that leads the metadata, or knows no leader, asks all the others for a scrape.
+    func healthForMetrics() async -> ClusterHealth {
+        let isFollower = await cluster.metadataLeader() ?? cluster.nodeID != cluster.nodeID
+        return isFollower ? ClusterHealth(ownLogProblems) : await health()
+    }
+
+    /// No other node reports these.
+    private var ownLogProblems: [ClusterHealth.Problem] {
+        let isAtLimit = wal.pressure.admission(of: .produce) == .wait
+        return [reasonToRestart, isAtLimit ? Self.fullLog : nil].compactMap {
+            $0.map { .other($0) }
+        }
     }
 
     private func replicaReport() async -> ReplicaReport {

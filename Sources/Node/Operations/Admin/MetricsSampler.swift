@@ -13,6 +13,7 @@ import Synchronization
 final class MetricsSampler: Sendable {
     private let cluster: ClusterState
     private let statistics: ClusterStatistics
+    private let healthCheck: HealthCheck
     private let worker: Worker
     private let topicsAndGroups: TopicAndGroupMetrics
     private let clientSeries: ClientSeries
@@ -22,6 +23,7 @@ final class MetricsSampler: Sendable {
     init(
         _ cluster: ClusterState,
         statistics: ClusterStatistics,
+        health: HealthCheck,
         worker: Worker,
         clientSeries: ClientSeries,
         metrics: MetricsRegistry,
@@ -29,6 +31,7 @@ final class MetricsSampler: Sendable {
     ) {
         self.cluster = cluster
         self.statistics = statistics
+        healthCheck = health
         self.worker = worker
         self.clientSeries = clientSeries
         topicsAndGroups = TopicAndGroupMetrics(in: metrics, maxSeries: maxSeries)
@@ -38,6 +41,7 @@ final class MetricsSampler: Sendable {
 
     func sample() async {
         async let disk = statistics.diskSpace()
+        async let health = healthCheck.healthForMetrics()
         // The leaders of a share group's partitions have its series.
         async let lags =
             topicsAndGroups.isEnabled
@@ -50,7 +54,7 @@ final class MetricsSampler: Sendable {
         let now = cluster.loop.clock.monotonicNanoseconds
         let view = await cluster.view()
         let damage = await DamagedRecords.all(on: cluster.shards)
-        let (groups, space) = await (lags, disk)
+        let (groups, space, errors) = await (lags, disk, health)
         await worker.run { [self] in
             let statuses = view.statuses(readings)
             let sorted = readings.joined().filter { !$0.key.isKept }.sorted {
@@ -69,6 +73,7 @@ final class MetricsSampler: Sendable {
             var values = self.values(view, statuses, sorted, at: now)
             let segments = Set(damage.map { "\($0.topic)-\($0.partition)/\($0.file)" })
             values.damagedSegments = segments.count
+            values.healthErrors = errors.counts
             values.damage = Array(
                 damage.filter { !MetadataImage.isKept($0.topic) }.prefix(
                     ReplicaReport.maxListedDamage

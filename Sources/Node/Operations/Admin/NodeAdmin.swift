@@ -58,6 +58,7 @@ package final class NodeAdmin: AdminView {
         sampler = MetricsSampler(
             cluster,
             statistics: statistics,
+            health: healthCheck,
             worker: worker,
             clientSeries: clientSeries,
             metrics: metrics,

@@ -11,7 +11,7 @@ enum LinkList: Command {
             [
                 .text(link.name), .text(link.state), .list(link.bootstrap.map(Cell.text)),
                 .integer(link.topics.count), .integer(link.topics.count(where: \.isPromoted)),
-                .integer(link.failed.count), .integer(link.lag), link.timeLeft,
+                .integer(link.failed.count), .lag(link.lag), link.timeLeft,
             ]
         }
         let columns = [
@@ -26,10 +26,10 @@ enum LinkStatus: Command {
     static let wait = Option<Int>("--wait", .duration(), "Wait this long for the lag to be 0.")
     static let spec = CommandSpec(
         "status",
-        "Shows a link's lag, the time left, and its topics.",
+        "Shows a link's lag, its topics, and what a cut-over would not carry.",
         details: """
-            The lag is in offsets. Exits with 1 if a topic has failed or the link has a problem, \
-            and with --wait also if lag remains.
+            The lag is in offsets, and unknown while the link is paused or cut off. Exits with 1 if \
+            a topic has failed or the link has a problem, and with --wait also unless the lag is 0.
             """,
         parameters: [LinkClient.name, LinkClient.topics, partitions, wait]
     )
@@ -52,14 +52,15 @@ enum LinkStatus: Command {
         if context.arguments[partitions] {
             details.tables.append(("partitions", table(of: topics.flatMap(\.partitions))))
         }
-        context.output.print(details)
+        context.output.print(Differences(in: link.json).below(details))
         if topics.contains(where: { $0.state == "failed" }) || !link.problems.isEmpty {
             throw CommandError(nil)
         }
         if milliseconds != nil, !isCaughtUp(link) {
+            let isPaused = topics.contains { $0.state == "paused" }
             throw CommandError(
                 "link \(link.name) has not caught up",
-                remedy: "give a longer --wait"
+                remedy: isPaused ? "run `chronik link resume \(link.name)`" : "give a longer --wait"
             )
         }
     }
@@ -68,7 +69,7 @@ enum LinkStatus: Command {
         let rows: [[Cell]] = topics.map {
             [
                 .text($0.name), .text($0.state),
-                .integer($0.partitionCount), .integer($0.lag),
+                .integer($0.partitionCount), .lag($0.lag),
                 .text($0.error),
             ]
         }
@@ -77,10 +78,11 @@ enum LinkStatus: Command {
             [
                 "link": .text(link.name), "state": .text(link.state),
                 "source": .list(link.bootstrap.map(Cell.text)),
-                "source_cluster_id": .text(link.sourceClusterID), "lag": .integer(link.lag),
+                "source_cluster_id": .text(link.sourceClusterID), "lag": .lag(link.lag),
                 "rate": .rate(link.json["copy_bytes_per_second"]?.integerValue),
                 "throttle": .rate(limit == 0 ? nil : limit), "time_left": link.timeLeft,
                 "last_sync": .time(milliseconds: link.lastSync),
+                "last_contact": .time(milliseconds: link.json["last_contact_ms"]?.integerValue),
             ],
             tables: [
                 "problems": Table(["problem"], rows: link.problems.map { [.text($0)] }),
@@ -95,9 +97,16 @@ enum LinkStatus: Command {
             rows: partitions.map {
                 [
                     .text($0.id.topic), .integer($0.id.partition), .integer($0.end),
-                    .integer($0.sourceEnd), .integer($0.lag), .integer($0.promotionOffset),
+                    .integer($0.sourceEnd), .lag($0.lag), .integer($0.promotionOffset),
                 ]
             }
         )
+    }
+}
+
+extension Cell {
+    /// In words where it is not known, since a dash would pass for none.
+    fileprivate static func lag(_ offsets: Int64?) -> Cell {
+        offsets == nil ? Cell(text: "unknown", json: .null) : .integer(offsets)
     }
 }
