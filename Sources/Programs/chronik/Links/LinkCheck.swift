@@ -30,7 +30,7 @@ enum LinkCheck: Command {
             LinkOptions.excludedGroups,
             in: arguments
         )
-        var (surveyed, hidden): ([Finding], HiddenState?)
+        var (surveyed, hidden): ([Finding], HiddenState?) = ([], nil)
         do {
             let source = try await LinkSource.connect(to: bootstrap, context)
             hidden = try await HiddenState(at: source, topics: topics, groups: groups)
