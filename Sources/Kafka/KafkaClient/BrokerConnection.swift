@@ -42,7 +42,7 @@ package final class BrokerConnection {
     package var isOpen: Bool { state == .open }
 
     /// Whether another request may be expected to get through.
-    var isReusable: Bool { isOpen && loop.clock.monotonicNanoseconds < renewal }
+    package var isReusable: Bool { isOpen && loop.clock.monotonicNanoseconds < renewal }
 
     // MARK: Opening and closing
 

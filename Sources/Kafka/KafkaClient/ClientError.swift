@@ -19,6 +19,8 @@ package enum ClientError: Error, Equatable, CustomStringConvertible {
     case wrongProtocol(SocketAddress, ForeignProtocol)
     case tls(SocketAddress, reason: String)
     case authentication(SocketAddress, reason: String)
+    /// A ``ConnectionCheck`` has found a broker of another cluster; the text is for a reader.
+    case otherCluster(String)
     /// The broker lacks an API or a version, or the request cannot be encoded for it.
     case unsupported(String)
     /// The broker returned an error code for the operation that the text names.
@@ -73,7 +75,7 @@ package enum ClientError: Error, Equatable, CustomStringConvertible {
             "\(address) speaks \(other.rawValue), not plain Kafka"
         case .tls(let address, let reason): "no TLS connection to \(address): \(reason)"
         case .authentication(let address, let reason): "cannot log in at \(address): \(reason)"
-        case .unsupported(let text): text
+        case .otherCluster(let text), .unsupported(let text): text
         case .errorCode(let code, let operation, let message):
             "\(operation): \(Self.name(of: code))"
                 + (message.flatMap { $0.isEmpty ? nil : " (\($0))" } ?? "")

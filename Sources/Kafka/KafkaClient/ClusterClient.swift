@@ -279,7 +279,10 @@ package final class ClusterClient: @unchecked Sendable {
                 defer { pool.giveBack(connection) }
                 return try await body(connection)
             } catch {
-                guard error.isNetworkFailure else { throw error }
+                // An address that a broker once had may have gone to another cluster.
+                var isElsewhere = error.isNetworkFailure
+                if case .otherCluster = error { isElsewhere = true }
+                guard isElsewhere else { throw error }
                 routes.forget(destination)
                 if addresses[turn % addresses.count] == address { turn += 1 }
                 attemptsLeft -= 1

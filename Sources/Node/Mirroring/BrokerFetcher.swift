@@ -26,10 +26,13 @@ final class BrokerFetcher: @unchecked Sendable {
     private struct Arrival {
         let mirror: PartitionMirror
         let position: SourcePosition
+        let records: ByteSlice
+        let highWatermark: Int64
+        let isFirstInResponse: Bool
     }
 
     private let address: SocketAddress
-    private let settings: ClientSettings
+    private var settings: ClientSettings
     private let shard: PartitionShard
     /// `nil` once it has stopped.
     private var router: LinkRouter?
@@ -40,6 +43,10 @@ final class BrokerFetcher: @unchecked Sendable {
     private var session: SourceSession?
     private var uncommittedBytes = 0
     private let committed = Signal()
+    /// How long the source may leave the next request unread (KIP-219).
+    private var throttleTime: Int64 = 0
+    /// The link's rate or this node's memory delays the next fetch.
+    private(set) var isWaitingForTurn = false
 
     init(_ address: SocketAddress, _ settings: ClientSettings, for router: LinkRouter) {
         self.address = address
@@ -52,8 +59,13 @@ final class BrokerFetcher: @unchecked Sendable {
     var isEmpty: Bool { mirrors.isEmpty }
 
     func add(_ mirror: PartitionMirror) {
-        session?.refresh(mirror.id)
+        beginAnew(mirror)
         (mirrors[mirror.id], order) = (mirror, nil)
+    }
+
+    private func beginAnew(_ mirror: PartitionMirror) {
+        session?.refresh(mirror.id)
+        mirror.lineage.reconnected()
     }
 
     func remove(_ id: TopicPartition) { (mirrors[id], order) = (nil, nil) }
@@ -75,22 +87,41 @@ final class BrokerFetcher: @unchecked Sendable {
     // MARK: Fetching
 
     private func run() async {
+        defer { connection?.close() }
         do {
-            let opened = try await BrokerConnection.connect(to: address, settings, on: shard.loop)
-            defer { opened.close() }
-            connection = opened
-            let newest = try opened.version(of: FetchRequest.self, in: SourceSession.versions)
-            session = SourceSession(newestVersion: newest)
-            while let maxBytes = await waitForTurn() { try await fetch(maxBytes, from: opened) }
+            while let maxBytes = await waitForTurn() {
+                let connection = try await usableConnection()
+                if router != nil { try await fetch(maxBytes, from: connection) }
+            }
         } catch {
             for mirror in ordered { router?.postpone(mirror, because: "\(error)") }
         }
+    }
+
+    /// A connection is replaced before its SASL session ends, with the credentials of that time.
+    private func usableConnection() async throws(ClientError) -> BrokerConnection {
+        if let connection, connection.isReusable { return connection }
+        if let old = connection.take(), let router {
+            old.close()
+            let client = try await router.makeClient()
+            // The link's addresses or login may have changed, and the router finds the leaders anew.
+            guard router.lists(address) else { throw .unsupported("the link's source has changed") }
+            settings = client.settings
+        }
+        let opened = try await BrokerConnection.connect(to: address, settings, on: shard.loop)
+        connection = opened
+        let newest = try opened.version(of: FetchRequest.self, in: SourceSession.versions)
+        session = session ?? SourceSession(newestVersion: newest)
+        ordered.forEach(beginAnew)
+        return opened
     }
 
     /// Waits for commits, memory and the link's rate; returns how much to fetch, `nil` to stop.
     private func waitForTurn() async -> Int? {
         let limits = Self.responseLimits
         let share = min(budget.limit / 64 / shard.environment.loops, limits.upperBound)
+        isWaitingForTurn = true
+        defer { isWaitingForTurn = false }
         while let router {
             committed.reset()
             if uncommittedBytes >= Self.responsesInFlight * max(share, limits.lowerBound) {
@@ -119,15 +150,27 @@ final class BrokerFetcher: @unchecked Sendable {
         else { return }
         (request.minBytes, request.maxWaitMs) = (1, Self.maxWaitMilliseconds)
         let (time, isIncremental) = (clock.wallMilliseconds, request.sessionEpoch > 0)
-        let response = try await connection.call(request, version: version)
+        let timeout = settings.requestTimeout + throttleTime
+        let response = try await connection.call(request, version: version, timeout: timeout)
+        throttleTime = .milliseconds(Int64(min(max(0, response.throttleTimeMs), 600_000)))
         guard let answers = session?.take(response) else {
             if isIncremental { return }
             throw .errorCode(response.errorCode, "Fetch from \(address)")
         }
-        let hasAdvanced = await take(answers, fetchedAt: time)
+        let (hasAdvanced, bytes) = await take(answers, fetchedAt: time)
+        let now = clock.monotonicNanoseconds
         for mirror in asked where has(mirror) {
-            if session?.isUnchanged(mirror.id) == true { mirror.heard(at: time) }
-            if response.throttleTimeMs > 0 { mirror.source.throttled(for: response.throttleTimeMs) }
+            let uncompared = mirror.uncompared
+            if uncompared == nil, session?.isUnchanged(mirror.id) == true { mirror.heard(at: time) }
+            if response.throttleTimeMs > 0 {
+                mirror.source.throttled(for: response.throttleTimeMs)
+            } else if bytes < maxBytes / 2,
+                let offset = uncompared?.lowerBound ?? mirror.nextOffset,
+                mirror.source.sentNothing(from: offset, at: now)
+            {
+                mirror.lineage.skipLastRecord()
+            }
+            if uncompared == nil, mirror.needsAudit { router?.audit(mirror) }
         }
         // A source that does not wait for records must not keep the loop busy.
         if !hasAdvanced { await shard.loop.sleep(nanoseconds: Self.idlePause) }
@@ -139,38 +182,54 @@ final class BrokerFetcher: @unchecked Sendable {
 
     // MARK: Responses
 
-    /// Returns whether the response had a new batch.
+    /// `hasAdvanced` says that the response had a new batch, or one to compare.
     private func take(
         _ answers: [SourceSession.Answer],
         fetchedAt time: Int64
-    ) async -> Bool {
-        var (arrivals, intakes, bytes): ([Arrival], [MirrorIntake], Int) = ([], [], 0)
+    ) async -> (hasAdvanced: Bool, bytes: Int) {
+        var (arrivals, overlaps, bytes): ([Arrival], [Arrival], Int) = ([], [], 0)
         for (position, data) in answers {
             let records = data.records?.joined() ?? ByteSlice()
             defer { bytes += records.count }
             guard let mirror = mirrors[position.partition], mirror.position == position,
                 accepts(data, for: mirror, at: position)
             else { continue }
+            let isComparing = mirror.uncompared != nil
             mirror.source.learn(data)
-            arrivals.append(Arrival(mirror: mirror, position: position))
-            intakes.append(
-                MirrorIntake(
-                    records,
-                    logEnd: mirror.end,
-                    fetchOffset: position.offset,
-                    highWatermark: data.highWatermark,
-                    isFirstInResponse: bytes == 0
-                )
+            let arrival = Arrival(
+                mirror: mirror,
+                position: position,
+                records: records,
+                highWatermark: data.highWatermark,
+                isFirstInResponse: bytes == 0
             )
+            if !isComparing {
+                arrivals.append(arrival)
+            } else if !records.isEmpty {
+                overlaps.append(arrival)
+            }
         }
-        guard let router else { return false }
+        guard let router else { return (false, bytes) }
         let environment = router.environment
         if let rate = environment.sources.bytesPerSecond(of: router.link) {
             environment.spend(bytes, of: router.link, rate: rate, at: clock.monotonicNanoseconds)
         }
         budget.add(bytes)
         defer { budget.add(-bytes) }
-        intakes = await check(intakes)
+        let compared = overlaps.isEmpty ? [] : await compare(overlaps, fetchedAt: time)
+        arrivals += compared.compactMap { $0 }
+        arrivals.removeAll { $0.mirror.position != $0.position }
+        let intakes = await check(
+            arrivals.map {
+                MirrorIntake(
+                    $0.records,
+                    logEnd: $0.mirror.end,
+                    fetchOffset: $0.position.offset,
+                    highWatermark: $0.highWatermark,
+                    isFirstInResponse: $0.isFirstInResponse
+                )
+            }
+        )
         var isAdmitted = true
         if bytes > 0, !environment.gate.isOpen {
             isAdmitted = await environment.gate.admit(
@@ -187,7 +246,53 @@ final class BrokerFetcher: @unchecked Sendable {
                 append(intake, to: arrival.mirror, fetchedAt: time, isAdmitted, on: shard)
             }
         }
-        return intakes.contains { !$0.batches.isEmpty }
+        return (!compared.isEmpty || intakes.contains { !$0.batches.isEmpty }, bytes)
+    }
+
+    /// Has an entry for each comparison that has advanced: the rest of its records, if those
+    /// continue the log.
+    private func compare(_ arrivals: [Arrival], fetchedAt time: Int64) async -> [Arrival?] {
+        // The reads of the mirrors' segments overlap.
+        let reads = arrivals.map { arrival in
+            let own = OwnRecords(partition: arrival.mirror.partition, shard: shard)
+            let offsets = arrival.position.offset..<max(arrival.position.offset, arrival.mirror.end)
+            return Task(executorPreference: shard.loop) {
+                await own.compare(offsets, with: arrival.records)?.overlap
+            }
+        }
+        var advanced: [Arrival?] = []
+        for (arrival, read) in zip(arrivals, reads) {
+            let (mirror, overlap) = (arrival.mirror, await read.value)
+            guard has(mirror), mirror.uncompared != nil else { continue }
+            guard let overlap else {
+                let reason = "offset \(arrival.position.offset) cannot be read here, to compare it"
+                router?.postpone(mirror, because: reason, isRoutine: true)
+                continue
+            }
+            guard !overlap.offsets.isEmpty else { continue }
+            if let failure = mirror.lineage.take(overlap) {
+                router?.suspect(mirror, of: failure)
+                continue
+            }
+            mirror.source.compared(at: time)
+            // Otherwise the next fetch has the source check the epoch of the log's end.
+            guard mirror.uncompared == nil, overlap.endsAlike == true, let rest = overlap.rest,
+                let position = mirror.position, position.offset == mirror.end
+            else {
+                advanced.append(nil)
+                continue
+            }
+            advanced.append(
+                Arrival(
+                    mirror: mirror,
+                    position: position,
+                    records: rest,
+                    highWatermark: arrival.highWatermark,
+                    isFirstInResponse: false
+                )
+            )
+        }
+        return advanced
     }
 
     private func accepts(
@@ -195,17 +300,28 @@ final class BrokerFetcher: @unchecked Sendable {
         for mirror: PartitionMirror,
         at position: SourcePosition
     ) -> Bool {
-        if data.errorCode != 0 {
-            mirror.source.isOutOfRange = data.errorCode == ErrorCode.offsetOutOfRange.rawValue
+        let isDiverging = data.divergingEpoch.endOffset >= 0
+        // The offset of a comparison may be in the range of a log that ends before ours.
+        let isShort = mirror.uncompared != nil && (0..<mirror.end).contains(data.highWatermark)
+        let code =
+            data.errorCode == 0 && isShort && !isDiverging
+            ? ErrorCode.offsetOutOfRange.rawValue : data.errorCode
+        if code != 0 {
+            mirror.source.isOutOfRange = code == ErrorCode.offsetOutOfRange.rawValue
             let fetch = "the fetch of offset \(position.offset) from \(address)"
-            router?.postpone(mirror, because: "\(ClientError.errorCode(data.errorCode, fetch))")
+            router?.postpone(
+                mirror,
+                because: "\(ClientError.errorCode(code, fetch))",
+                isRoutine: mirror.source.isOutOfRange
+            )
             return false
         }
-        guard data.divergingEpoch.endOffset >= 0 else { return true }
+        // A partition that the source has not read for this response has no end in it.
+        guard isDiverging else { return data.highWatermark >= 0 }
         let reason =
             "the source's log was truncated: its epoch \(data.divergingEpoch.epoch) ends at offset"
             + " \(data.divergingEpoch.endOffset), but the mirror has records of epoch"
-            + " \(position.lastEpoch) up to \(position.offset)"
+            + " \(position.lastEpoch) up to \(mirror.end)"
         router?.suspect(mirror, of: MirrorFailure(.truncated, reason))
         return false
     }
@@ -234,6 +350,11 @@ final class BrokerFetcher: @unchecked Sendable {
     ) {
         if let failure = mirror.objection(to: intake) {
             router?.suspect(mirror, of: failure)
+            return
+        }
+        mirror.source.sawEnd(at: time, now: clock.monotonicNanoseconds)
+        if let reason = mirror.obstacle(to: intake) {
+            router?.postpone(mirror, because: reason)
             return
         }
         if !intake.batches.isEmpty, let reason = lackOfRoom(mirror.partition, isAdmitted, on: shard)

@@ -3,6 +3,7 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import KafkaWire
+import NodeCore
 import Partitions
 import Platform
 
@@ -27,10 +28,15 @@ final class LinkRouter: @unchecked Sendable {
     /// Each is either in `waiting` or with the fetcher at its address.
     private var members: [TopicPartition: (mirror: PartitionMirror, address: SocketAddress?)] = [:]
     private var waiting: Set<TopicPartition> = []
+    /// Those of `waiting` whose leaders are being asked for offsets.
+    private var lookingUp: Set<TopicPartition> = []
+    private let audits = AuditQueue()
     private var fetchers: [SocketAddress: BrokerFetcher] = [:]
     private var isRouting = false
     /// The source stays reachable through these while its bootstrap brokers are down.
     private var knownBrokers: [SocketAddress] = []
+    /// As they were when ``knownBrokers`` were learned.
+    private var access: (bootstrap: [BrokerEndpoint], credentials: String?) = ([], nil)
     private var lookups = 0
 
     init(link: KafkaUUID, shard: PartitionShard, environment: MirrorEnvironment) {
@@ -67,19 +73,30 @@ final class LinkRouter: @unchecked Sendable {
         if fetchers[address]?.isEmpty == true { fetchers.removeValue(forKey: address)?.stop() }
     }
 
-    func postpone(_ mirror: PartitionMirror, because reason: String) {
+    /// Whether this node, not the source, delays the mirror's next fetch.
+    func holdsBack(_ mirror: PartitionMirror) -> Bool {
+        members[mirror.id]?.address.flatMap { fetchers[$0] }?.isWaitingForTurn == true
+    }
+
+    /// Whether the source has advertised the address to the link's present login.
+    func lists(_ address: SocketAddress) -> Bool { knownBrokers.contains(address) }
+
+    func audit(_ mirror: PartitionMirror) { audits.add(mirror, for: self) }
+
+    func warn(_ message: String, _ mirror: PartitionMirror, _ reason: String) {
+        limiter.limited { _ in
+            environment.log.warning(message, ["partition": "\(mirror.id)", "reason": reason])
+        }
+    }
+
+    func postpone(_ mirror: PartitionMirror, because reason: String, isRoutine: Bool = false) {
         guard members[mirror.id]?.mirror === mirror else { return }
         // The first retry is at once, and usually follows a leader that has moved.
-        if mirror.source.retryAt > now - .seconds(5) {
-            limiter.limited { _ in
-                environment.log.warning(
-                    "a link is delayed",
-                    ["partition": "\(mirror.id)", "reason": reason]
-                )
-            }
+        if !isRoutine, mirror.source.retryAt > now - .seconds(5) {
+            warn("a link is delayed", mirror, reason)
         }
         CoverageMark.mirrorPostponed.hit()
-        mirror.source.postpone(reason, at: now)
+        mirror.source.postpone(reason, isRoutine: isRoutine, at: now)
         remove(mirror)
         add(mirror)
     }
@@ -87,13 +104,21 @@ final class LinkRouter: @unchecked Sendable {
     func suspect(_ mirror: PartitionMirror, of failure: MirrorFailure) {
         guard members[mirror.id]?.mirror === mirror else { return }
         mirror.source.suspect(failure, at: now)
+        guard mirror.source.failure == nil else { return fail(mirror, with: failure) }
         remove(mirror)
-        guard mirror.source.failure != nil else { return add(mirror) }
+        add(mirror)
+    }
+
+    func fail(_ mirror: PartitionMirror, with failure: MirrorFailure) {
+        guard members[mirror.id]?.mirror === mirror else { return }
+        mirror.source.fail(with: failure)
+        remove(mirror)
         CoverageMark.mirrorFailed.hit()
-        if failure.kind == .truncated || failure.kind == .restored { mirror.start.sourceDiverged() }
+        if failure.kind == .truncated || failure.kind == .restored {
+            mirror.lineage.sourceDiverged()
+        }
         environment.log.error(
-            "a mirrored partition has failed, and keeps what it has copied; fail the topic over, or"
-                + " delete it here to copy it anew",
+            "a mirrored partition has failed, and keeps what it has copied",
             ["partition": "\(mirror.id)", "reason": failure.description]
         )
     }
@@ -108,34 +133,66 @@ final class LinkRouter: @unchecked Sendable {
         while !waiting.isEmpty {
             await shard.loop.sleep(nanoseconds: Self.interval)
             let now = now
-            let due = waiting.compactMap { members[$0]?.mirror }.filter { $0.source.retryAt <= now }
-                .sorted { $0.id < $1.id }
+            let due = waiting.subtracting(lookingUp).compactMap { members[$0]?.mirror }
+                .filter { $0.source.retryAt <= now }.sorted { $0.id < $1.id }
             guard !due.isEmpty else { continue }
             do {
                 let client = try await makeClient()
                 defer { client.close() }
                 try await route(due, with: client)
             } catch {
+                var cloned: Set<KafkaUUID> = []
+                if case .otherCluster = error { cloned = await topicIDsOfOtherCluster(due) }
                 for mirror in due where isWaiting(mirror) {
                     mirror.source.outdatedSince = nil
-                    postpone(mirror, because: "\(error)")
+                    if cloned.contains(mirror.topic.sourceTopicID) {
+                        let reason = "the source was restored or copied under another cluster ID"
+                        suspect(mirror, of: MirrorFailure(.replaced, reason))
+                    } else {
+                        postpone(mirror, because: "\(error)")
+                    }
                 }
             }
         }
         isRouting = false
     }
 
+    /// A cluster that merely has the source's addresses is a delay. One that has its topics is not.
+    private func topicIDsOfOtherCluster(_ mirrors: [PartitionMirror]) async -> Set<KafkaUUID> {
+        guard let checked = try? await makeClient() else { return [] }
+        var settings = checked.settings
+        settings.check = nil
+        let client = ClusterClient(bootstrap: checked.bootstrap, settings, on: shard.loop)
+        defer { client.close() }
+        guard let metadata = try? await client.refresh(Set(mirrors.map(\.id.topic)).sorted()) else {
+            return []
+        }
+        // The source itself may have come back meanwhile, and be the one that has responded.
+        defer { checked.close() }
+        guard (try? await checked.refresh([])) == nil else { return [] }
+        return Set(metadata.topics.map(\.topicId)).subtracting([.zero])
+    }
+
     /// Each lookup begins at another broker: one may hang, or have outdated metadata.
-    private func makeClient() async throws(ClientError) -> ClusterClient {
+    ///
+    /// A bootstrap address that the source no longer lists may be down, so it comes last.
+    func makeClient() async throws(ClientError) -> ClusterClient {
         let given = try await environment.sources.client(for: link, on: shard.loop)
         given.close()
-        let addresses = given.bootstrap + knownBrokers.filter { !given.bootstrap.contains($0) }
-        let first = lookups % addresses.count
+        // Another login is not for the hosts that the last one was told of.
+        if let now = shard.environment.published.read({ $0.links[link] }),
+            now.bootstrap != access.bootstrap || now.credentials != access.credentials
+        {
+            (access, knownBrokers) = ((now.bootstrap, now.credentials), [])
+        }
+        let live = knownBrokers.isEmpty ? given.bootstrap : knownBrokers
+        let first = lookups % live.count
         lookups += 1
         var settings = given.settings
         settings.retryTimeout = 0
         return ClusterClient(
-            bootstrap: Array(addresses[first...] + addresses[..<first]),
+            bootstrap: Array(live[first...] + live[..<first])
+                + given.bootstrap.filter { !live.contains($0) },
             settings,
             on: shard.loop
         )
@@ -148,24 +205,64 @@ final class LinkRouter: @unchecked Sendable {
         let metadata = try await client.refresh(Set(mirrors.map(\.id.topic)).sorted())
         let brokers = client.routes.brokers
         knownBrokers = brokers.sorted { $0.key < $1.key }.map(\.value)
-        let topics = Dictionary(metadata.topics.map { ($0.name ?? "", SourceTopic($0)) }) { $1 }
-        var led: [(mirror: PartitionMirror, leader: SocketAddress)] = []
+        // Before version 9 a leader's epoch may be stale for good (KAFKA-9212).
+        let hasEpochs = try await client.version(of: MetadataRequest.self) >= 9
+        let topics = Dictionary(
+            metadata.topics.map { ($0.name ?? "", SourceTopic($0, hasEpochs: hasEpochs)) }
+        ) { $1 }
+        var led: [SocketAddress: [PartitionMirror]] = [:]
         for mirror in mirrors where isWaiting(mirror) {
-            let topic = topics[mirror.id.topic]
-            if let leader = leader(of: mirror, in: topic, brokers) { led.append((mirror, leader)) }
+            guard let address = leader(of: mirror, in: topics[mirror.id.topic], brokers) else {
+                continue
+            }
+            if isReady(mirror) {
+                assign(mirror, to: address, client.settings)
+            } else {
+                led[address, default: []].append(mirror)
+            }
         }
-        try await lookUpOffsets(of: led.map(\.mirror), with: client)
-        for (mirror, address) in led where isWaiting(mirror) && isReady(mirror) {
-            let fetcher = fetchers[address] ?? BrokerFetcher(address, client.settings, for: self)
-            fetchers[address] = fetcher
-            waiting.remove(mirror.id)
-            members[mirror.id]?.address = address
-            fetcher.add(mirror)
+        // A task for each leader, so that one that hangs holds up only its own partitions.
+        for (address, mirrors) in led.sorted(by: { $0.value[0].id < $1.value[0].id }) {
+            lookingUp.formUnion(mirrors.map(\.id))
+            Task(executorPreference: shard.loop) {
+                await self.locate(mirrors, at: address, with: client)
+            }
         }
     }
 
+    private func locate(
+        _ mirrors: [PartitionMirror],
+        at address: SocketAddress,
+        with client: ClusterClient
+    ) async {
+        defer {
+            client.close()
+            lookingUp.subtract(mirrors.map(\.id))
+        }
+        do {
+            try await lookUpOffsets(of: mirrors, with: client)
+            for mirror in mirrors where isWaiting(mirror) && isReady(mirror) {
+                assign(mirror, to: address, client.settings)
+            }
+        } catch {
+            for mirror in mirrors where isWaiting(mirror) { postpone(mirror, because: "\(error)") }
+        }
+    }
+
+    private func assign(
+        _ mirror: PartitionMirror,
+        to address: SocketAddress,
+        _ settings: ClientSettings
+    ) {
+        let fetcher = fetchers[address] ?? BrokerFetcher(address, settings, for: self)
+        fetchers[address] = fetcher
+        waiting.remove(mirror.id)
+        members[mirror.id]?.address = address
+        fetcher.add(mirror)
+    }
+
     private func isReady(_ mirror: PartitionMirror) -> Bool {
-        mirror.position != nil && !mirror.source.isOutOfRange
+        mirror.nextOffset != nil && !mirror.source.isOutOfRange
     }
 
     private func leader(
@@ -190,7 +287,7 @@ final class LinkRouter: @unchecked Sendable {
             return nil
         }
         // A deposed leader would report a log that ends before ours.
-        let copied = mirror.position?.lastEpoch ?? -1
+        let copied = mirror.writer.checkpoint?.sourceEpoch ?? -1
         guard found.leaderEpoch < 0 || found.leaderEpoch >= copied else {
             let reason =
                 "the source's leader has epoch \(found.leaderEpoch), but records of epoch \(copied)"
@@ -210,11 +307,9 @@ final class LinkRouter: @unchecked Sendable {
 
     /// Finds where new copies begin, and why fetches were out of range.
     private func lookUpOffsets(
-        of all: [PartitionMirror],
+        of mirrors: [PartitionMirror],
         with client: ClusterClient
     ) async throws(ClientError) {
-        let mirrors = all.filter { !isReady($0) }
-        guard !mirrors.isEmpty else { return }
         func lookUp(
             _ position: Lookup.Position,
             _ wanted: [PartitionMirror]
@@ -245,12 +340,16 @@ final class LinkRouter: @unchecked Sendable {
 
     private func place(_ mirror: PartitionMirror, start: Int64, end: Int64, atTime: Int64?) {
         mirror.source.learn(start: start, end: end)
-        guard mirror.hasBegun, let offset = mirror.position?.offset else {
+        mirror.source.resumeAt = nil
+        guard mirror.hasBegun, let offset = mirror.nextOffset else {
             mirror.source.origin = atTime.map { $0 < 0 ? end : max($0, start) } ?? start
             mirror.source.isOutOfRange = false
             return
         }
-        if offset < start {
+        // Below feature level 4 the gap could not be recorded.
+        if offset < start, mirror.lineage.isStored {
+            (mirror.source.resumeAt, mirror.source.isOutOfRange) = (start, false)
+        } else if offset < start {
             let reason =
                 "the source has deleted offsets \(offset) to \(start - 1) before they were copied"
             suspect(mirror, of: MirrorFailure(.expired, reason))
@@ -270,8 +369,13 @@ private struct SourceTopic {
     let id: KafkaUUID
     let partitions: [Int32: MetadataResponse.MetadataResponsePartition]
 
-    init(_ topic: MetadataResponse.MetadataResponseTopic) {
+    init(_ topic: MetadataResponse.MetadataResponseTopic, hasEpochs: Bool) {
         (errorCode, id) = (topic.errorCode, topic.topicId)
-        partitions = Dictionary(topic.partitions.map { ($0.partitionIndex, $0) }) { $1 }
+        let all = Dictionary(topic.partitions.map { ($0.partitionIndex, $0) }) { $1 }
+        partitions = all.mapValues {
+            var partition = $0
+            if !hasEpochs { partition.leaderEpoch = -1 }
+            return partition
+        }
     }
 }

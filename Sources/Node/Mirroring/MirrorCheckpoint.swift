@@ -89,9 +89,10 @@ package struct MirrorCheckpoint: Sendable, Equatable {
     }
 }
 
-/// What decides whether a mirror may follow its source's log start.
+/// What decides whether a mirror may follow its source's log, and its start.
 ///
-///     leader epoch i32, diverged at i64, hidden before i64, undone at i64
+///     leader epoch i32, diverged at i64, hidden before i64, undone at i64, must compare u8,
+///     doubt before i64, gap from i64, gap to i64
 package struct MirrorHistory: Sendable, Equatable {
     /// An epoch in which the source was found to continue the log; -1 if none is recorded.
     package var leaderEpoch: Int32 = -1
@@ -101,6 +102,12 @@ package struct MirrorHistory: Sendable, Equatable {
     package var hiddenBefore: Int64 = 0
     /// When a leader first saw those records visible again, in milliseconds since 1970; or 0.
     package var undoneAt: Int64 = 0
+    /// The source has diverged, and has not been found to have the log's records since.
+    package var mustCompare = false
+    /// The records below may lack a tombstone, until a ``TombstoneAudit`` shows that they do not.
+    package var doubtBefore: Int64 = 0
+    /// The latest offsets that the source deleted before they were copied.
+    package var gap: Range<Int64>?
 
     package init() {}
 
@@ -109,6 +116,10 @@ package struct MirrorHistory: Sendable, Equatable {
         writer.write(divergedAt)
         writer.write(hiddenBefore)
         writer.write(undoneAt)
+        writer.write(UInt8(mustCompare ? 1 : 0))
+        writer.write(doubtBefore)
+        writer.write(gap?.lowerBound ?? 0)
+        writer.write(gap?.upperBound ?? 0)
     }
 
     fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -117,6 +128,11 @@ package struct MirrorHistory: Sendable, Equatable {
         hiddenBefore = try reader.read()
         undoneAt = try reader.read()
         guard undoneAt >= 0 else { throw .invalidLength(undoneAt) }
+        mustCompare = try reader.read(UInt8.self) != 0
+        doubtBefore = try reader.read()
+        let (first, end): (Int64, Int64) = (try reader.read(), try reader.read())
+        guard 0 <= first, first <= end else { throw .invalidLength(first) }
+        gap = first < end ? first..<end : nil
     }
 }
 

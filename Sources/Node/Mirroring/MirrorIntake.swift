@@ -33,7 +33,7 @@ package struct MirrorIntake: Sendable {
     /// False for a log of this cluster, whose batches are copied even if their records are unreadable.
     package var checksRecords = true
 
-    /// `fetchOffset` is beyond `logEnd` only at the beginning of a copy.
+    /// `fetchOffset` is beyond `logEnd` only at the beginning of a copy, and after a gap.
     ///
     /// The first partition of a response that has records has a whole batch, whatever its size (KIP-74).
     package init(
@@ -89,7 +89,8 @@ package struct MirrorIntake: Sendable {
             throw MirrorFailure(
                 .unsupported,
                 "the records at offset \(position) are in message format \(magic), and a link"
-                    + " copies only format 2; give the link a later start time, or exclude the topic"
+                    + " copies only format 2",
+                remedy: "give the link a later start time, or exclude the topic"
             )
         }
         guard size <= RecordRules.longestBatch else {

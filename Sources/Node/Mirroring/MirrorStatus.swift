@@ -67,32 +67,6 @@ package struct MirrorStatus: Sendable, Equatable {
     }
 }
 
-/// Why a partition cannot go on copying; what it has copied stays.
-package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertible {
-    package enum Kind: UInt8, Sendable {
-        /// The source's log no longer continues ours.
-        case truncated
-        case recreated
-        /// The source deleted records before they were copied.
-        case expired
-        /// Compaction at the source may have removed tombstones or markers that we lack.
-        case compacted
-        case malformed
-        /// Valid in Kafka, but an old format or beyond one of our limits.
-        case unsupported
-        /// The source was restored, and has no record in common with us.
-        case restored
-    }
-
-    package let kind: Kind
-    package let description: String
-
-    package init(_ kind: Kind, _ description: String) {
-        self.kind = kind
-        self.description = description
-    }
-}
-
 /// Why a step of a cut-over was not taken.
 package enum MirrorRefusal: Error, Sendable, Equatable, CustomStringConvertible {
     /// To be tried again, maybe on another node; the step may have taken effect.

@@ -151,22 +151,29 @@ package final class MirrorWriter: @unchecked Sendable {
         current.stage = .aborting(promotion)
         try save(current)
         CoverageMark.mirrorPromotionProposed.hit()
-        for transaction in open {
+        for marker in abortMarkers(timestamp: now) {
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .openTransactionsKept { continue }
             #endif
             CoverageMark.mirrorTransactionAborted.hit()
+            try propose(marker)
+        }
+        current.stage = .promoted(promotion)
+        try save(current)
+    }
+
+    /// One for each open transaction, from the log's end on; all proposals must be applied.
+    func abortMarkers(timestamp: Int64) -> [RecordBatch] {
+        log.producers.transactions.open.enumerated().map { index, transaction in
             let id = transaction.producerID
             let marker = TransactionMarker(
                 producer: ProducerIdentity(id: id, epoch: log.producers.epoch(of: id) ?? 0),
                 outcome: .abort,
                 coordinatorEpoch: 0
-            ).batch(timestamp: now)
-            marker.assign(baseOffset: Offset(end), leaderEpoch: .none)
-            try propose(marker)
+            ).batch(timestamp: timestamp)
+            marker.assign(baseOffset: Offset(end + Int64(index)), leaderEpoch: .none)
+            return marker
         }
-        current.stage = .promoted(promotion)
-        try save(current)
     }
 
     /// Makes a log that was written here the beginning of the link's copy, if it ends at `offset`.

@@ -16,7 +16,8 @@ final class PartitionMirror: @unchecked Sendable {
     /// As at the source; the partition itself gets another name when its topic is deleted.
     let id: TopicPartition
     let writer: MirrorWriter
-    let start: StartFollower
+    let lineage: SourceLineage
+    private let start: StartFollower
     private(set) var topic: MirrorConfiguration
     private(set) var source = SourceView()
     private let clock: any Clock
@@ -28,7 +29,8 @@ final class PartitionMirror: @unchecked Sendable {
         self.topic = topic
         clock = shard.loop.clock
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
-        start = StartFollower(writer, on: shard)
+        lineage = SourceLineage(writer, published: shard.environment.published)
+        start = StartFollower(writer, lineage, on: shard)
         meter = CopyMeter(at: clock.monotonicNanoseconds)
         if partition.log.mirror?.stage == .copying { CoverageMark.mirrorResumed.hit() }
     }
@@ -36,7 +38,7 @@ final class PartitionMirror: @unchecked Sendable {
     func configure(_ new: MirrorConfiguration) {
         if new.linkID != topic.linkID {
             (source, writer.linkID) = (SourceView(), new.linkID)
-            start.forgetSource()
+            lineage.forgetSource()
         }
         // A topic that is resumed is tried again.
         if topic.state == .stopped, new.state == .mirroring { source.forgetFailure() }
@@ -60,20 +62,35 @@ final class PartitionMirror: @unchecked Sendable {
             && !writer.awaitsFollow && checkpoint?.promotion == nil && writer.leads
     }
 
-    /// `nil` until the source has said where the copy begins.
-    var position: SourcePosition? {
-        let (checkpoint, end) = (checkpoint, end)
+    /// Where the copying goes on; `nil` until the source has said where it begins.
+    var nextOffset: Int64? {
         guard let origin = checkpoint?.origin ?? source.origin else { return nil }
+        return max(end, origin, source.resumeAt ?? 0, lineage.history.gap?.upperBound ?? 0)
+    }
+
+    /// What the next fetch compares with the log, before the copying goes on.
+    var uncompared: Range<Int64>? { lineage.uncompared(sourceStart: source.start) }
+
+    var position: SourcePosition? {
+        guard let next = nextOffset else { return nil }
+        // The epoch of our last record need not last until beyond a gap.
+        let hasEpoch = next == end && source.leaderEpoch >= 0
         return SourcePosition(
             partition: id,
             topicID: topic.sourceTopicID,
-            offset: max(end, origin),
-            lastEpoch: checkpoint?.sourceEpoch ?? -1,
+            offset: uncompared?.lowerBound ?? next,
+            lastEpoch: hasEpoch ? checkpoint?.sourceEpoch ?? -1 : -1,
             leaderEpoch: source.leaderEpoch
         )
     }
 
-    var status: MirrorStatus {
+    private var isOvertaken: Bool { hasBegun && nextOffset ?? 0 > end }
+
+    private var hasRecords: Bool { max(writer.start, checkpoint?.start ?? end) < end }
+
+    var needsAudit: Bool { lineage.history.doubtBefore > 0 && end >= source.end }
+
+    func status(isHeldBack: Bool) -> MirrorStatus {
         let phase: MirrorStatus.Phase =
             if partition.log.mirror?.isPromoted == true && hasBegun {
                 .promoted
@@ -92,7 +109,10 @@ final class PartitionMirror: @unchecked Sendable {
         status.openTransactions = log.producers.transactions.open.count
         status.highestProducerID = writer.highestProducerID
         status.promotedAt = checkpoint?.promotion?.offset
-        source.report(to: &status)
+        status.gap = lineage.history.gap
+        status.isBeingVerified =
+            wantsRecords && (lineage.history.mustCompare || lineage.history.doubtBefore > 0)
+        source.report(to: &status, isHeldBack: isHeldBack, at: clock.monotonicNanoseconds)
         if !wantsRecords { status.delay = nil }
         meter.report(to: &status, at: clock.monotonicNanoseconds)
         return status
@@ -103,15 +123,16 @@ final class PartitionMirror: @unchecked Sendable {
     /// Why the intake's batches must not be appended, although each is well-formed.
     func objection(to intake: MirrorIntake) -> MirrorFailure? {
         // A restored source that has none of our records may still end exactly where we do.
-        if start.isRestored(leaderEpoch: source.leaderEpoch), writer.start < end,
+        if lineage.isRestored(leaderEpoch: source.leaderEpoch), writer.start < end,
             source.fetchedStart >= end
         {
             return MirrorFailure(
                 .restored,
                 "the source was restored from a recovery point without offsets \(writer.start) to"
-                    + " \(end - 1), so this may be their only copy; a failover keeps them"
+                    + " \(end - 1), so this may be their only copy"
             )
         }
+        if lineage.history.mustCompare, hasRecords { return .incomparable }
         let open = log.producers.transactions.open.count
         if open > TransactionState.maxOpen {
             return MirrorFailure(
@@ -119,17 +140,78 @@ final class PartitionMirror: @unchecked Sendable {
                 "\(open) transactions are open; the limit is \(TransactionState.maxOpen)"
             )
         }
-        guard let removed = intake.firstRemoved, let checkpoint,
-            let limit = partition.configuration.compaction?.deleteRetentionMilliseconds,
-            case let behind = clock.wallMilliseconds - max(checkpoint.completeAt, source.completeAt),
-            behind > limit
-        else { return nil }
-        return MirrorFailure(
-            .compacted,
+        guard let (removed, limit) = lateHole(in: intake) else { return nil }
+        let finding =
             "the source has compacted records from offset \(removed) on, and the link was behind"
-                + " for \(behind) ms, longer than delete.retention.ms (\(limit)), so tombstones or"
-                + " transaction markers may be missing"
+            + " for longer than delete.retention.ms (\(limit))"
+        guard lineage.isStored else {
+            return MirrorFailure(
+                .compacted,
+                "\(finding), so tombstones or transaction markers may be missing",
+                remedy: "raise the feature level to 4 and resume the topic, which then checks them"
+            )
+        }
+        // A marker stays for that long after the last record of its transaction.
+        let ended = intake.batches.prefix { $0.baseOffset.rawValue < removed }
+            .filter { $0.isControl && !$0.isGap }.map(\.producerID)
+        let doubtful = log.producers.transactions.open.first {
+            $0.since < clock.wallMilliseconds - limit && !ended.contains($0.producerID)
+        }
+        return doubtful.map {
+            MirrorFailure(
+                .compacted,
+                "\(finding), so the marker of the transaction at offset \($0.firstOffset) may be"
+                    + " missing"
+            )
+        }
+    }
+
+    /// The intake's first offset without a record, if a tombstone there may have had its time.
+    private func lateHole(in intake: MirrorIntake) -> (offset: Int64, limit: Int64)? {
+        guard let removed = intake.firstRemoved, let checkpoint, hasRecords, !isOvertaken,
+            let limit = partition.configuration.compaction?.deleteRetentionMilliseconds,
+            clock.wallMilliseconds - max(checkpoint.completeAt, source.completeAt) > limit
+        else { return nil }
+        return (removed, limit)
+    }
+
+    /// The end of the offsets that an overtaken copy skips; the source's start may lie in a batch.
+    private func endOfGap(in intake: MirrorIntake) -> Int64? {
+        guard isOvertaken else { return nil }
+        return intake.batches.prefix { $0.isGap && !$0.hasProducer }.last?.nextOffset.rawValue
+    }
+
+    /// Why the copy cannot go on beyond a gap yet.
+    func obstacle(to intake: MirrorIntake) -> String? {
+        guard let resumed = endOfGap(in: intake) else { return nil }
+        guard log.logEndOffset.rawValue == end else { return "its last records are not committed" }
+        let open = log.producers.transactions.open.count
+        guard open > resumed - end else { return nil }
+        return "the source has deleted offsets \(end) to \(resumed - 1), which are too few to abort"
+            + " the \(open) transactions that were open before them; it goes on once the source has"
+            + " deleted more"
+    }
+
+    /// Records the gap, and returns the intake's batches with abort markers at its beginning.
+    ///
+    /// The markers of the open transactions may have been in the gap, and the next marker of a
+    /// producer must not decide for them. Their records are all below the source's start. The later
+    /// records of one that is still open begin a transaction of their own, with the right outcome.
+    private func skip(to resumed: Int64, in intake: MirrorIntake) -> [RecordBatch] {
+        CoverageMark.mirrorOvertaken.hit()
+        let earlier = lineage.history.gap.flatMap { $0.upperBound >= end ? $0.lowerBound : nil }
+        lineage.history.gap = min(earlier ?? end, end)..<min(resumed, nextOffset ?? resumed)
+        // The epoch of the last record is about to be forgotten, and a restore must still show.
+        lineage.history.leaderEpoch = max(lineage.history.leaderEpoch, source.leaderEpoch)
+        // A recent time would keep retention from explaining the records before them.
+        let markers = writer.abortMarkers(
+            timestamp: log.maxTimestamp?.timestamp ?? RecordBatch.noTimestamp
         )
+        let free = Offset(end + Int64(markers.count))
+        return markers
+            + intake.batches.filter { $0.nextOffset > free }.map {
+                $0.baseOffset < free ? .gap(free..<$0.nextOffset, leaderEpoch: .none) : $0
+            }
     }
 
     /// Proposes the batches of a fetch that was sent at `time`, in milliseconds since 1970.
@@ -140,7 +222,7 @@ final class PartitionMirror: @unchecked Sendable {
         fetchedAt time: Int64,
         done: @escaping () -> Void
     ) throws(RaftError) {
-        guard let first = position?.offset else { preconditionFailure("a fetch without a start") }
+        guard let first = nextOffset else { preconditionFailure("a fetch without a start") }
         precondition(
             checkpoint?.promotion == nil,
             "\(partition.id) copies \(first) after its promotion"
@@ -152,15 +234,22 @@ final class PartitionMirror: @unchecked Sendable {
         var current =
             checkpoint
             ?? MirrorCheckpoint(linkID: topic.linkID, origin: first, start: first, completeAt: time)
+        var batches = intake.batches
+        if lateHole(in: intake) != nil { lineage.history.doubtBefore = intake.end }
+        if let resumed = endOfGap(in: intake) {
+            batches = skip(to: resumed, in: intake)
+            (current.sourceEpoch, current.completeAt) = (-1, max(0, time))
+        }
+        if lineage.isStored { current.history = lineage.history }
         // Before the batches: if only some are committed, this epoch still covers the log's end.
         current.sourceEpoch = intake.lastEpoch ?? current.sourceEpoch
         try writer.save(current)
-        guard !intake.batches.isEmpty else { return done() }
+        guard !batches.isEmpty else { return done() }
         var bytes = 0
         defer {
             meter.add(bytes: bytes, offsets: max(0, end - first), at: clock.monotonicNanoseconds)
         }
-        for (index, batch) in intake.batches.enumerated() {
+        for (index, batch) in batches.enumerated() {
             #if CHRONIK_PLANT
             var batch = batch
             if PlantedMistake.inForce == .abortMarkerNotCopied,
@@ -169,7 +258,7 @@ final class PartitionMirror: @unchecked Sendable {
                 batch = .gap(batch.baseOffset..<batch.nextOffset, leaderEpoch: .none)
             }
             #endif
-            try writer.propose(batch, done: index == intake.batches.count - 1 ? done : nil)
+            try writer.propose(batch, done: index == batches.count - 1 ? done : nil)
             bytes += batch.bytes.count
             if !batch.isControl {
                 partition.traffic.produced(records: batch.recordCount, bytes: batch.bytes.count)
@@ -179,7 +268,7 @@ final class PartitionMirror: @unchecked Sendable {
 
     /// The source has answered a fetch that was sent at `time`.
     func heard(at time: Int64) {
-        source.heard(at: time, logEnd: end)
+        source.heard(at: time, now: clock.monotonicNanoseconds, logEnd: end)
         followStart()
         guard var current = checkpoint,
             let limit = partition.configuration.compaction?.deleteRetentionMilliseconds,
@@ -192,6 +281,8 @@ final class PartitionMirror: @unchecked Sendable {
 
     /// After a fetch that has shown the source to continue the log.
     func followStart() {
-        start.follow(source.fetchedStart, sourceEnd: source.end, leaderEpoch: source.leaderEpoch)
+        guard !lineage.history.mustCompare || !hasRecords else { return }
+        if hasBegun { lineage.accept(leaderEpoch: source.leaderEpoch) }
+        start.follow(source.fetchedStart, sourceEnd: source.end)
     }
 }

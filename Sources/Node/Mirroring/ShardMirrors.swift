@@ -96,7 +96,9 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     // MARK: Requests
 
     func statuses(of link: KafkaUUID?) -> [MirrorStatus] {
-        named.values.filter { link == nil || $0.topic.linkID == link }.map(\.status)
+        named.values.filter { link == nil || $0.topic.linkID == link }.map {
+            $0.status(isHeldBack: routers[$0.topic.linkID]?.holdsBack($0) == true)
+        }
     }
 
     func promote(_ id: TopicPartition) async -> Result<MirrorPromotion, MirrorRefusal> {

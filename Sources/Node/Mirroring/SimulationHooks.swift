@@ -6,6 +6,9 @@ extension CoverageMark {
     package static let mirrorBeganLate = Self("mirror-began-late")
     package static let mirrorCopiedCompacted = Self("mirror-copied-compacted")
     package static let mirrorStartFollowed = Self("mirror-start-followed")
+    package static let mirrorOvertaken = Self("mirror-overtaken")
+    package static let mirrorComparedInFull = Self("mirror-compared-in-full")
+    package static let mirrorAudited = Self("mirror-audited")
     package static let mirrorPostponed = Self("mirror-postponed")
     package static let mirrorFailed = Self("mirror-failed")
     package static let mirrorPromotionProposed = Self("mirror-promotion-proposed")
@@ -15,7 +18,7 @@ extension CoverageMark {
     package static let mirroringMarks: [Self] = [
         mirrorResumed, mirrorBeganLate, mirrorCopiedCompacted, mirrorStartFollowed,
         mirrorPostponed, mirrorFailed, mirrorPromotionProposed, mirrorTransactionAborted,
-        mirrorRejoined,
+        mirrorRejoined, mirrorOvertaken, mirrorComparedInFull, mirrorAudited,
     ]
 }
 

@@ -6,20 +6,31 @@ final class SourceView {
     private static let backoffLimits = Int64.milliseconds(100)...Int64.seconds(3)
     /// In characters; a source may send any text.
     private static let longestReason = 500
+    /// An idle partition is fetched twice a second.
+    private static let freshness = Int64.seconds(5)
+    /// A source may need a while to read from its bucket.
+    private static let longestEmptiness = Int64.seconds(10)
 
     /// Where a copy that has not begun will begin.
     var origin: Int64?
+    /// The source's start, where that has passed the log's end.
+    var resumeAt: Int64?
     var leaderEpoch: Int32 = -1
     /// By the monotonic clock, since when every lookup has found an epoch below that of our records.
     var outdatedSince: Int64?
     /// A fetch was out of range, and the source's start and end must say why.
     var isOutOfRange = false
-    private var start: Int64 = -1
+    private(set) var start: Int64 = -1
     /// Only a fetch has the source check ``leaderEpoch`` and the epoch of our last record.
     private(set) var fetchedStart: Int64 = -1
     private(set) var end: Int64 = -1
     private var lastStable: Int64 = -1
     private var lastContact: Int64?
+    /// By the monotonic clock, when a fetch last gave ``end``, and when the log last had all of it.
+    private(set) var endSeenAt = Int64.min
+    private(set) var caughtUpAt = Int64.min
+    /// By the monotonic clock, since when responses with room have had nothing from this offset.
+    private var emptiness: (offset: Int64, since: Int64)?
     /// Milliseconds since 1970 at which the source had nothing that the log lacks now.
     private(set) var completeAt: Int64 = 0
     /// An end that the source had at that time, and that the log has not reached.
@@ -33,18 +44,37 @@ final class SourceView {
     private(set) var failure: MirrorFailure?
 
     func learn(_ data: FetchResponse.PartitionData) {
-        (start, end, lastStable) = (data.logStartOffset, data.highWatermark, data.lastStableOffset)
-        fetchedStart = start
+        (fetchedStart, end) = (data.logStartOffset, data.highWatermark)
+        lastStable = data.lastStableOffset
+        // A source may leave its start out of a fetch.
+        if fetchedStart >= 0 { start = fetchedStart }
     }
 
     /// Takes what ListOffsets has said.
     func learn(start: Int64, end: Int64) { (self.start, self.end) = (start, end) }
 
-    /// A fetch that was sent at `time` has succeeded.
-    func heard(at time: Int64, logEnd: Int64) {
-        (lastContact, delay, suspected, backoff) = (time, nil, nil, 0)
+    /// The source has answered a fetch that was sent at `time` as a continuation of the log.
+    func sawEnd(at time: Int64, now: Int64) { (lastContact, endSeenAt) = (time, now) }
+
+    /// A step of a comparison has succeeded.
+    func compared(at time: Int64) { (lastContact, delay, backoff) = (time, nil, 0) }
+
+    /// A response had room, but nothing from `offset`; returns whether that has lasted too long.
+    func sentNothing(from offset: Int64, at now: Int64) -> Bool {
+        if emptiness?.offset != offset || offset >= end { emptiness = (offset, now) }
+        guard let since = emptiness?.since, now - since > Self.longestEmptiness else {
+            return false
+        }
+        delay = "the source sends no records from offset \(offset), although its log ends at \(end)"
+        return true
+    }
+
+    /// The log has taken what a fetch that was sent at `time` has brought.
+    func heard(at time: Int64, now: Int64, logEnd: Int64) {
+        sawEnd(at: time, now: now)
+        (delay, suspected, backoff) = (nil, nil, 0)
         if logEnd >= end {
-            (completeAt, target) = (time, nil)
+            (completeAt, caughtUpAt, target) = (time, now, nil)
         } else if target.map({ logEnd >= $0.end }) ?? true {
             (completeAt, target) = (target?.time ?? completeAt, (end, time))
         }
@@ -55,8 +85,11 @@ final class SourceView {
     }
 
     /// The partition is tried again, the later the more often that has happened in a row.
-    func postpone(_ reason: String, at now: Int64) {
-        delay = String(reason.prefix(Self.longestReason))
+    ///
+    /// What is routine shows as a delay only if it happens again.
+    func postpone(_ reason: String, isRoutine: Bool = false, at now: Int64) {
+        if !isRoutine || backoff > 0 { delay = String(reason.prefix(Self.longestReason)) }
+        (resumeAt, emptiness) = (nil, nil)
         retryAt = now + backoff
         backoff = min(
             max(2 * backoff, Self.backoffLimits.lowerBound),
@@ -71,11 +104,20 @@ final class SourceView {
         postpone(found.description, at: now)
     }
 
-    func forgetFailure() { (failure, suspected, delay, outdatedSince) = (nil, nil, nil, nil) }
+    func fail(with found: MirrorFailure) { failure = found }
 
-    func report(to status: inout MirrorStatus) {
+    func forgetFailure() {
+        (failure, suspected, delay, outdatedSince) = (nil, nil, nil, nil)
+        (resumeAt, endSeenAt) = (nil, .min)
+    }
+
+    /// `isHeldBack` says that this node, not the source, delays the next fetch.
+    func report(to status: inout MirrorStatus, isHeldBack: Bool, at now: Int64) {
         (status.sourceStart, status.sourceEnd, status.sourceLastStable) = (start, end, lastStable)
-        status.isSourceEndCurrent = status.phase == .starting || status.phase == .copying
+        let isFetched = status.phase == .starting || status.phase == .copying
+        let isBehind = isHeldBack && endSeenAt > .min && status.lastKnownLag ?? 0 > 0
+        status.isSourceEndCurrent =
+            isFetched && suspected == nil && (now < endSeenAt + Self.freshness || isBehind)
         (status.lastContact, status.delay, status.failure) = (lastContact, delay, failure)
     }
 }

@@ -16,27 +16,21 @@ import RaftRuntime
 final class StartFollower: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
 
-    /// A restore raises a Chronik cluster's leader epochs by 100,000, less the elections since its
-    /// recovery point; no run of elections comes near that.
-    private static let restoreEpochRise: Int64 = 50_000
-    /// A smaller rise is not worth an entry.
-    private static let recordedEpochRise: Int64 = 1_000
     private static let retryInterval = Int64.seconds(1)
 
     private let writer: MirrorWriter
     private weak var shard: PartitionShard?
     private let loop: EventLoop
-    /// Below feature level 4 it is only here, and ends with the term.
-    private var history: MirrorHistory
+    private let lineage: SourceLineage
     private var isMoving = false
     /// By the monotonic clock.
     private var retryAt = Int64.min
 
-    init(_ writer: MirrorWriter, on shard: PartitionShard) {
+    init(_ writer: MirrorWriter, _ lineage: SourceLineage, on shard: PartitionShard) {
         self.writer = writer
         self.shard = shard
         loop = shard.loop
-        history = writer.checkpoint?.history ?? MirrorHistory()
+        self.lineage = lineage
     }
 
     private var partition: Partition { writer.partition }
@@ -45,45 +39,15 @@ final class StartFollower: @unchecked Sendable {
 
     private var hasHidden: Bool { log.visibleStartOffset > log.logStartOffset }
 
-    // MARK: The source's history
-
-    func forgetSource() { history = MirrorHistory() }
-
-    private func rise(to leaderEpoch: Int32) -> Int64? {
-        let known = max(history.leaderEpoch, writer.checkpoint?.sourceEpoch ?? -1)
-        return known < 0 ? nil : Int64(leaderEpoch) - Int64(known)
+    private var history: MirrorHistory {
+        get { lineage.history }
+        set { lineage.history = newValue }
     }
-
-    /// Whether the source has been restored since it was last found to continue the log.
-    func isRestored(leaderEpoch: Int32) -> Bool {
-        rise(to: leaderEpoch) ?? 0 >= Self.restoreEpochRise
-    }
-
-    /// If the copying is ever resumed, the source's start says nothing about the records so far.
-    func sourceDiverged() {
-        history.divergedAt = writer.end
-        saveHistory()
-    }
-
-    /// What is refused is proposed again after the next fetch.
-    private func saveHistory() {
-        guard var checkpoint = writer.checkpoint, checkpoint.history != history,
-            checkpoint.promotion == nil,
-            shard?.environment.published.read({ $0.featureLevel >= .level4 }) == true
-        else { return }
-        checkpoint.history = history
-        try? writer.save(checkpoint)
-    }
-
-    // MARK: Following
 
     /// Takes what a fetch has said that the source answered as a continuation of the log.
-    func follow(_ sourceStart: Int64, sourceEnd: Int64, leaderEpoch: Int32) {
+    func follow(_ sourceStart: Int64, sourceEnd: Int64) {
         guard let checkpoint = writer.checkpoint else { return }
-        if rise(to: leaderEpoch) ?? .max >= Self.recordedEpochRise {
-            history.leaderEpoch = leaderEpoch
-        }
-        defer { saveHistory() }
+        defer { lineage.save() }
         // Below it are only gap batches.
         _ = try? writer.deleteRecords(before: checkpoint.start)
         #if CHRONIK_PLANT
@@ -106,7 +70,7 @@ final class StartFollower: @unchecked Sendable {
                 await move(to: target, sourceEnd: sourceEnd, on: shard)
                 isMoving = false
                 observeUndo(sourceStart: sourceStart)
-                saveHistory()
+                lineage.save()
             }
         }
     }
@@ -132,7 +96,7 @@ final class StartFollower: @unchecked Sendable {
 
     /// The limits from before any act that has shortened them.
     private func retention(on shard: PartitionShard) -> MirrorRetention {
-        var retention = MirrorRetention(of: partition, on: shard)
+        var retention = MirrorRetention(of: partition, gap: history.gap, on: shard)
         if let earlier = partition.configuration.undo.retention {
             (retention.milliseconds, retention.bytes) = (earlier.milliseconds, earlier.bytes)
         }
@@ -149,7 +113,7 @@ final class StartFollower: @unchecked Sendable {
         let isExpired = await retention(on: shard).explains(target, sourceEnd: sourceEnd)
         var isSteady = isExpired
         if isExpired == false, partition.configuration.undo.retention != nil {
-            isSteady = await MirrorRetention(of: partition, on: shard)
+            isSteady = await MirrorRetention(of: partition, gap: history.gap, on: shard)
                 .explains(target, sourceEnd: sourceEnd)
         }
         if isExpired == true, !hasHidden {

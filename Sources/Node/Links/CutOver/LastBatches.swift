@@ -60,6 +60,9 @@ struct LastBatches: Sendable {
         let isCompacted: Bool
     }
 
+    typealias Outcomes = [TopicPartition: MirrorReport.Outcome]
+
+    private static let partitionsPerRead = 64
     private static let partitionsPerFetch = 256
     private static let bytesPerFetch = 8 << 20
 
@@ -70,27 +73,31 @@ struct LastBatches: Sendable {
     func compare(
         _ reports: [MirrorReport],
         of link: ClusterLink
-    ) async -> [TopicPartition: MirrorReport.Outcome] {
-        var outcomes: [TopicPartition: MirrorReport.Outcome] = [:]
-        var tails: [Tail] = []
-        for report in reports where report.mirroredEnd > report.start {
-            do {
-                if let tail = try await tail(of: report) { tails.append(tail) }
-            } catch {
-                outcomes[report.id] = .pending(error.description)
-            }
-        }
+    ) async -> Outcomes {
+        var (tails, outcomes) = await tails(of: reports.filter { $0.mirroredEnd > $0.start })
         guard !tails.isEmpty else { return outcomes }
         do {
             let client = try await connector.client(for: link, on: cluster.loop)
             defer { client.close() }
             _ = try await client.metadata(of: Set(tails.map(\.id.topic)).sorted())
+            tails.sort { $0.id < $1.id }
             let byLeader = Dictionary(grouping: tails) {
                 client.routes.node(of: .leader($0.id)) ?? -1
             }
-            for (_, led) in byLeader.sorted(by: { $0.key < $1.key }) {
+            // A task for each leader, whose responses come one at a time.
+            let shares = byLeader.sorted { $0.key < $1.key }.map(\.value)
+            let results = await client.concurrently(shares) { led async throws(ClientError) in
+                var found: Outcomes = [:]
                 for batch in Self.fetches(led) {
-                    outcomes.merge(try await compare(batch, at: client)) { $1 }
+                    found.merge(try await compare(batch, at: client)) { $1 }
+                }
+                return found
+            }
+            for (led, result) in zip(shares, results) {
+                switch result {
+                case .success(let found): outcomes.merge(found) { $1 }
+                case .failure(let error):
+                    for tail in led { outcomes[tail.id] = .pending(message(of: error)) }
                 }
             }
         } catch {
@@ -99,33 +106,78 @@ struct LastBatches: Sendable {
         return outcomes
     }
 
-    /// `nil` if the batch is only in the bucket, or has expired.
-    private func tail(of report: MirrorReport) async throws(LinkError) -> Tail? {
+    /// With one read for each shard; a batch that is only in the bucket, or has expired, has none.
+    private func tails(of reports: [MirrorReport]) async -> (tails: [Tail], unread: Outcomes) {
         let image = cluster.image
-        guard let topic = image.topic(report.id.topic),
-            let group = image.group(of: report.id.topic, report.id.partition)?.id
-        else { throw LinkError("its topic is gone") }
-        let shard = cluster.shards[Placement.loop(of: group, of: cluster.shards.count)]
-        let offset = report.mirroredEnd - 1
-        let item = ReadItem(
-            groupID: group,
-            offset: offset,
-            maxBytes: 1,
-            mode: .inOrder(.init(bytes: 1))
+        var (tails, unread): ([Tail], Outcomes) = ([], [:])
+        var wanted = [[(report: MirrorReport, group: UInt64)]](
+            repeating: [],
+            count: cluster.shards.count
         )
-        var outcomes: [ReadOutcome] = []
-        await shard.read([item], into: &outcomes)
-        guard let read = outcomes.first, read.error == .none || read.error == .offsetOutOfRange
-        else {
-            throw LinkError("its last batch cannot be read: \(outcomes.first?.error.name ?? "")")
+        for report in reports {
+            guard let group = image.group(of: report.id.topic, report.id.partition)?.id else {
+                unread[report.id] = .pending("its topic is gone")
+                continue
+            }
+            wanted[Placement.loop(of: group, of: wanted.count)].append((report, group))
         }
-        guard !read.records.isEmpty else { return nil }
-        let records = read.records
-        guard let header = await shard.environment.coldReader.run({ Self.header(of: records) }),
-            let batch = BatchFingerprint(header)
-        else { throw LinkError("its last batch cannot be read") }
-        let isCompacted = topic.configs["cleanup.policy"]?.split(separator: ",").contains("compact")
-        return Tail(id: report.id, offset: offset, batch: batch, isCompacted: isCompacted ?? true)
+        let reads = zip(cluster.shards, wanted).map { shard, led in
+            let items = led.map {
+                ReadItem(
+                    groupID: $0.group,
+                    offset: $0.report.mirroredEnd - 1,
+                    maxBytes: 1,
+                    mode: .inOrder(.init(bytes: 1))
+                )
+            }
+            return Task(executorPreference: cluster.loop) { await Self.read(items, on: shard) }
+        }
+        for (led, read) in zip(wanted, reads) {
+            for (report, result) in zip(led.map(\.report), await read.value) {
+                switch result {
+                case .failure(let error): unread[report.id] = .pending(error.description)
+                case .success(nil): continue
+                case .success(let batch?):
+                    let policy = image.topic(report.id.topic)?.configs["cleanup.policy"]
+                    tails.append(
+                        Tail(
+                            id: report.id,
+                            offset: report.mirroredEnd - 1,
+                            batch: batch,
+                            isCompacted: policy?.split(separator: ",").contains("compact") ?? true
+                        )
+                    )
+                }
+            }
+        }
+        return (tails, unread)
+    }
+
+    private static func read(
+        _ items: [ReadItem],
+        on shard: PartitionShard
+    ) async -> [Result<BatchFingerprint?, LinkError>] {
+        var results: [Result<BatchFingerprint?, LinkError>] = []
+        // Each read may hold a whole batch in memory.
+        for part in items.batches(of: partitionsPerRead) {
+            var outcomes: [ReadOutcome] = []
+            await shard.read(part, into: &outcomes)
+            results += await shard.environment.coldReader.run { [outcomes] in
+                outcomes.map { read -> Result<BatchFingerprint?, LinkError> in
+                    guard read.error == .none || read.error == .offsetOutOfRange else {
+                        return .failure(
+                            LinkError("its last batch cannot be read: \(read.error.name)")
+                        )
+                    }
+                    guard !read.records.isEmpty else { return .success(nil) }
+                    guard let batch = header(of: read.records).flatMap(BatchFingerprint.init) else {
+                        return .failure(LinkError("its last batch cannot be read"))
+                    }
+                    return .success(batch)
+                }
+            }
+        }
+        return results
     }
 
     /// Blocks: a read may return a region of a file.
@@ -159,7 +211,7 @@ struct LastBatches: Sendable {
     private func compare(
         _ tails: [Tail],
         at client: ClusterClient
-    ) async throws(ClientError) -> [TopicPartition: MirrorReport.Outcome] {
+    ) async throws(ClientError) -> Outcomes {
         var request = FetchRequest()
         (request.sessionEpoch, request.maxBytes) = (-1, .max)
         (request.minBytes, request.maxWaitMs) = (1, 500)
@@ -182,7 +234,7 @@ struct LastBatches: Sendable {
                 found[TopicPartition(topic: topic.topic, partition: data.partitionIndex)] = data
             }
         }
-        var outcomes: [TopicPartition: MirrorReport.Outcome] = [:]
+        var outcomes: Outcomes = [:]
         for tail in tails {
             let code = found[tail.id]?.errorCode ?? ErrorCode.unknownServerError.rawValue
             // The source's retention has deleted it.

@@ -44,6 +44,13 @@ struct LocalMirrors: NodeCallHandler {
             for status in statuses where status.phase == .awaitingFollow {
                 unknown[status.partition] = status.reasonToFail.map { .pending($0) }
             }
+            for status in statuses {
+                // The monitor has yet to record a failure.
+                let wait = status.isBeingVerified ? "it is being compared with the source" : nil
+                if let reason = status.failure?.description ?? wait {
+                    unknown[status.partition] = .pending(reason)
+                }
+            }
             let outcomes = await lastBatches.compare(reports, of: link)
             for index in reports.indices {
                 let id = reports[index].id

@@ -97,16 +97,44 @@ struct SourceCluster: Sendable {
         }
     }
 
-    /// The last stable offsets are read second, so they equal the ends only if nothing was open.
+    /// Of every partition, or an error.
     func ends(
         of partitions: [TopicPartition]
     ) async throws(ClientError) -> [TopicPartition: SourceEnd] {
-        guard !partitions.isEmpty else { return [:] }
-        let ends = try await OffsetLookup(.latest, in: client).offsets(of: partitions)
-        let stable = try await OffsetLookup(.latest, readCommitted: true, in: client)
-            .offsets(of: partitions)
+        let results = try await results(of: partitions)
         var found: [TopicPartition: SourceEnd] = [:]
-        for (id, end) in ends { found[id] = SourceEnd(end: end, lastStable: stable[id] ?? -1) }
+        for id in partitions { found[id] = try results[id]?.get() }
+        return found
+    }
+
+    /// Without the partitions that have no leader, or whose leaders do not respond.
+    func knownEnds(
+        of partitions: [TopicPartition]
+    ) async throws(ClientError) -> [TopicPartition: SourceEnd] {
+        let results = try await results(of: partitions)
+        var found: [TopicPartition: SourceEnd] = [:]
+        for id in partitions {
+            if case .failure(let error) = results[id], error.isRetriable { continue }
+            found[id] = try results[id]?.get()
+        }
+        return found
+    }
+
+    /// The last stable offsets are read second, so they equal the ends only if nothing was open.
+    private func results(
+        of partitions: [TopicPartition]
+    ) async throws(ClientError) -> [TopicPartition: Result<SourceEnd, ClientError>] {
+        guard !partitions.isEmpty else { return [:] }
+        let ends = try await OffsetLookup(.latest, in: client).results(of: partitions)
+        let led = partitions.filter { (try? ends[$0]?.get()) != nil }
+        let stable = try await OffsetLookup(.latest, readCommitted: true, in: client)
+            .results(of: led)
+        var found: [TopicPartition: Result<SourceEnd, ClientError>] = [:]
+        for (id, result) in ends {
+            found[id] = result.flatMap { end in
+                (stable[id] ?? .success(-1)).map { SourceEnd(end: end, lastStable: $0) }
+            }
+        }
         return found
     }
 

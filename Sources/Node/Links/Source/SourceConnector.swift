@@ -36,7 +36,14 @@ final class SourceConnector: MirrorSources {
             let login = try await login(named: name, at: bootstrap)
             (settings.tls, settings.sasl) = (login.tls, login.sasl)
         }
-        return ClusterClient(bootstrap: bootstrap, settings, on: loop)
+        // These are what the source has advertised to this login, as a client would use them anyway.
+        let known = published.read { $0.links.brokers(of: link) }
+            .map { SocketAddress(host: $0.host, port: $0.port) }
+        // An address that the source no longer lists may be down, and take long to show it.
+        let addresses =
+            known.filter(bootstrap.contains) + known.filter { !bootstrap.contains($0) }
+            + bootstrap.filter { !known.contains($0) }
+        return ClusterClient(bootstrap: addresses, settings, on: loop)
     }
 
     /// Whoever may create a link must not be able to have a password sent to a host of their choice.
@@ -94,7 +101,7 @@ private struct SourceIdentity: ConnectionCheck {
         (request.topics, request.allowAutoTopicCreation) = ([], false)
         let found = try await connection.call(request, versions: 4...Int16.max, timeout: timeout)
         guard found.clusterId != clusterID else { return }
-        throw .unsupported(
+        throw .otherCluster(
             "\(connection.address) belongs to cluster \((found.clusterId ?? "").quotedInput), but"
                 + " the link's source is \(clusterID.quotedInput); correct the link's addresses, or"
                 + " fail the link over if its source is gone"

@@ -51,7 +51,7 @@ extension ClientError: CommandErrorConvertible {
             "check --sasl-mechanism, --sasl-user and the password or token against the listener; "
                 + "spaces around a password count"
         case .errorCode: code?.remedy
-        case .unsupported, .malformedResponse: nil
+        case .otherCluster, .unsupported, .malformedResponse: nil
         }
     }
 }

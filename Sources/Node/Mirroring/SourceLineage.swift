@@ -1,0 +1,126 @@
+import ClusterMetadata
+import NodeCore
+import Partitions
+import Platform
+
+/// Knows whether the source's log is the one that was copied, during one term; confined to the
+/// partition's loop.
+///
+/// Epochs cannot show that: a source that starts from a copy of its disks uses them again. But it
+/// cannot do so without ending its connections, so each connection begins with a comparison.
+///
+/// | after | is compared |
+/// |---|---|
+/// | a new connection | the last record |
+/// | a divergence | every record at an offset that both sides have |
+final class SourceLineage {
+    private enum Progress {
+        /// Up to this offset, of a whole comparison.
+        case comparing(next: Int64, endsAlike: Bool)
+        case done
+    }
+
+    /// A restore raises a Chronik cluster's leader epochs by 100,000, less the elections since its
+    /// recovery point; no run of elections comes near that.
+    private static let restoreEpochRise: Int64 = 50_000
+    /// A smaller rise is not worth an entry.
+    private static let recordedEpochRise: Int64 = 1_000
+
+    /// Below feature level 4 it is only here, and ends with the term.
+    var history: MirrorHistory
+    private let writer: MirrorWriter
+    private let published: PublishedImage
+    private var progress = Progress.comparing(next: 0, endsAlike: false)
+
+    init(_ writer: MirrorWriter, published: PublishedImage) {
+        self.writer = writer
+        self.published = published
+        history = writer.checkpoint?.history ?? MirrorHistory()
+    }
+
+    // MARK: The history
+
+    var isStored: Bool { published.read { $0.featureLevel >= .level4 } }
+
+    /// What is refused is proposed again after the next fetch.
+    func save() {
+        guard var checkpoint = writer.checkpoint, checkpoint.history != history,
+            checkpoint.promotion == nil, isStored
+        else { return }
+        checkpoint.history = history
+        try? writer.save(checkpoint)
+    }
+
+    func forgetSource() { history = MirrorHistory() }
+
+    private func rise(to leaderEpoch: Int32) -> Int64? {
+        let known = max(history.leaderEpoch, writer.checkpoint?.sourceEpoch ?? -1)
+        return known < 0 ? nil : Int64(leaderEpoch) - Int64(known)
+    }
+
+    /// Whether the source has been restored since it was last found to continue the log.
+    func isRestored(leaderEpoch: Int32) -> Bool {
+        rise(to: leaderEpoch) ?? 0 >= Self.restoreEpochRise
+    }
+
+    /// The source has continued the log in this epoch.
+    func accept(leaderEpoch: Int32) {
+        if rise(to: leaderEpoch) ?? .max >= Self.recordedEpochRise {
+            history.leaderEpoch = leaderEpoch
+        }
+        (progress, history.mustCompare) = (.done, false)
+    }
+
+    /// If the copying is ever resumed, the source's start says nothing about the records so far.
+    func sourceDiverged() {
+        (history.divergedAt, history.mustCompare) = (writer.end, true)
+        progress = .comparing(next: 0, endsAlike: false)
+        save()
+    }
+
+    // MARK: Comparing
+
+    /// A whole comparison goes on where it is.
+    func reconnected() {
+        if case .done = progress { progress = .comparing(next: 0, endsAlike: false) }
+    }
+
+    /// The first offset from which on the log has nothing but the source's batches.
+    var firstCopied: Int64 {
+        max(writer.start, writer.checkpoint?.start ?? 0, history.gap?.upperBound ?? 0)
+    }
+
+    /// What has yet to be compared before anything is copied; `nil` if nothing.
+    func uncompared(sourceStart: Int64) -> Range<Int64>? {
+        guard case .comparing(let next, _) = progress, writer.hasBegun else { return nil }
+        let (end, first) = (writer.end, max(firstCopied, sourceStart))
+        let from = max(first, history.mustCompare ? next : end - 1)
+        return from < end ? from..<end : nil
+    }
+
+    /// Takes the comparison of the first of the ``uncompared(sourceStart:)`` offsets.
+    func take(_ overlap: RecordOverlap) -> MirrorFailure? {
+        guard case .comparing(_, let wasAlike) = progress else { return nil }
+        if let offset = overlap.conflict { return .otherRecords(at: offset) }
+        let endsAlike = overlap.endsAlike ?? wasAlike
+        guard overlap.offsets.upperBound >= writer.end else {
+            progress = .comparing(next: overlap.offsets.upperBound, endsAlike: endsAlike)
+            return nil
+        }
+        if history.mustCompare, !endsAlike {
+            progress = .comparing(next: 0, endsAlike: false)
+            return .incomparable
+        }
+        // Compaction at the source explains a missing record, but so does another history.
+        if !overlap.missing.isEmpty, writer.partition.configuration.compaction != nil, isStored {
+            history.doubtBefore = writer.end
+        }
+        if history.mustCompare { CoverageMark.mirrorComparedInFull.hit() }
+        (progress, history.mustCompare) = (.done, false)
+        save()
+        return nil
+    }
+
+    /// The source sends nothing for the last offset, so it has nothing that could differ.
+    func skipLastRecord() { if !history.mustCompare { progress = .done } }
+}
