@@ -157,7 +157,7 @@ final class LinkRouter: @unchecked Sendable {
         isRouting = false
     }
 
-    /// A cluster that merely has the source's addresses is a delay. One that has its topics is not.
+    /// A cluster that merely has the source's addresses is a delay, but one with its topics is not.
     private func topicIDsOfOtherCluster(_ mirrors: [PartitionMirror]) async -> Set<KafkaUUID> {
         guard let checked = try? await makeClient() else { return [] }
         var settings = checked.settings

@@ -97,7 +97,7 @@ struct CutOver: Sendable {
                 theirs[ours.topic.name].map { TopicRules.divergence(of: ours, from: $0) == nil }
                     ?? false
             }
-            let ends = try? await source.ends(of: same.flatMap(\.partitions))
+            let ends = try? await source.knownEnds(of: same.flatMap(\.partitions))
             found.ends.withLock { $0 = ends ?? [:] }
             guard promotion.isForced, same.count == topics.count else { return }
             _ = try? await follower.readPositions(of: link, at: source)

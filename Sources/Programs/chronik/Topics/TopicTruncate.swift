@@ -55,11 +55,27 @@ enum TopicTruncate: Command {
         }
     }
 
+    /// What POLICY_VIOLATION would mean for the topic.
+    private static func policyRefusal(of topic: String, with client: BatchClient) async -> String {
+        let compacted = "the topic's cleanup.policy must include delete"
+        let mirrored =
+            "the topic is a read-only mirror; truncate it on its source, or promote it with"
+            + " `chronik link promote`"
+        let key = ConfigValues.Key(resource: .topic, name: topic, key: "cleanup.policy")
+        let values = try? await ConfigValues(client: client.cluster).read([key])
+        guard let policy = values?[key]?.text else {
+            return "\(compacted), and it must be no mirror"
+        }
+        let parts = policy.split { $0 == "," || $0 == " " }
+        return parts.contains("compact") && !parts.contains("delete") ? compacted : mirrored
+    }
+
     private static func delete(
         before starts: [TopicPartition: Int64],
         with client: BatchClient
     ) async throws -> [[Cell]] {
         let partitions = starts.keys.sorted()
+        let refusal = await policyRefusal(of: partitions.first?.topic ?? "", with: client)
         let results = try await client.ask(about: partitions, .leader(\.self)) { batch in
             var request = DeleteRecordsRequest()
             request.timeoutMs = BatchClient.changeTimeoutMilliseconds
@@ -81,7 +97,7 @@ enum TopicTruncate: Command {
                     let id = TopicPartition(topic: topic.name, partition: $0.partitionIndex)
                     // The response has no messages.
                     let isPolicy = $0.errorCode == ErrorCode.policyViolation.rawValue
-                    let message = isPolicy ? "the topic's cleanup.policy must include delete" : nil
+                    let message = isPolicy ? refusal : nil
                     return .init(
                         id,
                         $0.lowWatermark,

@@ -21,7 +21,7 @@ struct RecordFollowing: FollowedState {
             found += try await unreadable(names, .decision, at: scope.source)
         case .cutOver:
             let rules = RecordRules(topics: scope.continuedTopics)
-            let ends = try await scope.source.ends(of: rules.partitions)
+            let ends = try await scope.source.knownEnds(of: rules.partitions)
             let reports = await scope.reports()
             found += rules.gaps(reports) + rules.behind(reports, source: ends)
             found += rules.openTransactions(at: ends)
