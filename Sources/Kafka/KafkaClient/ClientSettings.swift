@@ -37,7 +37,15 @@ package protocol ConnectionCheck: Sendable {
 package enum SaslLogin: Sendable {
     case plain(user: String, password: [UInt8])
     case scram(ScramMechanism, user: String, password: [UInt8], nonces: SecureRandom)
-    case oauthBearer(token: [UInt8])
+    case oauthBearer(any TokenSource)
+
+    /// `nil` for a token, whose subject the broker decides.
+    package var user: String? {
+        switch self {
+        case .plain(let user, _), .scram(_, let user, _, _): user
+        case .oauthBearer: nil
+        }
+    }
 
     package var mechanism: SaslMechanism {
         switch self {

@@ -19,13 +19,31 @@ struct SaslClient {
         case .scram(let hash, let user, let password, let nonces):
             let nonce = Scram.nonce(from: nonces)
             return try await scram(ScramClient(hash, user: user, password: password, nonce: nonce))
-        case .oauthBearer(let token):
-            let (challenge, lifetime) = try await send(OAuthBearerMessage(token: token).bytes)
+        case .oauthBearer(let source): return try await present(tokenOf: source)
+        }
+    }
+
+    private func present(tokenOf source: any TokenSource) async throws(ClientError) -> Int64 {
+        let token: BearerToken
+        do {
+            token = try await source.token()
+        } catch {
+            throw failure(error.description)
+        }
+        let message = OAuthBearerMessage(
+            token: Array(token.value.text.utf8),
+            extensions: token.extensions
+        )
+        do throws(ClientError) {
+            let (challenge, lifetime) = try await send(message.bytes)
             // A challenge is the refusal, as JSON (RFC 7628, section 3.2.2).
             guard challenge.isEmpty else {
                 throw failure("the token is refused: \(String(decoding: challenge, as: UTF8.self))")
             }
             return lifetime
+        } catch {
+            if case .authentication = error { source.discardToken() }
+            throw error
         }
     }
 

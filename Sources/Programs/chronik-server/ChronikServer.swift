@@ -123,7 +123,11 @@ enum ChronikServer {
                 )
             }
             settings.links.credentials = configuration.links.credentialsDirectory.map {
-                LinkCredentialFiles(directory: $0, on: platform)
+                LinkCredentialFiles(
+                    directory: $0,
+                    environment: ProcessEnvironment.variables(),
+                    on: platform
+                )
             }
             settings.tokenValidator = try TokenValidators.make(configuration, on: platform)
             settings.objectStorage = try ObjectStores.nodeSettings(configuration, on: platform)

@@ -6,24 +6,31 @@ import KafkaTLS
 import Links
 import Platform
 import Security
+import Synchronization
 import TLS
 
 /// The files of `link.credentials.dir`, each with the properties of a Kafka client.
-struct LinkCredentialFiles: LinkCredentials {
+final class LinkCredentialFiles: LinkCredentials {
     private let directory: String
-    private let files: FileSystem
+    /// For AWS's credentials.
+    private let environment: [String: String]
+    private let platform: RealPlatform
     private let worker: Worker
     private let nonces: SecureRandom
+    /// By path: all connections share a file's token for as long as the file stays the same.
+    private let tokens = Mutex<[String: (properties: TokenProperties, source: any TokenSource)]>([:]
+    )
 
-    init(directory: String, on platform: RealPlatform) {
+    init(directory: String, environment: [String: String], on platform: RealPlatform) {
         self.directory = directory
-        files = platform.files
+        self.environment = environment
+        self.platform = platform
         worker = platform.makeWorker(name: "link-credentials")
         nonces = SecureRandom(platform)
     }
 
     func login(named name: String) async throws(LinkError) -> SourceLogin {
-        let result = await worker.run { () -> Result<SourceLogin, LinkError> in
+        let result = await worker.run { [self] () -> Result<SourceLogin, LinkError> in
             do {
                 return .success(try read(directory + "/" + name))
             } catch {
@@ -48,15 +55,35 @@ struct LinkCredentialFiles: LinkCredentials {
             var settings = ClientTLS.Settings()
             (settings.stores, settings.cipherSuites) = (file.stores, file.cipherSuites)
             settings.verifiesHost = file.verifiesHost
-            tls = BrokerTLS(tls: try ClientTLS(settings, fileSystem: files, worker: worker))
+            tls = BrokerTLS(
+                tls: try ClientTLS(settings, fileSystem: platform.files, worker: worker)
+            )
         }
-        return SourceLogin(allowedAddresses: addresses, tls: tls, sasl: try login(in: file))
+        let sasl = try file.tokens.map { try login(with: $0, of: path) } ?? login(in: file)
+        return SourceLogin(allowedAddresses: addresses, tls: tls, sasl: sasl)
+    }
+
+    private func login(with properties: TokenProperties, of path: String) throws -> SaslLogin {
+        if let known = tokens.withLock({ $0[path] }), known.properties == properties {
+            return .oauthBearer(known.source)
+        }
+        guard
+            let source = try properties.source(
+                environment: environment,
+                worker: worker,
+                on: platform
+            )
+        else { throw LinkError("OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url") }
+        tokens.withLock { $0[path] = (properties, source) }
+        return .oauthBearer(source)
     }
 
     private func login(in file: ClientProperties) throws(LinkError) -> SaslLogin? {
         guard let name = file.values[.saslMechanism] else { return nil }
-        guard let mechanism = SaslMechanism(rawValue: name), mechanism != .oauthBearer else {
-            throw LinkError("sasl.mechanism must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+        guard let mechanism = SaslMechanism(rawValue: name) else {
+            throw LinkError(
+                "sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM"
+            )
         }
         guard let user = file.values[.saslUser], let text = file.values[.saslPassword] else {
             throw LinkError("it needs a username and a password in sasl.jaas.config")

@@ -2,14 +2,17 @@ import KafkaWire
 
 /// The client's message of OAUTHBEARER: `n,[a=name],^Aauth=Bearer token^A[key=value^A]^A` (RFC 7628).
 ///
-/// Extensions are checked and ignored, as by Kafka's own validator.
+/// Extensions that arrive are checked and ignored, as by Kafka's own validator.
 package struct OAuthBearerMessage {
     private static let separator: UInt8 = 1
 
     package let authorizationID: String?
     package let token: [UInt8]
+    private var extensions: [String: String] = [:]
 
-    package init(authorizationID: String? = nil, token: [UInt8]) {
+    package init(authorizationID: String? = nil, token: [UInt8], extensions: [String: String] = [:])
+    {
+        self.extensions = extensions
         self.authorizationID = authorizationID
         self.token = token
     }
@@ -47,6 +50,9 @@ package struct OAuthBearerMessage {
     package var bytes: [UInt8] {
         var bytes = GS2Header(authorizationID: authorizationID).bytes + [Self.separator]
         bytes += Array("auth=Bearer ".utf8) + token
+        for (key, value) in extensions.sorted(by: { $0.key < $1.key }) {
+            bytes += [Self.separator] + Array("\(key)=\(value)".utf8)
+        }
         return bytes + [Self.separator, Self.separator]
     }
 }

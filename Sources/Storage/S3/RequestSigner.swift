@@ -2,10 +2,11 @@ import Bytes
 import Cryptography
 import HTTP
 
-/// AWS Signature Version 4, in the Authorization header.
+/// AWS Signature Version 4, in the Authorization header or in a URL.
 struct RequestSigner: Sendable {
     /// In place of the hash of a body that a signed checksum header protects.
     static let unsignedPayload = "UNSIGNED-PAYLOAD"
+    private static let algorithm = "AWS4-HMAC-SHA256"
 
     let region: String
     var service = "s3"
@@ -21,7 +22,52 @@ struct RequestSigner: Sendable {
         request.headers["host"] = request.url.authority
         request.headers["x-amz-date"] = time
         request.headers["x-amz-security-token"] = credentials.sessionToken?.value
+        let signature = signature(of: request, payloadHash, credentials, at: time)
+        request.headers["authorization"] =
+            "\(Self.algorithm) Credential=\(credential(credentials, at: time)), "
+            + "SignedHeaders=\(request.headers.keys.sorted().joined(separator: ";")), "
+            + "Signature=\(signature)"
+    }
 
+    /// A URL with these parameters, by which anybody may GET it for so many seconds.
+    func presign(
+        _ url: HTTPURL,
+        parameters: [String: String],
+        seconds: Int64,
+        payloadHash: String,
+        credentials: Credentials,
+        atMilliseconds now: Int64
+    ) -> HTTPURL {
+        let time = Timestamp.basic(milliseconds: now)
+        var all = parameters
+        all["X-Amz-Algorithm"] = Self.algorithm
+        all["X-Amz-Credential"] = credential(credentials, at: time)
+        all["X-Amz-Date"] = time
+        all["X-Amz-Expires"] = String(seconds)
+        all["X-Amz-Security-Token"] = credentials.sessionToken?.value
+        all["X-Amz-SignedHeaders"] = "host"
+        var request = HTTPRequest(.get, url)
+        request.url.query = HTTPURL.encode(all)
+        request.headers["host"] = url.authority
+        let signature = signature(of: request, payloadHash, credentials, at: time)
+        request.url.query += "&X-Amz-Signature=" + signature
+        return request.url
+    }
+
+    private func scope(at time: String) -> [String] {
+        [String(time.prefix(8)), region, service, "aws4_request"]
+    }
+
+    private func credential(_ credentials: Credentials, at time: String) -> String {
+        ([credentials.accessKeyID.value] + scope(at: time)).joined(separator: "/")
+    }
+
+    private func signature(
+        of request: HTTPRequest,
+        _ payloadHash: String,
+        _ credentials: Credentials,
+        at time: String
+    ) -> String {
         let headers = request.headers.sorted { $0.key < $1.key }
         let names = headers.map(\.key).joined(separator: ";")
         let lines = headers.map { "\($0):\($1.split(separator: " ").joined(separator: " "))\n" }
@@ -31,16 +77,11 @@ struct RequestSigner: Sendable {
         ]
         let hash = HashFunction.sha256.hash(ByteSlice(canonical.joined(separator: "\n")))
             .hexadecimal
-
-        let scopeParts = [String(time.prefix(8)), region, service, "aws4_request"]
-        let scope = scopeParts.joined(separator: "/")
-        let key = scopeParts.reduce(Array("AWS4\(credentials.secretAccessKey.value)".utf8)) {
+        let scope = scope(at: time)
+        let key = scope.reduce(Array("AWS4\(credentials.secretAccessKey.value)".utf8)) {
             HashFunction.sha256.hmac(Array($1.utf8), key: $0)
         }
-        let signed = "AWS4-HMAC-SHA256\n\(time)\n\(scope)\n\(hash)"
-        let signature = HashFunction.sha256.hmac(Array(signed.utf8), key: key)
-        request.headers["authorization"] =
-            "AWS4-HMAC-SHA256 Credential=\(credentials.accessKeyID.value)/\(scope), "
-            + "SignedHeaders=\(names), Signature=\(signature.hexadecimal)"
+        let signed = "\(Self.algorithm)\n\(time)\n\(scope.joined(separator: "/"))\n\(hash)"
+        return HashFunction.sha256.hmac(Array(signed.utf8), key: key).hexadecimal
     }
 }

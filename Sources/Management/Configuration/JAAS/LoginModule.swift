@@ -22,6 +22,15 @@ struct LoginModule: Sendable {
 
     subscript(name: String) -> String? { options[Array(name.utf8)]?.text }
 
+    /// The options whose names begin so, by the rest of their names.
+    func options(after prefix: String) -> [String: String] {
+        var found: [String: String] = [:]
+        for (name, value) in options where name.starts(with: prefix.utf8) {
+            found[String(decoding: name.dropFirst(prefix.utf8.count), as: UTF8.self)] = value.text
+        }
+        return found
+    }
+
     /// The `user_NAME` options; as in Kafka, the first module that has a name decides.
     static func plainUsers(of modules: [LoginModule]) throws(ConfigurationError) -> PlainUsers {
         guard modules.allSatisfy({ $0.kind != nil }) else {

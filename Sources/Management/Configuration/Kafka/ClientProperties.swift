@@ -1,7 +1,7 @@
 import Platform
 import Security
 
-/// The `client.properties` of Kafka's tools, or its like for librdkafka, for the `chronik` command.
+/// The `client.properties` of Kafka's tools, or its like for librdkafka, for `chronik` and for links.
 ///
 /// Only the keys that say how to connect are read.
 package struct ClientProperties {
@@ -9,6 +9,8 @@ package struct ClientProperties {
     package let stores: KeyStoreOptions
     package let cipherSuites: [CipherSuite]
     package let verifiesHost: Bool
+    /// `nil` unless the mechanism takes tokens.
+    package private(set) var tokens: TokenProperties?
 
     package init(path: String, environment: [String: String]) throws(ConfigurationError) {
         let entries = try PropertiesFile.entries(of: TextFile.read(path), path: path)
@@ -76,5 +78,11 @@ package struct ClientProperties {
         }
         values[.saslUser] = module?["username"] ?? given["sasl.username"]
         values[.saslPassword] = module?["password"] ?? given["sasl.password"]
+        guard let mechanism = values[.saslMechanism],
+            [SaslMechanism.oauthBearer.rawValue, TokenProperties.mskMechanism].contains(mechanism)
+        else { return }
+        // MSK's IAM port takes the same signature under both mechanisms.
+        values[.saslMechanism] = SaslMechanism.oauthBearer.rawValue
+        tokens = TokenProperties(given, module, mechanism: mechanism, usesTLS: security.usesTLS)
     }
 }

@@ -23,6 +23,7 @@ struct ConnectionOptions {
     }
 
     private let layers: [Layer]
+    private let environment: [String: String]
     private let platform: any HostPlatform
 
     init(_ context: CommandContext) throws(CommandError) {
@@ -44,6 +45,7 @@ struct ConnectionOptions {
     ) throws(CommandError) {
         self.platform = platform
         let environment = environment.filter { !$0.value.isEmpty }
+        self.environment = environment
         var (given, variables): ([ConnectionKey: String], [ConnectionKey: String]) = ([:], [:])
         for key in ConnectionKey.allCases {
             given[key] = options[key.option].map { key == .tls ? "true" : $0 }
@@ -214,8 +216,8 @@ struct ConnectionOptions {
     func login() throws(CommandError) -> SaslLogin? {
         let mechanism = try value(.saslMechanism, ConnectionKey.mechanisms)
         if mechanism == .oauthBearer || (mechanism == nil && self[.saslUser] == nil) {
-            if let token = try secret(.saslToken) { return .oauthBearer(token: Array(token.utf8)) }
-            guard mechanism == nil else { throw Self.missing("a token", .saslToken) }
+            if let token = try secret(.saslToken) { return .oauthBearer(BearerToken(token)) }
+            guard mechanism == nil else { return .oauthBearer(try tokenSource()) }
             guard try secret(.saslPassword) != nil else { return nil }
         }
         guard let user = self[.saslUser] else {
@@ -228,6 +230,21 @@ struct ConnectionOptions {
         if mechanism == .plain { return .plain(user: user, password: password) }
         let hash: ScramMechanism = mechanism == .scramSHA512 ? .sha512 : .sha256
         return .scram(hash, user: user, password: password, nonces: SecureRandom(platform))
+    }
+
+    private func tokenSource() throws(CommandError) -> any TokenSource {
+        let source: (any TokenSource)?
+        do {
+            source = try layers.lazy.compactMap(\.properties).first?.tokens?.source(
+                environment: environment,
+                worker: platform.makeWorker(name: "tokens"),
+                on: platform
+            )
+        } catch {
+            throw .usage("\(error)")
+        }
+        guard let source else { throw Self.missing("a token", .saslToken) }
+        return source
     }
 
     private static func missing(_ what: String, _ key: ConnectionKey) -> CommandError {

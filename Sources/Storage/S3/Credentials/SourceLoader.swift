@@ -1,4 +1,5 @@
 import Bytes
+import Cryptography
 import HTTP
 import JSONParsing
 import Platform
@@ -29,6 +30,37 @@ struct SourceLoader: CredentialLoader {
             throw failure("it has no valid aws_access_key_id and aws_secret_access_key")
         }
         return credentials
+    }
+
+    /// AssumeRole, signed with this source's credentials.
+    func load(
+        assuming role: MSKOptions.Role,
+        at endpoint: HTTPURL,
+        region: String,
+        clock: any Clock
+    ) async throws(CredentialError) -> Credentials {
+        let caller = try await load()
+        var form = [
+            "Action": "AssumeRole", "Version": "2011-06-15", "RoleArn": role.arn,
+            "RoleSessionName": role.session ?? "chronik",
+        ]
+        form["ExternalId"] = role.externalID
+        var request = HTTPRequest(.post, endpoint)
+        request.headers["content-type"] = "application/x-www-form-urlencoded; charset=utf-8"
+        request.body = ByteSlice(HTTPURL.encode(form))
+        RequestSigner(region: region, service: "sts").sign(
+            &request,
+            payloadHash: HashFunction.sha256.hash(request.body).hexadecimal,
+            credentials: caller,
+            atMilliseconds: clock.wallMilliseconds
+        )
+        let body = try await send(
+            request,
+            hiding: caller.secrets,
+            remedy: "check the trust policy of \(role.arn)"
+        )
+        let found = XMLElement.parse(body)?["AssumeRoleResult"]?["Credentials"]
+        return try temporary(tokenName: "SessionToken") { found?[$0]?.text.trimmed }
     }
 
     /// AssumeRoleWithWebIdentity, which is not signed.

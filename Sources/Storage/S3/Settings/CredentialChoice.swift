@@ -9,10 +9,29 @@ struct CredentialChoice {
     private static let containerHosts = [containerHost, "169.254.170.23", "[fd00:ec2::23]"]
     private static let instanceHost = "169.254.169.254"
 
+    /// How errors name what needs the credentials, and its settings.
+    struct Wording {
+        let subject: String
+        /// Of the settings `credentials.service` and `credentials.endpoint`.
+        let prefix: String
+        let alternatives: String
+
+        static let objectStore = Wording(
+            subject: "the object store",
+            prefix: "object.store",
+            alternatives:
+                "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, object.store.access.key.id and "
+                + "object.store.secret.access.key, object.store.profile, a web identity, or "
+                + "object.store.credentials.service for the role of a container or an instance"
+        )
+    }
+
     private let options: S3Options
     private let aws: AWSEnvironment
+    private let wording: Wording
 
-    init(_ options: S3Options, _ aws: AWSEnvironment) {
+    init(_ options: S3Options, _ aws: AWSEnvironment, wording: Wording = .objectStore) {
+        self.wording = wording
         self.options = options
         self.aws = aws
     }
@@ -28,7 +47,7 @@ struct CredentialChoice {
         ].filter(\.0).map(\.1)
         guard named.count <= 1 else {
             throw S3SetupError(
-                "the object.store settings name \(named.joined(separator: " and ")); keep one"
+                "the \(wording.prefix) settings name \(named.joined(separator: " and ")); keep one"
             )
         }
         switch options.credentialService {
@@ -36,7 +55,7 @@ struct CredentialChoice {
         case .instance: return try instance()
         case .none where options.credentialEndpoint != nil:
             throw S3SetupError(
-                "object.store.credentials.endpoint needs object.store.credentials.service"
+                "\(wording.prefix).credentials.endpoint needs \(wording.prefix).credentials.service"
             )
         case .none: break
         }
@@ -48,13 +67,10 @@ struct CredentialChoice {
         }
         if aws["AWS_WEB_IDENTITY_TOKEN_FILE"] != nil { return try webIdentity() }
         if aws["AWS_PROFILE"] != nil || aws.profile != nil { return try profile() }
-        throw S3SetupError("there are no credentials for the object store; \(Self.alternatives)")
+        throw S3SetupError(
+            "there are no credentials for \(wording.subject); \(wording.alternatives)"
+        )
     }
-
-    private static let alternatives =
-        "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, object.store.access.key.id and "
-        + "object.store.secret.access.key, object.store.profile, a web identity, or "
-        + "object.store.credentials.service for the role of a container or an instance"
 
     private func keysOfSettings() throws(S3SetupError) -> CredentialSource {
         guard let id = options.accessKeyID, let secret = options.secretAccessKey else {
@@ -100,7 +116,7 @@ struct CredentialChoice {
         if let key = profile.unsupportedKey {
             throw S3SetupError(
                 "the profile \(location.name) has \(key), which is not supported; "
-                    + Self.alternatives
+                    + wording.alternatives
             )
         }
         if (profile["role_arn"] ?? profile["web_identity_token_file"]) != nil {
@@ -114,7 +130,7 @@ struct CredentialChoice {
         guard profile.credentials != nil else {
             throw S3SetupError(
                 "the profile \(location.name) has no valid aws_access_key_id and "
-                    + "aws_secret_access_key; add them, or \(Self.alternatives)"
+                    + "aws_secret_access_key; add them, or \(wording.alternatives)"
             )
         }
         return .profile(location)
@@ -174,10 +190,10 @@ struct CredentialChoice {
         if url == nil { url = try aws.url("AWS_CONTAINER_CREDENTIALS_FULL_URI", allowsQuery: true) }
         guard let url else {
             throw S3SetupError(
-                "object.store.credentials.service is container, but the container has no role: "
+                "\(wording.prefix).credentials.service is container, but the container has no role: "
                     + "neither AWS_CONTAINER_CREDENTIALS_RELATIVE_URI nor "
                     + "AWS_CONTAINER_CREDENTIALS_FULL_URI is set; give it one, or set "
-                    + "object.store.credentials.endpoint"
+                    + "\(wording.prefix).credentials.endpoint"
             )
         }
         guard url.isSecure || url.isLoopback || Self.containerHosts.contains(url.host) else {

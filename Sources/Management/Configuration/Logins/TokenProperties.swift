@@ -1,0 +1,206 @@
+import HTTP
+import Platform
+import S3
+import Security
+
+/// What a client's properties say about getting bearer tokens: from an OAuth provider, or for MSK.
+///
+/// They are checked only when they are used, as a command may be given a token instead.
+package struct TokenProperties: Sendable, Equatable {
+    static let mskMechanism = "AWS_MSK_IAM"
+    private static let timeoutMilliseconds = 5_000
+    private static let endpointKey = "sasl.oauthbearer.token.endpoint.url"
+
+    private let properties: [String: KeyPassword]
+    /// Of the JAAS configuration.
+    private let options: [String: KeyPassword]
+    private let isForMSK: Bool
+    private let usesTLS: Bool
+
+    init(_ given: [String: String], _ module: LoginModule?, mechanism: String, usesTLS: Bool) {
+        properties = given.mapValues(KeyPassword.init)
+        options = (module?.options(after: "") ?? [:]).mapValues(KeyPassword.init)
+        isForMSK =
+            mechanism == Self.mskMechanism
+            || given["sasl.login.callback.handler.class"]?.hasPrefix("software.amazon.msk.") == true
+        self.usesTLS = usesTLS
+    }
+
+    /// Contacts nothing yet; `nil` if they name no way to get a token.
+    package func source(
+        environment: [String: String],
+        worker: Worker,
+        on platform: any HostPlatform
+    ) throws(ConfigurationError) -> (any TokenSource)? {
+        guard isForMSK else {
+            guard let grant = try grant() else { return nil }
+            let http = try client(try authority(), on: platform)
+            return RenewedTokens(clock: platform.clock) { () async throws(TokenError) in
+                try await grant.token(through: http, clock: platform.clock)
+            }
+        }
+        let http = try client((environment["AWS_CA_BUNDLE"], "AWS_CA_BUNDLE"), on: platform)
+        let given = try mskOptions()
+        let signer: MSKSigner
+        do {
+            signer = try MSKSigner(
+                given,
+                environment: environment,
+                http: http,
+                worker: worker,
+                on: platform
+            )
+        } catch {
+            throw ConfigurationError(error.description)
+        }
+        return RenewedTokens(clock: platform.clock) { () async throws(TokenError) in
+            do throws(S3SetupError) {
+                let (text, milliseconds) = try await signer.token()
+                return (BearerToken(text), milliseconds)
+            } catch {
+                throw TokenError(error.description)
+            }
+        }
+    }
+
+    private func client(
+        _ authority: (file: String?, setting: String),
+        on platform: any HostPlatform
+    ) throws(ConfigurationError) -> any HTTPClient {
+        let options = CurlClient.Options(
+            name: "token",
+            timeoutMilliseconds: Self.timeoutMilliseconds,
+            authorityFile: authority.file,
+            authoritySetting: authority.setting
+        )
+        do {
+            return try CurlClient(options, on: platform)
+        } catch {
+            throw ConfigurationError(error.detail)
+        }
+    }
+
+    private func property(_ key: String) -> String? { properties[key]?.text }
+
+    private func option(_ name: String) -> String? { options[name]?.text }
+
+    // MARK: OAuth
+
+    /// Each value has Kafka's property, its older JAAS option, and librdkafka's property.
+    func grant() throws(ConfigurationError) -> ClientCredentialsGrant? {
+        guard let text = property(Self.endpointKey) else { return nil }
+        guard let url = HTTPURL(text, allowsQuery: true) else {
+            throw ConfigurationError("\(Self.endpointKey) must be an http or https URL")
+        }
+        guard url.isSecure || url.isLoopback || !usesTLS else {
+            throw ConfigurationError(
+                "the client secret would cross the network unencrypted; use https in"
+                    + " \(Self.endpointKey)"
+            )
+        }
+        let prefix = "sasl.oauthbearer."
+        guard
+            let id = property(prefix + "client.credentials.client.id") ?? option("clientId")
+                ?? property(prefix + "client.id"),
+            let secret = property(prefix + "client.credentials.client.secret")
+                ?? option("clientSecret") ?? property(prefix + "client.secret")
+        else {
+            throw ConfigurationError(
+                "OAUTHBEARER needs \(prefix)client.credentials.client.id and"
+                    + " \(prefix)client.credentials.client.secret; assertions are not supported"
+            )
+        }
+        return ClientCredentialsGrant(
+            endpoint: url,
+            clientID: id,
+            secret: KeyPassword(secret),
+            scope: property(prefix + "scope") ?? option("scope"),
+            encodesHeader: property(prefix + "header.urlencode")?.lowercased() == "true",
+            extensions: try extensions()
+        )
+    }
+
+    private func extensions() throws(ConfigurationError) -> [String: String] {
+        var all: [String: String] = [:]
+        for pair in property("sasl.oauthbearer.extensions")?.listItems ?? [] {
+            let key = pair.prefix { $0 != "=" }
+            all[String(key)] = String(pair.dropFirst(key.count + 1))
+        }
+        for (name, value) in options where name.hasPrefix("extension_") {
+            all[String(name.dropFirst("extension_".count))] = value.text
+        }
+        for (key, value) in all {
+            guard !key.isEmpty, key.allSatisfy({ $0.isASCII && $0.isLetter }), key != "auth",
+                value.isHeaderValue
+            else {
+                throw ConfigurationError(
+                    "a SASL extension needs a name of letters other than auth, and a value of"
+                        + " printable ASCII"
+                )
+            }
+        }
+        return all
+    }
+
+    /// Those of the brokers are not the provider's, as in Kafka.
+    private func authority() throws(ConfigurationError) -> (file: String?, setting: String) {
+        let store = option("ssl.truststore.location")
+        guard store == nil || option("ssl.truststore.type")?.uppercased() == "PEM" else {
+            throw ConfigurationError(
+                "the token endpoint's trust store must be PEM; name such a file in https.ca.location"
+            )
+        }
+        return (property("https.ca.location") ?? store, "https.ca.location")
+    }
+
+    // MARK: MSK
+
+    func mskOptions() throws(ConfigurationError) -> MSKOptions {
+        var msk = MSKOptions()
+        let hosts = (property("bootstrap.servers")?.listItems ?? []).compactMap {
+            $0.split(separator: "://").last.flatMap { SocketAddress(String($0))?.host }
+        }
+        msk.region = property("aws.region") ?? hosts.compactMap(MSKOptions.region).first
+        guard
+            [msk.region, option("awsStsRegion")].allSatisfy({ $0.map(S3Options.isRegion) ?? true })
+        else { throw ConfigurationError("a region must be a name such as eu-west-1") }
+        guard option("awsMskRegionProvider") == nil else {
+            throw ConfigurationError("awsMskRegionProvider is not supported; set aws.region")
+        }
+        msk.profile = option("awsProfileName")
+        let service = property("aws.credentials.service") ?? "none"
+        guard let known = S3Options.CredentialService(rawValue: service) else {
+            throw ConfigurationError("aws.credentials.service must be container or instance")
+        }
+        msk.credentialService = known
+        if let text = property("aws.credentials.endpoint") {
+            guard let url = HTTPURL(text) else {
+                throw ConfigurationError("aws.credentials.endpoint must be \(HTTPURL.expected)")
+            }
+            msk.credentialEndpoint = url
+        }
+        msk.role = option("awsRoleArn").map {
+            MSKOptions.Role(
+                arn: $0,
+                session: option("awsRoleSessionName"),
+                externalID: option("awsRoleExternalId"),
+                region: option("awsStsRegion")
+            )
+        }
+        let keys = ["awsRoleAccessKeyId", "awsRoleSecretAccessKey", "awsRoleSessionToken"].map(
+            option
+        )
+        guard keys.contains(where: { $0 != nil }) else { return msk }
+        let secrets = keys.map { $0.flatMap(Secret.init) }
+        guard msk.role != nil, secrets[0] != nil, secrets[1] != nil else {
+            throw ConfigurationError(
+                "awsRoleAccessKeyId, awsRoleSecretAccessKey and awsRoleArn go together; without a"
+                    + " role, put the keys into a profile and set awsProfileName"
+            )
+        }
+        (msk.accessKeyID, msk.secretAccessKey, msk.sessionToken) = (
+            secrets[0], secrets[1], secrets[2]
+        )
+        return msk
+    }
+}
