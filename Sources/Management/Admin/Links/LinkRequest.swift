@@ -28,6 +28,7 @@ package enum LinkRequest: Sendable, Equatable {
         package var excludedGroups: [String]?
         package var copiesAcls: Bool?
         package var copiesQuotas: Bool?
+        package var copiesUsers: Bool?
         /// 0 for no limit.
         package var bytesPerSecond: Int?
         package var startTime: Int?

@@ -22,7 +22,7 @@ package enum LinkRoute: Sendable {
 
     private static let options = [
         "bootstrap", "credentials", "topics", "exclude_topics", "groups", "exclude_groups", "acls",
-        "quotas", "bytes_per_second", "retention_ms",
+        "quotas", "users", "bytes_per_second", "retention_ms",
     ]
 
     package static func serves(_ path: String) -> Bool { (path + "/").hasPrefix(prefix + "/") }
@@ -128,6 +128,7 @@ extension LinkRequest.Options {
         excludedGroups = try given.patterns("exclude_groups")
         if given.has("acls") { copiesAcls = try given.flag("acls") }
         if given.has("quotas") { copiesQuotas = try given.flag("quotas") }
+        if given.has("users") { copiesUsers = try given.flag("users") }
         if given.has("bytes_per_second") { bytesPerSecond = try given.integer("bytes_per_second") }
         if given.has("start_time_ms") { startTime = try given.integer("start_time_ms") }
         if given.has("retention_ms") {

@@ -1,3 +1,4 @@
+import ControlPlane
 import RecordAPIs
 
 extension SupportedAPIs {
@@ -9,7 +10,12 @@ extension SupportedAPIs {
         API { AlterClientQuotasHandler(store: $0.securityStore) },
         API { _ in SaslHandshakeHandler() },
         API { _ in SaslAuthenticateHandler() },
-        API { DescribeUserScramCredentialsHandler(store: $0.securityStore) },
+        API {
+            DescribeUserScramCredentialsHandler(
+                store: $0.securityStore,
+                authorizer: $0.metadata.authorizer
+            )
+        },
         API { AlterUserScramCredentialsHandler(store: $0.securityStore) },
     ]
 

@@ -5,14 +5,18 @@ import KafkaMessages
 import KafkaProtocol
 import KafkaServer
 import NodeCore
+import Platform
 import RecordAPIs
 import Security
 
-/// DescribeUserScramCredentials: users with their mechanisms and iterations, never a salt or a key.
+/// DescribeUserScramCredentials: users with their mechanisms and iterations.
+///
+/// Only a link that may alter the users gets their salts and keys: see ``UserKeys``.
 struct DescribeUserScramCredentialsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...0
 
     let store: SecurityStore
+    let authorizer: Authorizer
 
     func handle(
         _ request: DescribeUserScramCredentialsRequest,
@@ -28,7 +32,50 @@ struct DescribeUserScramCredentialsHandler: RequestHandler {
                 Self.describe($0, isRepeated: repeated.contains($0), in: image.users)
             }
         }
+        if let known = request.unknownTaggedFields.first(where: { $0.tag == PrivateTag.userKeys }) {
+            do {
+                let data = try await keys(unless: known.data, context).bytes
+                response.unknownTaggedFields = [TaggedField(tag: PrivateTag.userKeys, data: data)]
+            } catch {
+                (response.errorCode, response.errorMessage) = (error.code.rawValue, error.message)
+            }
+        }
         return response
+    }
+
+    private func keys(
+        unless known: ByteSlice,
+        _ context: RequestContext
+    ) async throws(MetadataProblem) -> UserKeys.Response {
+        guard context.access.allows(.alter, on: .cluster) else {
+            return .withheld("the link's login needs Alter on the source's cluster")
+        }
+        let usesTLS = context.client.listener.securityProtocol.usesTLS
+        guard UserKeys.mayTravel(to: context.identity.host, usesTLS: usesTLS) else {
+            return .withheld("the link does not use TLS")
+        }
+        // An old image would bring back a deleted user, or delete a new one.
+        let image = try await store.currentImage()
+        let administrators = authorizer.userAdministrators
+        let (keys, digest) = await store.worker.run {
+            let keys = UserKeys(
+                administrators: administrators,
+                isRestored: image.restore != nil,
+                credentials: image.users.records
+            )
+            return (keys, keys.digest)
+        }
+        guard digest != known else { return .unchanged }
+        if !keys.credentials.isEmpty {
+            context.access.audit(
+                AdministrativeChange(
+                    "user:*",
+                    "give the keys of \(image.users.count) users to a link",
+                    code: 0
+                )
+            )
+        }
+        return .keys(keys)
     }
 
     private static func describe(

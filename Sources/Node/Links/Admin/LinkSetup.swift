@@ -19,7 +19,9 @@ struct LinkSetup {
         if let refusal = LinkCommand.refusal(at: context.image.featureLevel) { throw refusal }
         let id = await context.cluster.metadata.newTopicID()
         func link(to clusterID: String) -> ClusterLink {
-            ClusterLink(id: id, name: name, sourceClusterID: clusterID, bootstrap: []).with(options)
+            var link = ClusterLink(id: id, name: name, sourceClusterID: clusterID, bootstrap: [])
+            if context.image.featureLevel >= .level4 { link.extras.insert(.users) }
+            return link.with(options)
         }
         try link(to: "unknown").validate()
         // A reverse link takes over filters that an earlier release has allowed.
@@ -173,7 +175,11 @@ extension ClusterLink {
         link.topics.exclude = options.excludedTopics ?? topics.exclude
         link.groups.include = options.groups ?? groups.include
         link.groups.exclude = options.excludedGroups ?? groups.exclude
-        for (extra, isOn) in [(Extra.acls, options.copiesAcls), (.quotas, options.copiesQuotas)] {
+        let choices = [
+            (Extra.acls, options.copiesAcls), (.quotas, options.copiesQuotas),
+            (.users, options.copiesUsers),
+        ]
+        for (extra, isOn) in choices {
             if isOn == true { link.extras.insert(extra) }
             if isOn == false { link.extras.remove(extra) }
         }

@@ -25,6 +25,8 @@ struct Comparison: Sendable {
 
     init(_ context: LinkContext) {
         parts = [
+            // A denial is here before the topic that it protects, and a user's ACLs before the user.
+            FollowedAcls(), FollowedUsers(), FollowedQuotas(), FollowedSubscriptions(),
             TopicFollowing(), TopicConfigs(), RecordFollowing(), ProducerListing(), LinkListing(),
         ]
     }

@@ -68,10 +68,6 @@ struct Drain: Sendable {
 
     private func followRest() async throws -> [String] {
         var waits: [String] = []
-        let followed = await RuleFollower(context: context, link: link, source: source).follow()
-        if let failure = followed.aclFailure, context.cluster.metadata.authorizer.enforcesAcls {
-            waits.append("\(failure); to go on without them, turn the link's ACLs off")
-        }
         let names = Set(topics.map(\.topic.name))
         let read = try await follower.readPositions(of: link, at: source, stable: names)
         waits += read.problems + (await follower.importPositions(read.groups, of: topics).problems)

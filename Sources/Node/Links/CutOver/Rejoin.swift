@@ -44,6 +44,9 @@ struct Rejoin: Sendable {
                 waits += pending
             }
         }
+        if !ready.isEmpty {
+            try await RuleAdoption(context: context, link: link, source: source).run()
+        }
         try await context.transition(ready) { _ in .mirroring }
         return waits
     }

@@ -98,9 +98,7 @@ actor LinkFollower: LoopActor {
         context.mirrors.local.board.update(link.id) {
             $0.differences = found.differences.limited(to: 500)
         }
-        var problems = found.problems
-        problems += await RuleFollower(context: context, link: link, source: source).follow()
-            .problems
+        let problems = found.problems
         let topics = context.image.topics(of: link).filter(\.isFetched)
         guard !topics.isEmpty else { return problems }
         let read = try await readPositions(of: link, at: source)

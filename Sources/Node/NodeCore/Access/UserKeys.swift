@@ -9,7 +9,7 @@ import Security
 /// knows, or nothing, so that they are sent and audited only after a change.
 package struct UserKeys: Sendable, Equatable {
     /// Layout: kind u8 (from 1, in the order of the cases) | the case's values, where keys are
-    /// administrators u8 | restored flag | list of security records.
+    /// anonymous u8 | every user flag | restored flag | list of security records.
     package enum Response: Sendable, Equatable {
         case keys(UserKeys)
         case unchanged
@@ -21,7 +21,8 @@ package struct UserKeys: Sendable, Equatable {
             switch self {
             case .keys(let keys):
                 writer.write(UInt8(1))
-                writer.write(keys.administrators.rawValue)
+                writer.write(keys.administrators.anonymous.rawValue)
+                writer.write(flag: keys.administrators.includesEveryUser)
                 writer.write(flag: keys.isRestored)
                 writer.write(keys.credentials)
             case .unchanged: writer.write(UInt8(2))
@@ -37,12 +38,15 @@ package struct UserKeys: Sendable, Equatable {
             switch try reader.read(UInt8.self) {
             case 1:
                 let code: UInt8 = try reader.read()
-                guard let administrators = UserAdministrators(rawValue: code) else {
+                guard let anonymous = UserAdministrators.Anonymous(rawValue: code) else {
                     throw .unsupportedVersion(Int16(code))
                 }
                 self = .keys(
                     UserKeys(
-                        administrators: administrators,
+                        administrators: UserAdministrators(
+                            anonymous: anonymous,
+                            includesEveryUser: try reader.readFlag()
+                        ),
                         isRestored: try reader.readFlag(),
                         credentials: try reader.readSecurityRecords()
                     )
@@ -81,12 +85,34 @@ package struct UserKeys: Sendable, Equatable {
     }
 }
 
-/// Who may create users on a cluster; the numbers travel, and a lower one includes the higher ones.
-package enum UserAdministrators: UInt8, Sendable {
-    /// Without a login.
-    case anybody = 1
-    case everyUser = 2
-    case chosenUsers = 3
+/// Who may create users on a cluster, beside those who were chosen for it.
+package struct UserAdministrators: Sendable, Equatable {
+    /// Where a client may do so without a login; the numbers travel.
+    package enum Anonymous: UInt8, Sendable {
+        case nowhere = 0
+        case onSomeListeners = 1
+        case everywhere = 2
+    }
+
+    package let anonymous: Anonymous
+    package let includesEveryUser: Bool
+
+    package init(anonymous: Anonymous, includesEveryUser: Bool) {
+        self.anonymous = anonymous
+        self.includesEveryUser = includesEveryUser
+    }
+
+    /// Why the users of that source would be a way past this cluster's protections, if so.
+    package func obstacle(toUsersOf source: Self) -> String? {
+        if source.anonymous.rawValue > anonymous.rawValue {
+            return "clients without a login may create users on the source"
+        }
+        guard anonymous != .everywhere, includesEveryUser != source.includesEveryUser else {
+            return nil
+        }
+        return "every user is an administrator "
+            + (includesEveryUser ? "here, and not on the source" : "on the source, and not here")
+    }
 }
 
 extension Authorizer {
@@ -95,8 +121,12 @@ extension Authorizer {
             permissions(of: ClientIdentity(principal: principal, host: "", listener: ""))
                 .operations(on: .cluster, ResourceType.clusterName).contains(.alter)
         }
-        if !own.wanted.has(.login), mayAlter(.anonymous) { return .anybody }
-        // No user has the empty name, so it stands for those that no ACL names.
-        return mayAlter(Principal(user: "")) ? .everyUser : .chosenUsers
+        let isOpen = !own.wanted.has(.login) && mayAlter(.anonymous)
+        return UserAdministrators(
+            anonymous: !isOpen
+                ? .nowhere : own.waived.contains(.login) ? .onSomeListeners : .everywhere,
+            // No user has the empty name, so it stands for those that no ACL names.
+            includesEveryUser: mayAlter(Principal(user: ""))
+        )
     }
 }

@@ -1,0 +1,48 @@
+import ClusterMetadata
+import KafkaClient
+import NodeCore
+
+/// Makes an old primary's rules and users its link's, where the new primary has the same.
+///
+/// They were its own so far, which no link removes: a revocation would not reach the standby.
+struct RuleAdoption {
+    /// Rules per command.
+    static let batch = 500
+
+    let context: LinkContext
+    let link: ClusterLink
+    let source: SourceCluster
+
+    /// What the source refuses to list is left out; the link's status names that.
+    func run() async throws {
+        guard context.image.featureLevel >= .level4 else { return }
+        let source = SourceRules(source)
+        do {
+            if link.extras.contains(.acls), let acls = try await source.acls() {
+                let rules = AclRules(link: link, image: context.image, login: source.principal)
+                try await adopt(rules.adoptable(from: acls.known).map { .acl($0) })
+            }
+        } catch ClientError.errorCode {}
+        do {
+            if link.extras.contains(.quotas), let quotas = try await source.quotas() {
+                try await adopt(
+                    QuotaRules(link: link, image: context.image).adoptable(from: quotas.known)
+                )
+            }
+        } catch ClientError.errorCode {}
+        do {
+            if link.extras.contains(.users),
+                case .keys(let keys) = try await source.keys(known: nil)
+            {
+                let rules = UserRules(link: link, image: context.image, login: source.principal)
+                try await adopt(rules.adoptable(from: keys))
+            }
+        } catch ClientError.errorCode {}
+    }
+
+    private func adopt(_ rules: [SecurityRecord]) async throws(MetadataProblem) {
+        for batch in rules.batches(of: Self.batch) {
+            try await context.write(.link(.adoptRules(linkID: link.id, batch)))
+        }
+    }
+}
