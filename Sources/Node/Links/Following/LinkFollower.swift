@@ -94,6 +94,7 @@ actor LinkFollower: LoopActor {
 
     private func round(of link: ClusterLink, at source: SourceCluster) async throws -> [String] {
         let scope = try await ComparisonScope(.round, of: link, at: source, in: context)
+        await context.rememberBrokers(of: link, at: source)
         let found = await comparison.follow(in: scope)
         context.mirrors.local.board.update(link.id) {
             $0.differences = found.differences.limited(to: 500)
