@@ -20,6 +20,7 @@ extension SupportedAPIs {
                 metadata: $0.metadata,
                 isolation: $0.isolation,
                 barrier: $0.barrier,
+                transactions: $0.transactions,
                 adminURL: $0.settings.adminURL,
                 schemaRegistryURL: $0.settings.schemaRegistryURL
             )

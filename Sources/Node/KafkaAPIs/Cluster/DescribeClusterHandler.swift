@@ -1,6 +1,8 @@
 import Bytes
 import ClusterMetadata
 import ControlPlane
+import Coordination
+import Coordinators
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
@@ -19,6 +21,7 @@ struct DescribeClusterHandler: RequestHandler {
     let metadata: MetadataService
     let isolation: NodeIsolation?
     let barrier: WriteBarrier
+    let transactions: TransactionService
     let adminURL: String?
     let schemaRegistryURL: String?
 
@@ -79,12 +82,21 @@ struct DescribeClusterHandler: RequestHandler {
         if !topics.isEmpty, topics.allSatisfy({ image.topic($0) != nil && access.isVisible($0) }) {
             let enforcesAcls = metadata.authorizer.enforcesAcls
             isStopped = await barrier.hasStoppedWriters(of: topics, enforcesAcls: enforcesAcls)
+            if isStopped { isStopped = await !owesMarkers(to: topics) }
         }
         let links = access.allows(.describe, on: .cluster) ? image.links.all : []
         return .object([
             "writers_stopped": .bool(isStopped),
             "links": .array(links.filter { $0.state != .promoted }.map { .string($0.name) }),
         ])
+    }
+
+    /// A transaction that has added a partition writes a marker there, even if its records were denied.
+    private func owesMarkers(to topics: Set<String>) async -> Bool {
+        let found = await transactions.readAll { shard in
+            shard.transactions.contains { $1.partitions.contains { topics.contains($0.topic) } }
+        }
+        return found?.contains(true) ?? true
     }
 
     private func nodeDetails(_ image: MetadataImage) -> JSONValue {
