@@ -52,6 +52,7 @@ struct LinkStatus {
             ]),
             "acls": .bool(link.extras.contains(.acls)),
             "quotas": .bool(link.extras.contains(.quotas)),
+            "users": .bool(link.extras.contains(.users)),
             "bytes_per_second": .integer(link.bytesPerSecond ?? 0),
             "start_time_ms": .optional(link.startTime), "lag": .optional(lag),
             "copy_bytes_per_second": .integer(fetched.map(\.bytesPerSecond).saturatedSum),

@@ -3,7 +3,6 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
-import Security
 
 /// A topic as the source lists it.
 struct SourceTopic: Sendable, Equatable {
@@ -44,8 +43,6 @@ struct SourceCluster: Sendable {
     }
 
     private static let topicResource: Int8 = 2
-    /// In the filters of DescribeAcls.
-    private static let any: Int8 = 1
 
     let client: ClusterClient
 
@@ -136,48 +133,6 @@ struct SourceCluster: Sendable {
             }
         }
         return found
-    }
-
-    // MARK: ACLs and quotas
-
-    /// `nil` if the source has no authorizer; those of a kind unknown here are left out.
-    func acls(at broker: Destination = .any) async throws(ClientError) -> [AclBinding]? {
-        var request = DescribeAclsRequest()
-        (request.resourceTypeFilter, request.patternTypeFilter) = (Self.any, Self.any)
-        (request.operation, request.permissionType) = (Self.any, Self.any)
-        (request.resourceNameFilter, request.principalFilter, request.hostFilter) = (nil, nil, nil)
-        let response = try await client.send(request, to: broker)
-        guard response.errorCode != ErrorCode.securityDisabled.rawValue else { return nil }
-        try ClientError.check(response.errorCode, "the source's ACLs")
-        return response.resources.flatMap { resource in
-            resource.acls.compactMap {
-                try? AclBinding(
-                    resourceType: resource.resourceType,
-                    resourceName: resource.resourceName,
-                    pattern: resource.patternType,
-                    principal: $0.principal,
-                    host: $0.host,
-                    operation: $0.operation,
-                    permission: $0.permissionType
-                )
-            }
-        }
-    }
-
-    /// Those of a kind unknown here are left out.
-    func quotas(at broker: Destination = .any) async throws(ClientError) -> [SecurityRecord] {
-        let response = try await client.send(DescribeClientQuotasRequest(), to: broker)
-        try ClientError.check(response.errorCode, "the source's quotas")
-        guard let entries = response.entries else {
-            throw .malformedResponse("DescribeClientQuotas without a list")
-        }
-        return entries.flatMap { entry -> [SecurityRecord] in
-            let components = entry.entity.map { (type: $0.entityType, name: $0.entityName) }
-            guard let entity = try? QuotaEntity(validating: components) else { return [] }
-            return entry.values.compactMap { value in
-                QuotaKey(rawValue: value.key).map { .quota(entity, $0, value.value) }
-            }
-        }
     }
 
     // MARK: Groups
