@@ -91,6 +91,10 @@ package enum NodeOperation: UInt8, Sendable {
     case clock = 190
     /// Where a replica's log starts: see ``ReplicaStart``. Since feature level 4.
     case replicaStart = 191
+    /// A link's ``PositionQuery`` for the node's coordinators. Since feature level 4.
+    case readMirroredPositions = 205
+    /// A link's ``PositionImport`` for the node's coordinators. Since feature level 4.
+    case changeMirroredPositions = 206
     /// Who uses share groups: see ``DeliveryImporter``. Since feature level 4.
     case shareGroupUses = 210
     /// A link's ``DeliveryImport`` for a group's coordinator. Since feature level 4.

@@ -60,6 +60,14 @@ final class GroupContext {
             && share.admits(GroupNames.byteCount(of: id) + share.limit / 8)
     }
 
+    /// The error for a member of a group that does not exist.
+    ///
+    /// Clients stop for good on Kafka's `GROUP_ID_NOT_FOUND`. A member whose group is on a link's
+    /// source must join again instead, and then starts from the committed offsets.
+    var missingGroupError: ErrorCode {
+        image().links.expectsMovedClients ? .unknownMemberId : .groupIdNotFound
+    }
+
     /// Whether the members' metadata may grow by `bytes`.
     func hasRoom(for bytes: Int) -> Bool {
         bytes <= 0

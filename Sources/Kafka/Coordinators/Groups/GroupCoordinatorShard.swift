@@ -376,7 +376,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         guard committer.epoch < 0 else {
             if context.names.contains(committer.group) { return .unknownMemberId }
             guard case .offsetCommit(9...) = committer.source else { return .illegalGeneration }
-            return .groupIdNotFound
+            return context.missingGroupError
         }
         // The empty id is allowed here, for consumers that assign their own partitions.
         guard committer.group.wireByteCount <= GroupRecords.maxNameBytes else {

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaMessages
+import KafkaProtocol
 
 package typealias GroupEffects = CoordinatorEffects<GroupReply, GroupAction>
 
@@ -31,6 +32,8 @@ package enum GroupReply: Sendable, Equatable {
     case delete(Int16)
     /// Why a request about saved positions has failed, if it has.
     case undo(MetadataProblem?)
+    /// The outcome of a link's ``GroupUpdate``.
+    case followed(ErrorCode)
     /// The commits that came before have their outcome.
     case commitsEnded
     /// There is nobody to be answered.

@@ -31,7 +31,10 @@ struct ConsumerHeartbeat {
         let id = request.groupId
         if groups[id] == nil {
             guard isJoin else {
-                throw GroupRefusal(.groupIdNotFound, "no consumer group has this id; join again")
+                throw GroupRefusal(
+                    groups.context.missingGroupError,
+                    "no consumer group has this id; join again"
+                )
             }
             if let classic = groups.migration.classicGroups[id] {
                 return try upgrade(classic, &effects)

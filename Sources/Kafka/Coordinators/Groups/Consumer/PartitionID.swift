@@ -1,11 +1,16 @@
 import KafkaMessages
 
 /// A partition, by its topic's id.
-struct PartitionID: Hashable, Comparable {
-    let topic: KafkaUUID
-    let index: Int32
+package struct PartitionID: Hashable, Comparable, Sendable {
+    package let topic: KafkaUUID
+    package let index: Int32
 
-    static func < (left: PartitionID, right: PartitionID) -> Bool {
+    package init(topic: KafkaUUID, index: Int32) {
+        self.topic = topic
+        self.index = index
+    }
+
+    package static func < (left: PartitionID, right: PartitionID) -> Bool {
         (left.topic.high, left.topic.low, left.index)
             < (right.topic.high, right.topic.low, right.index)
     }

@@ -26,11 +26,9 @@ package struct ImportedOffset: Sendable, Equatable {
 }
 
 extension GroupCoordinatorShard {
-    /// An unchanged position is written again after this many milliseconds, so that it does not expire.
-    private static let importRefreshInterval: Int64 = 3_600_000
-
     /// Commits those of the positions that rewind nothing, unless the group consumes here.
     ///
+    /// This is all that a link can do below feature level 4; see ``FollowedOffsets``.
     /// `NON_EMPTY_GROUP` says that the group is behind, and left alone for that reason.
     ///
     /// They carry no leader epoch: the source's mean nothing in this cluster's logs.
@@ -41,19 +39,18 @@ extension GroupCoordinatorShard {
         token: ReplyToken,
         now: Int64
     ) -> GroupEffects {
-        let known = summary(of: group)
-        let neverHadMembers = known.map { $0.type == .classic && $0.protocolType.isEmpty } ?? true
+        let use = FollowedOffsets(self).use(of: group)
         var (due, withheld): ([ImportedOffset], [ImportedOffset]) = ([], [])
         for position in positions {
             let (topic, index) = (position.partition.topic, position.partition.partition)
             let old = committedOffset(group: group, topic: topic, partition: index)
                 .flatMap { $0.topicID == position.topicID || $0.topicID == .zero ? $0 : nil }
-            let follows = known?.members ?? 0 == 0 && (neverHadMembers || position.wasPrimary)
+            let follows = use == .neverJoined || (use == .hadMembers && position.wasPrimary)
             guard let old, old.offset >= position.offset else {
                 if follows { due.append(position) } else { withheld.append(position) }
                 continue
             }
-            let isStale = old.commitTimestamp < wallMilliseconds - Self.importRefreshInterval
+            let isStale = old.commitTimestamp < wallMilliseconds - FollowedOffsets.refreshInterval
             if follows, old.offset == position.offset, isStale || old.metadata != position.metadata
             {
                 due.append(position)
@@ -62,16 +59,8 @@ extension GroupCoordinatorShard {
         var request = OffsetCommitRequest()
         request.groupId = group
         let byTopic = Dictionary(grouping: due.isEmpty ? withheld : due, by: \.partition.topic)
-        request.topics = byTopic.sorted { $0.key < $1.key }.map { name, positions in
-            var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-            topic.name = name
-            topic.partitions = positions.map {
-                var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
-                partition.partitionIndex = $0.partition.partition
-                (partition.committedOffset, partition.committedMetadata) = ($0.offset, $0.metadata)
-                return partition
-            }
-            return topic
+        for position in byTopic.sorted(by: { $0.key < $1.key }).flatMap(\.value) {
+            request.add(.init(position.offset, metadata: position.metadata), to: position.partition)
         }
         // A commit that has no outcome yet may be ahead of these.
         guard !due.isEmpty, !offsets.hasCommitsUnderWay(of: group) else {

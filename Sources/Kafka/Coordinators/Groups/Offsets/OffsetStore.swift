@@ -175,7 +175,7 @@ final class OffsetStore {
     }
 
     /// `nil` when the offsets are beyond a limit.
-    private func accept(
+    func accept(
         _ request: OffsetCommitRequest,
         _ topicIDs: [String: KafkaUUID],
         _ refused: [TopicPartition: ErrorCode],

@@ -26,6 +26,12 @@ struct ShareHeartbeat {
     func run(_ effects: inout GroupEffects, now: Int64) {
         do throws(GroupRefusal) {
             if let message = invalidField { throw GroupRefusal(.invalidRequest, message) }
+            guard isJoin || groups.context.names.contains(id) || groups.entries[id] != nil else {
+                throw GroupRefusal(
+                    groups.context.missingGroupError,
+                    "no share group has this id; join again"
+                )
+            }
             let group = try groups.group(id, creating: isJoin)
             guard isJoin || group.members[member] != nil else {
                 throw GroupRefusal(.unknownMemberId, "the group has no such member; join again")

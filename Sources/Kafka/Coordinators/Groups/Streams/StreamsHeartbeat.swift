@@ -42,7 +42,10 @@ struct StreamsHeartbeat {
         if let sent = request.topology { topology = try StreamsTopology(validating: sent) }
         if groups[id] == nil {
             guard isJoin else {
-                throw GroupRefusal(.groupIdNotFound, "no streams group has this id; join again")
+                throw GroupRefusal(
+                    groups.context.missingGroupError,
+                    "no streams group has this id; join again"
+                )
             }
             if let classic = groups.migration.classicGroups[id] {
                 return try replace(classic, &effects)
