@@ -75,6 +75,7 @@ package actor LinkService: LoopActor, LinkBackend {
     package func start(calls: NodeCallRouter, gate: any ProduceAdmitting) async {
         calls.register(context.mirrors.local)
         calls.register(context.positions)
+        calls.register(context.positions.deliveries)
         calls.register(context.findings)
         await context.mirrors.local.mirrors.start(sources: context.connector, gate: gate)
         await context.cluster.metadata.addObserver(Watch(service: self))

@@ -41,6 +41,7 @@ enum ConsoleCalls {
         if let imports = try? GroupImport.decode(payload) {
             require((try? GroupImport.decode(GroupImport.encode(imports))) == imports, "\(imports)")
         }
+        DeliveryCalls.check(payload)
         _ = BatchFingerprint(payload)
         let lines = payload.array.split(separator: 10, maxSplits: 1)
         if lines.count == 2,
@@ -87,6 +88,6 @@ enum ConsoleCalls {
                 "console-body",
                 [kind] + #"{"user":"\ud83d\ude00","partitions":[1,2e0],"dry_run":true}"#.utf8
             ),
-        ]
+        ] + DeliveryCalls.seeds.map { ($0.name, [kind] + $0.payload) }
     }
 }

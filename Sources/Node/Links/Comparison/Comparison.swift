@@ -28,6 +28,9 @@ struct Comparison: Sendable {
             // A denial is here before the topic that it protects, and a user's ACLs before the user.
             FollowedAcls(), FollowedUsers(), FollowedQuotas(), FollowedSubscriptions(),
             TopicFollowing(), TopicConfigs(), RecordFollowing(), ProducerListing(), LinkListing(),
+            // A group's configuration is here before its first job.
+            FollowedSchemas(), FollowedGroupConfigs(on: context.loop),
+            FollowedDeliveries(on: context.loop),
         ]
     }
 

@@ -66,7 +66,7 @@ package struct PositionImporter: NodeCallHandler {
 
     private let cluster: ClusterState
     private let groups: GroupService
-    private let shares: ShareStateClient
+    let deliveries: DeliveryImporter
     private let topics: any OnDemandTopics
 
     package init(
@@ -77,7 +77,12 @@ package struct PositionImporter: NodeCallHandler {
     ) {
         self.cluster = cluster
         self.groups = groups
-        self.shares = shares
+        deliveries = DeliveryImporter(
+            cluster: cluster,
+            groups: groups,
+            shares: shares,
+            topics: topics
+        )
         self.topics = topics
     }
 
@@ -151,7 +156,7 @@ package struct PositionImporter: NodeCallHandler {
     }
 
     private func commit(_ asked: GroupImport) async -> ErrorCode {
-        guard !asked.isShareGroup else { return await moveStartOffsets(asked) }
+        guard !asked.isShareGroup else { return await deliveries.moveStartOffsets(asked) }
         let time = cluster.loop.clock.wallMilliseconds
         let reply = await groups.request(key: asked.group) { shard, token, now in
             shard.importOffsets(
@@ -166,46 +171,7 @@ package struct PositionImporter: NodeCallHandler {
         return Self.firstError(response.topics.flatMap(\.partitions).map(\.errorCode))
     }
 
-    /// Only forwards, and only without members; what lies beyond a start offset is delivered again.
-    private func moveStartOffsets(_ asked: GroupImport) async -> ErrorCode {
-        let partitions = asked.offsets.map {
-            SharePartitionID(topicID: $0.topicID, partition: $0.partition.partition)
-        }
-        // Read first: the starts below are altered only if nobody has altered them since.
-        let led = await groups.read(key: asked.group) { shard in
-            shard.shares.stateVersion(
-                of: asked.group,
-                in: asked.offsets.map { ($0.topicID, $0.partition.partition) }
-            )
-        }
-        guard let led else { return .notCoordinator }
-        guard let version = led else { return .fencedStateEpoch }
-        let states = await shares.describe(group: asked.group, partitions, on: cluster.loop)
-        if let failed = states.first(where: { $0.error != .none }) { return failed.error }
-        var request = AlterShareGroupOffsetsRequest()
-        request.groupId = asked.group
-        for (position, state) in zip(asked.offsets, states)
-        where state.startOffset < position.offset {
-            if request.topics.last?.topicName != position.partition.topic {
-                request.topics.append(.init())
-                request.topics[request.topics.count - 1].topicName = position.partition.topic
-            }
-            var partition = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition()
-            partition.partitionIndex = position.partition.partition
-            partition.startOffset = position.offset
-            request.topics[request.topics.count - 1].partitions.append(partition)
-        }
-        guard !request.topics.isEmpty else { return .none }
-        let reply = await groups.request(key: asked.group) { [request] shard, token, now in
-            shard.shares.alterOffsets(request, ifUnchangedSince: version, token: token, now: now)
-        }
-        guard case .shareOffsetsAltered(let response) = reply else { return .notCoordinator }
-        return Self.firstError(
-            [response.errorCode] + response.responses.flatMap(\.partitions).map(\.errorCode)
-        )
-    }
-
-    private static func firstError(_ codes: [Int16]) -> ErrorCode {
+    static func firstError(_ codes: [Int16]) -> ErrorCode {
         ErrorCode(rawValue: codes.first { $0 != 0 } ?? 0) ?? .unknownServerError
     }
 }

@@ -72,6 +72,31 @@ package final class ShareStateClient: Sendable {
         }
     }
 
+    /// As ``read(group:_:on:)``, but asks again for the states that a response had no space for.
+    package func readWhole(
+        group: String,
+        _ partitions: [SharePartitionID],
+        on loop: EventLoop
+    ) async -> [(error: ErrorCode, progress: ByteSlice?)] {
+        var results: [(error: ErrorCode, progress: ByteSlice?)] = partitions.map { _ in
+            (.messageTooLarge, nil)
+        }
+        var places = Array(partitions.indices)
+        while !places.isEmpty {
+            let found = await read(group: group, places.map { partitions[$0] }, on: loop)
+            var left: [Int] = []
+            for (place, (error, state)) in zip(places, found) {
+                if state != nil, state?.progress == nil {
+                    left.append(place)
+                } else {
+                    results[place] = (error, state?.progress)
+                }
+            }
+            places = left.count < places.count ? left : []
+        }
+        return results
+    }
+
     private func call<Value>(
         _ operation: NodeOperation,
         _ group: String,

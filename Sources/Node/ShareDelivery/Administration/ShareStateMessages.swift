@@ -103,6 +103,14 @@ package struct SharePartitionSummary: Sendable, Equatable {
     }
 }
 
+extension PrivateTag {
+    /// Empty in a group of a DescribeShareGroupOffsets request; from feature level 4 on.
+    ///
+    /// Each partition of the response then has the group's ``ShareProgress`` under the same tag, or
+    /// nothing under it if the response is full: ask again for those partitions.
+    package static let shareProgress: UInt32 = 10_030
+}
+
 extension ErrorCode {
     init(from reader: inout ByteReader) throws(MalformedBytes) {
         self = ErrorCode(rawValue: try reader.read()) ?? .unknownServerError

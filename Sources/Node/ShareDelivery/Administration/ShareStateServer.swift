@@ -82,9 +82,7 @@ struct ShareStateServer: NodeCallHandler {
             out.write(error.rawValue)
             out.write(flag: progress != nil)
             guard let progress else { continue }
-            var encoded = ByteWriter(capacity: 64)
-            progress.write(to: &encoded)
-            let bytes = encoded.finishContiguous()
+            let bytes = progress.encoded()
             let fits = bytes.count <= budget
             if fits { budget -= bytes.count }
             SavedDelivery(start: progress.start, progress: fits ? bytes : nil).write(to: &out)
@@ -133,8 +131,7 @@ struct ShareStateServer: NodeCallHandler {
                 case .start(let start):
                     decided = .start(at: try await offset(for: start, in: partition, shard.context))
                 case .restore(let bytes):
-                    var reader = ByteReader(bytes)
-                    guard let saved = try? ShareProgress(from: &reader) else {
+                    guard let saved = try? ShareProgress(decoding: bytes) else {
                         throw ShareError(.corruptMessage)
                     }
                     let end = partition.log.logEndOffset.rawValue

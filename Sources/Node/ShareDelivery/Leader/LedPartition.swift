@@ -63,7 +63,10 @@ final class LedPartition: @unchecked Sendable {
         removeRetired()
         let groups = partition.log.shares.groups
         let owing = groups.filter { byGroup[$0] == nil && $1.ranges.contains(where: \.isArchiving) }
-        for group in owing.keys.sorted() { _ = try? activate(group) }
+        // The letters that a mirror's groups owe are its source's to write, until the promotion.
+        if partition.configuration.mirror?.state ?? .promoted == .promoted {
+            for group in owing.keys.sorted() { _ = try? activate(group) }
+        }
         let starts = Set(groups.values.map(start))
         timestamps = timestamps.filter { starts.contains($0.key) }
     }

@@ -22,6 +22,8 @@ package struct ShareProgress: Sendable, Equatable {
         package init() {}
     }
 
+    /// Sums and differences of lower offsets do not overflow.
+    package static let offsetLimit: Int64 = 1 << 62
     private static let undelivered = ShareUpdate.Outcome.released(deliveries: 0, due: 0)
 
     package private(set) var stateEpoch: Int64
@@ -119,6 +121,54 @@ package struct ShareProgress: Sendable, Equatable {
         progress.stateEpoch = stateEpoch
         progress.truncate(at: end)
         return progress
+    }
+
+    /// This state, but with nothing settled that `other` has not settled too.
+    package func limited(to other: ShareProgress) -> ShareProgress {
+        var progress = self
+        progress.truncate(at: other.frontier)
+        let (own, end) = (progress.ranges, progress.frontier)
+        progress.ranges = []
+        var offset: Int64 = 0
+        for range in own + [ShareUpdate(end..<end, Self.undelivered)] {
+            for reopened in other.unsettled(in: offset..<range.offsets.lowerBound) {
+                progress.keep(reopened.offsets, reopened.outcome)
+            }
+            progress.keep(range.offsets, range.outcome)
+            offset = range.offsets.upperBound
+        }
+        return progress
+    }
+
+    /// Whether both would do the same with the records from `offset` on.
+    package func agrees(with other: ShareProgress, from offset: Int64) -> Bool {
+        let offsets = offset..<max(offset, frontier, other.frontier)
+        func merged(_ state: ShareProgress) -> [ShareUpdate] {
+            var copy = ShareProgress(stateEpoch: 0, start: offsets.upperBound)
+            for range in state.unsettled(in: offsets) { copy.keep(range.offsets, range.outcome) }
+            return copy.ranges
+        }
+        return merged(self) == merged(other)
+    }
+
+    /// How many offsets from `offset` on are settled here, and not in `other`.
+    package func settledCount(aheadOf other: ShareProgress, from offset: Int64) -> Int64 {
+        other.unsettled(in: min(offset, frontier)..<frontier).reduce(0) { count, range in
+            unsettled(in: range.offsets).reduce(count + range.offsets.length) {
+                $0 - $1.offsets.length
+            }
+        }
+    }
+
+    package func encoded() -> ByteSlice {
+        var out = ByteWriter(capacity: 64)
+        write(to: &out)
+        return out.finishContiguous()
+    }
+
+    package init(decoding bytes: ByteSlice) throws(MalformedBytes) {
+        var reader = ByteReader(bytes)
+        try self.init(from: &reader)
     }
 
     package func write(to out: inout ByteWriter) {

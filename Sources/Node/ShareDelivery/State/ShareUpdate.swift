@@ -75,10 +75,9 @@ extension ByteReader {
         return updates
     }
 
-    /// Sums and differences of such offsets do not overflow.
     mutating func readShareOffset() throws(MalformedBytes) -> Int64 {
         let offset = try readInt64()
-        guard (0..<1 << 62).contains(offset) else { throw .invalidLength(offset) }
+        guard (0..<ShareProgress.offsetLimit).contains(offset) else { throw .invalidLength(offset) }
         return offset
     }
 

@@ -1,0 +1,229 @@
+import ClusterMetadata
+import ControlPlane
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import Platform
+
+/// Makes the configuration of the link's groups follow the source's.
+actor FollowedGroupConfigs: LoopActor, FollowedState {
+    typealias Changes = [(group: String, plan: GroupConfigRules.Plan)]
+
+    private static let groupResource: Int8 = 32
+    private static let groupsPerRequest = 200
+
+    nonisolated let loop: EventLoop
+    nonisolated var kind: StateKind { .groupConfiguration }
+    nonisolated var effectIfUnknown: Difference.Effect { .opens }
+    /// The groups that had values on the source.
+    ///
+    /// It no longer lists one whose last value is removed, which then looks like one of this cluster's.
+    private var followed: Set<String> = []
+
+    init(on loop: EventLoop) { self.loop = loop }
+
+    func compare(
+        in scope: ComparisonScope
+    ) async throws -> (differences: [Difference], changes: Changes) {
+        let (link, context, client) = (scope.link, scope.context, scope.source.client)
+        guard !link.groups.include.isEmpty else { return ([], []) }
+        let own = Set(context.image.configuredGroups.filter(link.groups.matches))
+        let hasConfigs = try await Self.hasGroupConfigs(client)
+        guard hasConfigs || scope.occasion == .copyBack else { return ([], []) }
+        let listed = try await scope.source.groups()
+        let (all, shared) = (Set(listed.map(\.id)), Set(listed.filter(\.isShareGroup).map(\.id)))
+        let configured = hasConfigs ? try await Self.configuredGroups(client) : []
+        let candidates = (configured ?? all).union(shared).union(
+            own.intersection(all.union(followed))
+        )
+        let ids = (scope.occasion == .copyBack ? own : candidates.filter(link.groups.matches))
+            .sorted()
+        let results =
+            hasConfigs ? try await Self.configs(of: ids, client) : ids.map { _ in .success([]) }
+
+        var (differences, changes, denied): ([Difference], Changes, [String]) = ([], [], [])
+        for (id, result) in zip(ids, results) {
+            let rules = GroupConfigRules(
+                group: id,
+                isShareGroup: shared.contains(id),
+                image: context.image,
+                nodeID: context.cluster.nodeID,
+                staticConfigs: context.staticConfigs
+            )
+            switch result {
+            case .failure(let error) where isTransient(error): throw error
+            case .failure: denied.append(id)
+            case .success(let values) where scope.occasion == .copyBack:
+                differences += rules.differences(goingBackTo: values)
+            case .success(let values):
+                if values.contains(where: \.isOverride) { followed.insert(id) }
+                let plan = rules.plan(toFollow: values)
+                if !plan.changes.isEmpty { changes.append((id, plan)) }
+                if plan.changes.isEmpty, !values.contains(where: \.isOverride) {
+                    followed.remove(id)
+                }
+                differences += plan.differences.filter {
+                    scope.occasion != .check || $0.resolution != .waiting
+                }
+                if let letters = rules.deadLetterDifference(values, link: link) {
+                    differences.append(letters)
+                }
+            }
+        }
+        differences += unreadable(denied, shareGroups: shared, isListed: configured != nil)
+        if scope.occasion == .cutOver {
+            differences += own.subtracting(ids).sorted().map {
+                Difference(
+                    kind,
+                    $0,
+                    .differs,
+                    .decision,
+                    "group \($0.quotedInput) has a configuration only here"
+                )
+            }
+        }
+        return (differences, changes)
+    }
+
+    /// Only listed: a login with no more than Describe on groups has always been enough to cut over.
+    private func unreadable(
+        _ groups: [String],
+        shareGroups: Set<String>,
+        isListed: Bool
+    ) -> [Difference] {
+        let remedy = "grant the link DescribeConfigs on the groups, or set the values here"
+        let named = groups.filter { isListed || shareGroups.contains($0) }
+        var differences = named.map {
+            let risk =
+                shareGroups.contains($0) ? ", such as its isolation level and delivery limit" : ""
+            let detail =
+                "the source does not give the link the configuration of group \($0.quotedInput)\(risk)"
+            return Difference(kind, $0, .differs, .decision, detail, remedy: remedy)
+        }
+        if named.count < groups.count {
+            let detail =
+                "the source does not give the link the configuration of \(groups.count) groups"
+            differences.append(
+                Difference(kind, Difference.wholeKind, .differs, .decision, detail, remedy: remedy)
+            )
+        }
+        return differences
+    }
+
+    func apply(_ changes: Changes, in scope: ComparisonScope) async -> [Difference] {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .groupConfigsNotFollowed { return [] }
+        #endif
+        let remaining = await loop.concurrently(changes) { group, plan in
+            await Self.apply(plan, to: group, in: scope.context)
+        }
+        return Array(remaining.joined())
+    }
+
+    private static func apply(
+        _ plan: GroupConfigRules.Plan,
+        to group: String,
+        in context: LinkContext
+    ) async -> [Difference] {
+        func write(_ changes: [(key: String, value: String?)]) async -> MetadataProblem? {
+            let alterations = changes.map { key, value in
+                MetadataCommand.ConfigAlteration(key, value.map { .set($0) } ?? .delete)
+            }
+            do throws(MetadataProblem) {
+                try await context.write(
+                    .alterEntityConfigs(.group(group), alterations, validateOnly: false)
+                )
+                return nil
+            } catch {
+                return error
+            }
+        }
+        guard await write(plan.changes) != nil else { return [] }
+        // One value that is refused must not keep the others from following.
+        var remaining: [Difference] = []
+        for (change, due) in zip(
+            plan.changes,
+            plan.differences.filter { $0.resolution == .waiting }
+        ) {
+            guard let problem = await write([change]) else { continue }
+            let isRefusal = [.invalidConfig, .invalidRequest, .policyViolation].contains(
+                problem.code
+            )
+            remaining.append(
+                Difference(
+                    due.kind,
+                    due.name,
+                    due.effect,
+                    isRefusal ? .decision : .waiting,
+                    "\(due.detail): \(problem.message)"
+                )
+            )
+        }
+        return remaining
+    }
+
+    // MARK: The source
+
+    /// Groups have had a configuration since Kafka 4.0; earlier brokers fail the whole request.
+    private static func hasGroupConfigs(_ client: ClusterClient) async throws(ClientError) -> Bool {
+        try await client.send(ApiVersionsRequest(), versions: 0...2).apiKeys.contains {
+            $0.apiKey == APIKey.consumerGroupHeartbeat.rawValue && $0.maxVersion >= 1
+        }
+    }
+
+    /// `nil` if the source does not list them, or not to this login.
+    private static func configuredGroups(
+        _ client: ClusterClient
+    ) async throws(ClientError) -> Set<String>? {
+        var request = ListConfigResourcesRequest()
+        request.resourceTypes = [groupResource]
+        do {
+            let response = try await client.send(request, versions: 1...Int16.max)
+            guard response.errorCode == 0 else { return nil }
+            return Set(response.configResources.map(\.resourceName))
+        } catch {
+            guard case .unsupported = error else { throw error }
+            return nil
+        }
+    }
+
+    /// A result for each group, in their order.
+    private static func configs(
+        of groups: [String],
+        _ client: ClusterClient
+    ) async throws(ClientError) -> [Result<[SourceConfig], ClientError>] {
+        var results: [String: DescribeConfigsResponse.DescribeConfigsResult] = [:]
+        for batch in groups.filter({ !$0.isEmpty }).batches(of: groupsPerRequest) {
+            var request = DescribeConfigsRequest()
+            request.resources = batch.map {
+                var resource = DescribeConfigsRequest.DescribeConfigsResource()
+                (resource.resourceType, resource.resourceName) = (groupResource, $0)
+                resource.configurationKeys = nil
+                return resource
+            }
+            for result in try await client.send(request, versions: 1...Int16.max).results {
+                results[result.resourceName] = result
+            }
+        }
+        return groups.map { id in
+            guard let result = results[id] else {
+                return id.isEmpty
+                    ? .success([])
+                    : .failure(.malformedResponse("DescribeConfigs without the group"))
+            }
+            guard result.errorCode == 0 else {
+                return .failure(
+                    .errorCode(result.errorCode, "DescribeConfigs", message: result.errorMessage)
+                )
+            }
+            return .success(
+                result.configs.compactMap { config in
+                    let isOverride = config.configSource == ConfigurationSource.group.rawValue
+                    return config.value.map {
+                        SourceConfig(key: config.name, value: $0, isOverride: isOverride)
+                    }
+                }
+            )
+        }
+    }
+}
