@@ -40,5 +40,7 @@ extension PlantedMistake {
     package static let groupConfigsNotFollowed = Self()
     /// An operator's denial of Write to everybody is taken for a fence, and is not copied.
     package static let denialTakenForFence = Self()
+    /// A topic whose name exists here is neither mirrored nor named.
+    package static let conflictNotReported = Self()
 }
 #endif

@@ -30,5 +30,7 @@ extension PlantedMistake {
     package static let logStartNotFollowed = Self()
     /// A failover leaves the open transactions open.
     package static let openTransactionsKept = Self()
+    /// A mirror trusts the source's epochs, and compares no record.
+    package static let overlapNotCompared = Self()
 }
 #endif

@@ -93,6 +93,9 @@ final class SourceLineage {
     /// What has yet to be compared before anything is copied; `nil` if nothing.
     func uncompared(sourceStart: Int64) -> Range<Int64>? {
         guard case .comparing(let next, _) = progress, writer.hasBegun else { return nil }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .overlapNotCompared { return nil }
+        #endif
         let (end, first) = (writer.end, max(firstCopied, sourceStart))
         let from = max(first, history.mustCompare ? next : end - 1)
         return from < end ? from..<end : nil

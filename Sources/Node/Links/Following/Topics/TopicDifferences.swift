@@ -40,7 +40,10 @@ struct TopicDifferences {
     }
 
     func conflicts(_ names: [String]) -> [Difference] {
-        names.map {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .conflictNotReported { return [] }
+        #endif
+        return names.map {
             Self.loss(
                 of: $0,
                 .decision,
