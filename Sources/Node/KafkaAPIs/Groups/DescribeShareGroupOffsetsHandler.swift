@@ -23,6 +23,8 @@ extension DescribeShareGroupOffsetsRequest: AuthorizedRequest {
 /// As in OffsetFetch, a group, topic or partition without state has the offset -1 and no error.
 struct DescribeShareGroupOffsetsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
+    /// Of the delivery states in one response, which the last may exceed.
+    private static let maxProgressBytes = 2 << 20
     let cache: MetadataCache
     let groups: GroupService
     let shareState: ShareStateClient
@@ -41,8 +43,9 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
     ) async throws(ConnectionEnd) -> DescribeShareGroupOffsetsResponse? {
         var response = DescribeShareGroupOffsetsResponse()
         var size = ResponseSize(limit: context.limits.maxResponseBytes)
+        var progressBytes = Self.maxProgressBytes
         for asked in request.groups.distinct(by: \.groupId) {
-            let group = await describe(asked, context)
+            let group = await describe(asked, context, progressBytes: &progressBytes)
             for topic in group.topics {
                 try size.add(topic.topicName.utf8.count + 20 * topic.partitions.count)
             }
@@ -51,7 +54,11 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
         return response
     }
 
-    private func describe(_ asked: Asked, _ context: RequestContext) async -> Group {
+    private func describe(
+        _ asked: Asked,
+        _ context: RequestContext,
+        progressBytes: inout Int
+    ) async -> Group {
         let id = asked.groupId
         var group = Group()
         group.groupId = id
@@ -90,6 +97,20 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
                 partition.startOffset = isEmpty && hidesEmptyStart ? -1 : summary.startOffset
                 partition.lag = summary.lag
                 partition.leaderEpoch = summary.leaderEpoch
+            }
+            group.topics[place.topic].partitions[place.partition] = partition
+        }
+        guard asked.unknownTaggedFields.contains(where: { $0.tag == PrivateTag.shareProgress }),
+            cache.image.featureLevel >= .level4
+        else { return group }
+        let states = await shareState.readWhole(group: id, partitions, on: context.client.loop)
+        for (place, state) in zip(places, states) {
+            var partition = group.topics[place.topic].partitions[place.partition]
+            if state.error != .none { partition.errorCode = state.error.rawValue }
+            if let progress = state.progress {
+                let data = progressBytes > 0 ? progress : ByteSlice()
+                progressBytes -= data.count
+                partition.unknownTaggedFields = [.init(tag: PrivateTag.shareProgress, data: data)]
             }
             group.topics[place.topic].partitions[place.partition] = partition
         }

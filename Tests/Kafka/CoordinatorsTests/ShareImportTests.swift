@@ -1,0 +1,56 @@
+import Bytes
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import Testing
+
+/// A link's imports of delivery state.
+@Suite struct ShareImportTests {
+    private let coordinator = Coordinator.forShares()
+    private var epoch: Int32 { coordinator.shard.shares.epoch(of: "g") }
+
+    private func importStart(_ start: Int64, inEpoch epoch: Int32) throws -> ReplyToken {
+        let delivery = ImportedDelivery(
+            topicID: try #require(coordinator.image.topic("t")).id,
+            partition: 0,
+            state: SavedDelivery(start: start, progress: ByteSlice([1, 2]))
+        )
+        return coordinator.perform {
+            $0.shares.importDeliveries(
+                [delivery],
+                of: "g",
+                inEpoch: epoch,
+                token: $1,
+                now: coordinator.now
+            )
+        }
+    }
+
+    @Test func `an import creates the group, and a later one may go back`() throws {
+        for start: Int64 in [9, 4] {
+            let token = try importStart(start, inEpoch: epoch)
+            #expect(coordinator.shard.shares.use(of: "g")?.isChanging == true)
+            let intents = coordinator.answerShareCalls()
+            #expect(intents.map(\.start) == [.offset(start)])
+            #expect(intents.map(\.progress) == [ByteSlice([1, 2])])
+            #expect(try coordinator.shareCodes(token).allSatisfy { $0 == ErrorCode.none })
+        }
+        #expect(coordinator.shard.shares.use(of: "g") == ShareGroupUse())
+    }
+
+    @Test func `an import does not land after a worker has come and gone`() throws {
+        let seen = epoch
+        try coordinator.shareHeartbeat("worker")
+        coordinator.answerShareCalls()
+        #expect(try coordinator.shareCodes(importStart(9, inEpoch: epoch)) == [.nonEmptyGroup])
+        try coordinator.shareHeartbeat("worker", epoch: -1)
+        #expect(try coordinator.shareCodes(importStart(9, inEpoch: seen)) == [.fencedStateEpoch])
+        #expect(coordinator.answerShareCalls().isEmpty)
+    }
+
+    @Test func `workers of another topic do not hold an import back`() throws {
+        try coordinator.shareHeartbeat("worker", topics: ["promoted"])
+        _ = try importStart(9, inEpoch: epoch)
+        #expect(coordinator.answerShareCalls().map(\.start) == [.offset(9)])
+    }
+}
