@@ -101,6 +101,17 @@ struct ClusterSettings: Equatable {
         yesOrNo,
         "Whether the source then becomes the target's mirror; without it the seed chooses."
     )
+    private static let setback = Option(
+        "--setback",
+        ValueKind.choice([
+            "never": LinkChoices.Setback.never, "old-disks": .oldDisks, "restore": .restore,
+        ]),
+        "Whether the source goes back to a backup before the cut-over; without it the seed chooses."
+    )
+    private static let linkWorkloads = [
+        (shareGroups, "share groups consume"), (registry, "schemas are registered"),
+        (security, "ACLs, quotas and users change"),
+    ].map { Option($0.spec.name, yesOrNo, "Whether \($1); without it the seed chooses.") }
     private static let linkSeconds = Option<Int64>(
         "--seconds",
         .integer(1...100),
@@ -110,14 +121,22 @@ struct ClusterSettings: Equatable {
         ClusterFaults($0).flatMap { $0 == .all || $0.isSubset(of: .ofLink) ? $0 : nil }
     }
 
-    static let linkParameters: [any Parameter] = [
-        SeedOptions.seed, SeedOptions.seeds, endless, linkSeconds, linkFaults, cutOver, reverse,
-        plant, processes, tell, tally,
-    ]
+    static let linkParameters: [any Parameter] =
+        [
+            SeedOptions.seed, SeedOptions.seeds, endless, linkSeconds, linkFaults, cutOver, reverse,
+            setback,
+        ] + linkWorkloads + [plant, processes, tell, tally]
 
     init(link arguments: ParsedArguments) throws(SimError) {
         try self.init(arguments)
-        plan.link = LinkChoices(cutOver: arguments[Self.cutOver], reverses: arguments[Self.reverse])
+        plan.link = LinkChoices(
+            cutOver: arguments[Self.cutOver],
+            reverses: arguments[Self.reverse],
+            setback: arguments[Self.setback]
+        )
+        if plan.link?.reverses == true, plan.link?.setback ?? .never != .never {
+            throw .usage("a source that goes back to a backup is not reversed; omit --reverse yes")
+        }
     }
 
     init(_ arguments: ParsedArguments) throws(SimError) {

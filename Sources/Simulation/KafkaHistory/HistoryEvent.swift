@@ -155,6 +155,8 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case mirrorDiffers = "mirror differs"
         case wrongPromotion = "wrong promotion"
         case wrongPosition = "wrong position"
+        case differenceNotReported = "difference not reported"
+        case inputSkipped = "input skipped"
     }
 
     package let rule: Rule

@@ -17,9 +17,9 @@ extension ClusterSimulationTests {
         #expect(runs[0].trace == runs[1].trace)
     }
 
-    @Test func `a failover keeps a prefix of its source`() {
+    @Test func `a failover keeps one history of a source that went back`() {
         var plan = ClusterPlan(seed: 2, seconds: 1, faults: [.partitions, .powerCuts])
-        plan.link = LinkChoices(cutOver: .failover, reverses: false)
+        plan.link = LinkChoices(cutOver: .failover, reverses: false, setback: .oldDisks)
         let outcome = LinkRun.play(plan)
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
         #expect(outcome.polled > 0)
@@ -27,7 +27,7 @@ extension ClusterSimulationTests {
 
     @Test func `a write to a topic that the operator has not promoted is found`() {
         var plan = ClusterPlan(seed: 3, seconds: 3, faults: [])
-        plan.link = LinkChoices(cutOver: .failover)
+        plan.link = LinkChoices(cutOver: .failover, setback: .never)
         let outcome = LinkRun.play(plan) { source, target in
             let other = LinkOperator(on: target, from: source)
             target.start { await other.promote(isForced: true) }
@@ -37,7 +37,7 @@ extension ClusterSimulationTests {
 
     @Test func `a change of the source during a promotion is found`() {
         var plan = ClusterPlan(seed: 3, seconds: 1, faults: [])
-        plan.link = LinkChoices(cutOver: .promotion)
+        plan.link = LinkChoices(cutOver: .promotion, setback: .never)
         let outcome = LinkRun.play(plan) { source, target in
             let (link, admin) = (LinkOperator(on: target, from: source), Operator(in: source.world))
             let client = KafkaClient("script", in: source.world)

@@ -79,6 +79,20 @@ import Testing
         }
     }
 
+    @Test func `a mirror holds the history from before a setback, or the one after it`() {
+        let (shared, lost, new) = (
+            Item.record(key: "a"), Item.record(key: "b"), Item.record(key: "c")
+        )
+        func rules(_ mirror: [Item]) -> Rules {
+            let after = Self.checker([shared, new, new], mirror)
+            return Self.checker([shared, lost], mirror)
+                .checkOneHistory(below: Int64(mirror.count), or: after).map(\.rule)
+        }
+        #expect(rules([shared, lost]) == [])
+        #expect(rules([shared, new, new]) == [])
+        #expect(rules([shared, lost, new]) == [.mirrorDiffers])
+    }
+
     // MARK: Promotions
 
     /// The source has committed a transaction whose marker was not mirrored.
@@ -129,6 +143,12 @@ import Testing
             ledger.see(Self.position(offset), end: end).map(\.rule)
         }
         #expect(found == [[], [], [.wrongPosition], [.wrongPosition]])
+    }
+
+    @Test func `a position may follow a rewind, but not beyond the end`() {
+        var ledger = PositionLedger()
+        let found = [5, 4, 10].map { ledger.see(Self.position($0), end: 9, mayRewind: true).count }
+        #expect(found == [0, 0, 1])
     }
 
     @Test func `a group that moves skips and repeats nothing`() {

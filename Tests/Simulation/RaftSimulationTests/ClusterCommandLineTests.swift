@@ -34,12 +34,16 @@ import Testing
     }
 
     @Test func `a run with a link is played again by its command`() throws {
-        let line = "link --seed 3 --seconds 5 --faults kills --cut-over failover --reverse yes"
+        let line =
+            "link --seed 3 --seconds 5 --faults kills --registry no --cut-over failover"
+            + " --reverse yes --setback never"
         guard case .cluster(let settings) = try Self.parse(line) else {
             Issue.record("\(line) is no run of clusters")
             return
         }
-        #expect(settings.plan.link == LinkChoices(cutOver: .failover, reverses: true))
+        #expect(
+            settings.plan.link == LinkChoices(cutOver: .failover, reverses: true, setback: .never)
+        )
         #expect(settings.plan.command == "chronik-sim " + line)
     }
 
@@ -53,6 +57,7 @@ import Testing
         "cluster --seed 1 --plant tree", "cluster --seeds 1-5 --tell",
         "cluster --seeds 1-5 --history x", "cluster --seed 1 --speed 3", "check", "check -x",
         "check a b", "link --seed 1 --faults wipes", "link --seed 1 --seconds 101",
+        "link --seed 1 --reverse yes --setback restore",
     ])
     func `what is wrong is said`(line: String) {
         #expect(throws: SimError.self) { try Self.parse(line) }

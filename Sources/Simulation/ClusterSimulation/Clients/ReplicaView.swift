@@ -40,7 +40,8 @@ enum ReplicaView {
         var position = marks.low
         while position < marks.high {
             // Without a wait, a fetch from the bucket only begins the download.
-            let wait: Int32 = client.world.bucket == nil ? 0 : 5_000
+            let isLocal = client.world.bucket == nil && client.world.shape.backupStore == nil
+            let wait: Int32 = isLocal ? 0 : 5_000
             let request = PartitionReader.request(place, position, waitMilliseconds: wait)
             guard let answer = await client.ask(node, request, version: 11),
                 let part = answer.responses.first?.partitions.first, part.errorCode == 0

@@ -7,9 +7,11 @@ import Coordinators
 import KafkaProtocol
 import Links
 import NodeCore
+import ObjectStorage
 import Operations
 import Platform
 import RaftRuntime
+import Security
 import Simulator
 import WriteAheadLog
 
@@ -84,6 +86,10 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         settings.objectStorage = bucket.flatMap {
             let store = StoreClient(of: shape.host(of: id), incarnation: shape.incarnation, to: $0)
             return shape.objectStorage?.settings(store)
+        }
+        if let store = shape.backupStore {
+            settings.objectStorage = ObjectStorageSettings(store: store)
+            settings.broker.brokerConfigs["log.remote.storage.enable"] = "true"
         }
         shape.security?.secure(&settings)
         self.settings = settings
@@ -269,6 +275,10 @@ struct ClusterShape {
     /// What the names of its hosts begin with, in a run with a link.
     var site: String?
     var linkSyncMilliseconds: Int64?
+    /// The bucket of a link's source that is to be restored; it has no faults.
+    var backupStore: (any ObjectStore)?
+    /// Whether a cluster of a run with a link has ACLs; its clients are super users.
+    var enforcesAcls = false
 
     /// A node that runs elsewhere than the others expect.
     var movedNode: (id: Int32, host: String)?
@@ -353,6 +363,10 @@ struct ClusterShape {
         let streams = StreamsHeartbeats.brokerConfigs(sessionMilliseconds: groupSessionMilliseconds)
         for (name, value) in streams { broker.brokerConfigs[name] = value }
         if hasRegistry { broker.schemaRegistryURL = "http://\(host(of: id)):8081" }
+        if enforcesAcls {
+            broker.authorization.isEnabled = true
+            broker.authorization.superUsers = [.anonymous]
+        }
         var wal = WALConfiguration(
             directory: "/data/wal",
             fileBytes: walFileBytes,

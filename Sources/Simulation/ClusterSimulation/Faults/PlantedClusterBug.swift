@@ -120,6 +120,17 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case drainSkipped = "drain-skipped"
     case lastPositionsSkipped = "last-positions-skipped"
     case openTransactionsKept = "open-transactions-kept"
+    case rewindNotFollowed = "rewind-not-followed"
+    case cutNotAwaited = "cut-not-awaited"
+    case deliveriesOutrunOutputs = "deliveries-outrun-outputs"
+    case settledRangesNotCarried = "settled-ranges-not-carried"
+    case shareRewindNotFollowed = "share-rewind-not-followed"
+    case groupConfigsNotFollowed = "group-configs-not-followed"
+    case denialTakenForFence = "denial-taken-for-fence"
+    case lostSchemaIDsReused = "lost-schema-ids-reused"
+    case markersNotAwaited = "markers-not-awaited"
+    case overlapNotCompared = "overlap-not-compared"
+    case conflictNotReported = "conflict-not-reported"
     case keptTopicRemoved = "kept-topic-removed"
     case keptRecordsDropped = "kept-records-dropped"
     case positionsNotSaved = "positions-not-saved"
@@ -252,6 +263,17 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .drainSkipped: .drainSkipped
         case .lastPositionsSkipped: .lastPositionsSkipped
         case .openTransactionsKept: .openTransactionsKept
+        case .rewindNotFollowed: .rewindNotFollowed
+        case .cutNotAwaited: .cutNotAwaited
+        case .deliveriesOutrunOutputs: .deliveriesOutrunOutputs
+        case .settledRangesNotCarried: .settledRangesNotCarried
+        case .shareRewindNotFollowed: .shareRewindNotFollowed
+        case .groupConfigsNotFollowed: .groupConfigsNotFollowed
+        case .denialTakenForFence: .denialTakenForFence
+        case .lostSchemaIDsReused: .lostSchemaIDsReused
+        case .markersNotAwaited: .markersNotAwaited
+        case .overlapNotCompared: .overlapNotCompared
+        case .conflictNotReported: .conflictNotReported
         case .keptTopicRemoved: .keptTopicRemoved
         case .keptRecordsDropped: .keptRecordsDropped
         case .positionsNotSaved: .positionsNotSaved

@@ -46,11 +46,21 @@ struct SiteContent: Sendable {
 struct CutOverAudit {
     let plan: LinkPlan
     let source: SiteContent
+    /// What the source held before a setback.
+    var lostSource: SiteContent?
     /// Before its own clients began.
     let target: SiteContent
     let topics: [PromotedTopic]
 
-    private var isPlanned: Bool { !topics.contains(where: \.result.isForced) }
+    var isPlanned: Bool { !topics.contains(where: \.result.isForced) }
+
+    /// Whether the target goes on as if it were the cluster that the source's clients knew.
+    var isSeamless: Bool { isPlanned && lostSource == nil }
+
+    /// The offsets below which the target's records are mirrored ones.
+    var ends: [TopicPartition: Int64] {
+        Dictionary(uniqueKeysWithValues: partitions.map { ($0.place, $0.promotion.offset) })
+    }
 
     private var partitions: [(place: TopicPartition, promotion: MirrorChecker.Promotion)] {
         topics.flatMap(\.partitions)
@@ -61,7 +71,7 @@ struct CutOverAudit {
     }
 
     private var movedPositions: [SavedState.GroupOffset] {
-        target.positions.filter { $0.group != LinkPlan.roamingGroup }
+        target.positions.filter { plan.movingGroups.contains($0.group) }
     }
 
     // MARK: The promotion
@@ -69,12 +79,24 @@ struct CutOverAudit {
     func checkPromotions() -> [HistoryViolation] {
         var found: [HistoryViolation] = []
         for (place, promotion) in partitions {
+            if let lostSource, promotion.isForced {
+                let (old, new) = (lostSource, source)
+                for (first, second) in zip(
+                    old.checkers(of: place, in: target, plan),
+                    new.checkers(of: place, in: target, plan)
+                ) {
+                    found += first.checkOneHistory(below: promotion.offset, or: second)
+                }
+                continue
+            }
             let knowsEnd = !promotion.isForced || plan.cutOver == .failoverFromIdle
             for checker in source.checkers(of: place, in: target, plan) {
                 found += checker.check(promotion, knowsSourceEnd: knowsEnd)
             }
             let start = target.start(of: place)
-            if start > source.start(of: place), !plan.hasRetention(place.topic) {
+            if start > max(source.start(of: place), lostSource?.start(of: place) ?? 0),
+                !plan.hasRetention(place.topic)
+            {
                 found.append(.init(.mirrorDiffers, "\(place) starts at \(start), after its source"))
             }
         }
@@ -92,6 +114,7 @@ struct CutOverAudit {
             let lost = topic.partitions.reduce(0) {
                 $0 + source.end(of: $1.place) - $1.promotion.offset
             }
+            guard lostSource == nil || !topic.result.isForced else { return nil }
             let isExact = !topic.result.isForced || plan.cutOver == .failoverFromIdle
             let told = shown?.integerValue
             guard isExact ? told != lost : told ?? 0 > lost else { return nil }
@@ -100,9 +123,10 @@ struct CutOverAudit {
         }
     }
 
-    /// A topic fails only if the source has deleted or compacted what the link lacked.
+    /// A topic fails only if the source has deleted or compacted what the link lacked, or gone back.
     func check(failures: [String: String]) -> [HistoryViolation] {
-        failures.sorted { $0.key < $1.key }.compactMap { topic, reason in
+        guard lostSource == nil else { return [] }
+        return failures.sorted { $0.key < $1.key }.compactMap { topic, reason in
             let hasExpired = partitions.contains {
                 $0.place.topic == topic && source.start(of: $0.place) > $0.promotion.offset
             }
@@ -115,9 +139,28 @@ struct CutOverAudit {
     }
 
     func checkPositions(after history: [HistoryEvent]) -> [HistoryViolation] {
-        let consumed = source.positions.filter { $0.group != LinkPlan.roamingGroup }
-        return PositionLedger.checkSkips(movedPositions, after: history)
+        let consumed = source.positions.filter { plan.movingGroups.contains($0.group) }
+        // A restore moves a position up to its log's start.
+        let moved = movedPositions.filter {
+            lostSource == nil || $0.offset > source.start(of: $0.place)
+        }
+        return PositionLedger.checkSkips(moved, after: history)
             + (isPlanned ? PositionLedger.checkRepeats(movedPositions, of: consumed) : [])
+    }
+
+    /// The applications' outputs are on the target for all input below their positions.
+    func checkInputs(of history: [HistoryEvent]) -> [HistoryViolation] {
+        guard !isSeamless else { return [] }
+        let old = lostSource ?? source
+        if ends.contains(where: { $0.value < old.end(of: $0.key) }) {
+            CoverageMark.inputsChecked.hit()
+        }
+        return FailoverChecker.checkInputs(
+            ending(history, with: old),
+            positions: movedPositions,
+            logs: target.places.flatMap { target.replicas[$0] ?? [] }.map(\.log),
+            ends: ends
+        )
     }
 
     /// The ids that the target must not give to a producer.
@@ -134,8 +177,10 @@ struct CutOverAudit {
     /// After a planned promotion that is the source's, as if both were one cluster. After a
     /// failover it is what was mirrored, as after a restore.
     func prehistory(of sourceHistory: [HistoryEvent]) -> [HistoryEvent] {
-        guard !isPlanned else { return sourceHistory }
-        let logs = partitions.map { mirroredLog(of: $0.place, below: $0.promotion.offset) }
+        guard !isSeamless else { return sourceHistory }
+        let logs = partitions.filter { !plan.unrecordedTopics.contains($0.place.topic) }.map {
+            mirroredLog(of: $0.place, below: $0.promotion.offset)
+        }
         let compacted = Set(topics.map(\.topic.name).filter(plan.isCompacted))
         let state = SavedState(name: "", requestedAt: 0, writtenAt: 0, logs: logs, offsets: [])
         let commits = movedPositions.flatMap {
@@ -164,13 +209,16 @@ struct CutOverAudit {
 
     /// Checks a history that ends with this content.
     func check(_ history: [HistoryEvent], endingWith content: SiteContent) -> [HistoryViolation] {
+        HistoryChecker.check(ending(history, with: content))
+    }
+
+    func ending(_ history: [HistoryEvent], with content: SiteContent) -> [HistoryEvent] {
         // A mirror's tombstones may have aged on the source, so no delay is promised.
         let delays = HistoryEvent.CompactionDelays(minLag: 0, deleteRetention: 0)
-        let compacted = plan.topics.filter { $0.compaction != nil }
-            .map { HistoryEvent.What.compacted(topic: $0.name, delays) }
+        let compacted = plan.firstTopics.filter(plan.isCompacted)
+            .map { HistoryEvent.What.compacted(topic: $0, delays) }
         let now = plan.simulation.clock.monotonicNanoseconds
-        let ending = (compacted + content.events).map { HistoryEvent(time: now, $0) }
-        return HistoryChecker.check(history + ending)
+        return history + (compacted + content.events).map { HistoryEvent(time: now, $0) }
     }
 }
 

@@ -35,7 +35,7 @@ final class EarlyWriter: @unchecked Sendable {
 
     func run() async {
         while !isEnding {
-            let places = link.topics.flatMap(\.topic.places)
+            let places = link.topics.flatMap(\.topic.places).filter(link.site.isRecorded)
             if let place = places.randomElement(using: &client.generator) { await write(to: place) }
             await client.pause(upTo: .milliseconds(link.released.isEmpty ? 600 : 100))
         }

@@ -23,6 +23,9 @@ final class LinkOperator: @unchecked Sendable {
     private(set) var released: Set<String> = []
     /// By topic, the first reason that was seen.
     private(set) var failures: [String: String] = [:]
+    /// The ids of the differences that a cut-over was told of, and that waiting would not end.
+    private(set) var listed: Set<String> = []
+    private(set) var accepted: Set<String> = []
     private var mayPause = true
 
     init(on site: LinkSite, from source: LinkSite) {
@@ -115,7 +118,50 @@ final class LinkOperator: @unchecked Sendable {
         }
     }
 
+    /// Tries the failed topics again, as the health suggests.
+    func resumeFailed() async {
+        guard !topics.isEmpty, !failures.isEmpty else { return }
+        let names = failures.keys.sorted()
+        while await ask("resume \(names)", .resume(Self.name, topics: names)) == nil {
+            await pause()
+        }
+        CoverageMark.failedTopicResumed.hit()
+        // Every node must know, or an outdated one would show the old failure.
+        await client.loop.sleep(nanoseconds: .milliseconds(200))
+        failures = [:]
+    }
+
     // MARK: The cut-over
+
+    @discardableResult
+    private func differences(in response: JSONValue?) -> [Difference] {
+        let all = response?["differences"]?.arrayValue?.compactMap(Difference.init(json:)) ?? []
+        for one in all { world.tell("\(one.id) \(one.effect), \(one.resolution): \(one.detail)") }
+        listed.formUnion(all.filter { $0.resolution != .waiting }.map(\.id))
+        return all
+    }
+
+    /// Accepts what the run has caused; any other difference that stops must end by itself.
+    private func beginPromotion(of names: [String]?) async {
+        guard let compared = await ask("compare", .compare(Self.name, topics: names)) else {
+            return
+        }
+        let caused = differences(in: compared).filter {
+            $0.stops && $0.resolution == .decision && site.plan.causes($0)
+        }
+        for difference in caused where accepted.insert(difference.id).inserted {
+            CoverageMark.accepted(difference.kind).hit()
+        }
+        var options = LinkRequest.PromotionOptions()
+        options.accepted = Set(caused.map(\.id)).sorted()
+        let request = LinkRequest.promote(Self.name, topics: names, options: options)
+        differences(in: await ask("promote \(names ?? []) with \(options.accepted)", request))
+    }
+
+    private func failOver(_ names: [String]?) async {
+        let request = LinkRequest.promote(Self.name, topics: names, isForced: true)
+        differences(in: await ask("fail over \(names ?? [])", request))
+    }
 
     /// Returns once these topics, or all, are promoted; if one has failed, they fail over.
     func promote(_ names: [String]? = nil, isForced: Bool) async {
@@ -138,10 +184,7 @@ final class LinkOperator: @unchecked Sendable {
             }
             if !uncommitted.isEmpty, mustForce || !isDraining {
                 released.formUnion(names ?? world.topics.map(\.name) + [LinkPlan.lateTopic])
-                await ask(
-                    "\(mustForce ? "fail over" : "promote") \(names ?? [])",
-                    .promote(Self.name, topics: names, isForced: mustForce)
-                )
+                if mustForce { await failOver(names) } else { await beginPromotion(of: names) }
             } else if !uncommitted.isEmpty, cancellations > 0, client.generator.chance(1, in: 4) {
                 cancellations -= 1
                 await ask("cancel the promotion", .resume(Self.name, topics: names))

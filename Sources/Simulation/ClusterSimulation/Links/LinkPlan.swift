@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaProtocol
 import Platform
 import Simulator
@@ -6,18 +7,30 @@ import Simulator
 package struct LinkChoices: Sendable, Equatable {
     package enum CutOver: String, Sendable { case promotion, failover }
 
+    /// How the source goes back in time before the cut-over.
+    package enum Setback: String, Sendable, CaseIterable {
+        case never
+        case oldDisks = "old-disks"
+        case restore
+    }
+
     package var cutOver: CutOver?
     /// Whether the source becomes the target's mirror after the cut-over.
     package var reverses: Bool?
+    package var setback: Setback?
 
-    package init(cutOver: CutOver? = nil, reverses: Bool? = nil) {
+    package init(cutOver: CutOver? = nil, reverses: Bool? = nil, setback: Setback? = nil) {
+        self.setback = setback
         self.cutOver = cutOver
         self.reverses = reverses
     }
 
     var arguments: [String] {
-        [cutOver.map { "--cut-over \($0)" }, reverses.map { "--reverse \($0 ? "yes" : "no")" }]
-            .compactMap(\.self)
+        [
+            cutOver.map { "--cut-over \($0)" }, reverses.map { "--reverse \($0 ? "yes" : "no")" },
+            setback.map { "--setback \($0.rawValue)" },
+        ]
+        .compactMap(\.self)
     }
 }
 
@@ -38,12 +51,22 @@ struct LinkPlan {
     static let lateTopic = "late"
     /// The group without members that commits any offset, also backwards and beyond the end.
     static let roamingGroup = "roaming"
+    /// Another such group, which may also commit on the mirror, as a trial job would.
+    static let trialGroup = "trial"
+    /// A share group without members, whose configuration and start change while the link runs.
+    static let idleShareGroup = "idle-workers"
+    /// The name that the source may give to a new topic, and that the target has already.
+    static let takenTopic = "taken"
 
+    /// With the seed's choice of share groups, the registry and ACLs.
     let run: ClusterPlan
     let simulation: Simulation
     let faults: ClusterFaults
     let cutOver: CutOver
     let reverses: Bool
+    let setback: LinkChoices.Setback
+    let hasTrial: Bool
+    let hasNameConflict: Bool
     /// Whether the source may delete or compact what the link lacks, so that a topic may fail.
     let mayOutrun: Bool
     /// The link's rate until a promotion has waited for it; `nil` for no limit.
@@ -59,10 +82,21 @@ struct LinkPlan {
     /// Each has one member, so that its commits only go forward.
     private(set) var groups: [(name: String, places: [TopicPartition])] = []
 
-    init(_ run: ClusterPlan) {
-        self.run = run
-        simulation = Simulation(seed: run.seed)
+    init(_ given: ClusterPlan) {
+        simulation = Simulation(seed: given.seed)
         var generator = simulation.makeGenerator()
+        var run = given
+        run.link = given.link ?? LinkChoices()
+        for workload in [\ClusterPlan.hasShareGroups, \.hasRegistry, \.isSecured] {
+            let isDrawn = generator.chance(1, in: 2)
+            run[keyPath: workload] = given[keyPath: workload] ?? isDrawn
+        }
+        self.run = run
+        (hasTrial, hasNameConflict) = (generator.chance(1, in: 3), generator.chance(1, in: 5))
+        let setbacks: [LinkChoices.Setback] =
+            run.link?.reverses == true ? [] : [.oldDisks, .restore]
+        let draw = generator.below(10)
+        setback = run.link?.setback ?? (draw < setbacks.count ? setbacks[draw] : .never)
         // Other faults seldom meet the steps of a cut-over.
         let drawn = ClusterFaults.draw(&generator).union(generator.chance(1, in: 2) ? .upsets : [])
         faults = (run.faults ?? drawn).intersection(.ofLink)
@@ -71,12 +105,18 @@ struct LinkPlan {
             .failoverFromUnreachable,
         ]
         let kind = run.link?.cutOver ?? (generator.chance(3, in: 5) ? .promotion : .failover)
-        cutOver = kind == .promotion ? .promotion : failovers[generator.below(failovers.count)]
-        reverses = run.link?.reverses ?? generator.chance(1, in: 3)
-        mayOutrun = !reverses && generator.chance(1, in: 3)
+        let failover =
+            setback == .never ? failovers[generator.below(failovers.count)] : .failoverFromIdle
+        cutOver = kind == .promotion ? .promotion : failover
+        reverses = run.link?.reverses ?? (setback == .never && generator.chance(1, in: 3))
+        mayOutrun = !reverses && setback == .never && generator.chance(1, in: 3)
         bytesPerSecond = generator.chance(1, in: 3) ? 1_000 << generator.below(3) : nil
-        promotesEarly = kind == .promotion && bytesPerSecond == nil && generator.chance(1, in: 2)
-        sourceShape = Self.drawShape("source", incarnation: 1, for: run, &generator)
+        promotesEarly =
+            kind == .promotion && bytesPerSecond == nil && setback == .never
+            && generator.chance(1, in: 2)
+        var shape = Self.drawShape("source", incarnation: 1, for: run, &generator)
+        if setback == .restore { shape.backupStore = SimulatedObjectStore(simulation) }
+        sourceShape = shape
         targetShape = Self.drawShape("target", incarnation: 2, for: run, &generator)
         drawWorkload(&generator)
     }
@@ -91,8 +131,39 @@ struct LinkPlan {
         (transactions?.applications ?? []).indices.map(TransactionalApplication.id)
     }
 
+    /// The applications' inputs and outputs, which must move together.
+    var transactionalTopics: [String] {
+        let inputs = (transactions?.applications ?? []).filter(\.consumes).map(\.input?.topic)
+        return topics.filter { $0.isTransactional || inputs.contains($0.name) }.map(\.name)
+    }
+
+    /// Every group that commits offsets.
+    var allGroups: [String] { movingGroups + [Self.roamingGroup, Self.trialGroup] }
+
+    /// The topics of queues and schemas, whose records are no part of a history.
+    var unrecordedTopics: [String] {
+        (run.hasShareGroups == true ? [SharePlan.queue, SharePlan.deadLetters] : [])
+            + (run.hasRegistry == true ? [SchemasTopic.name] : [])
+    }
+
+    /// The topics that the source has when the link is created.
+    var firstTopics: [String] { topics.map(\.name) + unrecordedTopics }
+
+    /// Whether the run gives cause for a difference that the operator must accept.
+    ///
+    /// All else must follow, so a promotion that waits for another acceptance does not converge.
+    func causes(_ difference: Difference) -> Bool {
+        switch difference.kind {
+        case .topic: hasNameConflict && difference.name == Self.takenTopic
+        case .positions: hasTrial && difference.name == Self.trialGroup
+        // A grant that is revoked after a first promotion stays.
+        case .acl: promotesEarly && difference.name != Difference.wholeKind
+        default: false
+        }
+    }
+
     func isCompacted(_ topic: String) -> Bool {
-        topics.contains { $0.name == topic && $0.compaction != nil }
+        topic == SchemasTopic.name || topics.contains { $0.name == topic && $0.compaction != nil }
     }
 
     /// Whether each replica moves its log start by itself.
@@ -109,6 +180,7 @@ struct LinkPlan {
         var shape = ClusterShape.draw(&generator, for: run)
         (shape.site, shape.incarnation, shape.keepsLittle) = (site, incarnation, [false])
         shape.linkSyncMilliseconds = [300, 1_000, 5_000][generator.below(3)]
+        shape.enforcesAcls = run.isSecured == true
         shape.scrubIntervalMilliseconds = 60_000
         return shape
     }

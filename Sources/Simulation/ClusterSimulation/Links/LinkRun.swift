@@ -20,11 +20,13 @@ package final class LinkRun: @unchecked Sendable {
     private let between: SiteFaults
     private let link: LinkOperator
     private let changes: SourceChanges
+    private let rules: RuleChanges
     private let watcher: MirrorWatcher
     private let writer: EarlyWriter
     /// The clients that change the source, and those that run on the target until the promotion.
     private var changers: [Flag] = []
     private var watchers: [Flag] = []
+    private var lateTopicIsDone = Flag()
     private var story: [String] = []
     private var episodes = 0
 
@@ -36,6 +38,7 @@ package final class LinkRun: @unchecked Sendable {
         between = SiteFaults(between: source.world, and: target.world)
         link = LinkOperator(on: target, from: source)
         changes = SourceChanges(plan, at: source, for: link)
+        rules = RuleChanges(at: source)
         watcher = MirrorWatcher(plan, on: link, from: source)
         writer = EarlyWriter(on: link)
         for site in sites {
@@ -117,25 +120,37 @@ package final class LinkRun: @unchecked Sendable {
     private func mirror() throws(Stuck) {
         source.world.tell(
             "\(plan.cutOver), reverses \(plan.reverses), may outrun \(plan.mayOutrun), rate"
-                + " \(plan.bytesPerSecond ?? 0), promotes early \(plan.promotesEarly)"
+                + " \(plan.bytesPerSecond ?? 0), promotes early \(plan.promotesEarly),"
+                + " setback \(plan.setback), trial \(plan.hasTrial), topics \(plan.firstTopics)"
         )
         for node in sites.flatMap(\.world.nodes) { node.start() }
         for site in sites { try site.bringUp() }
         try source.perform("topics are created") { await self.changes.createTopics() }
+        try target.perform("a name is taken") {
+            await self.changes.createTakenTopic(on: self.target)
+        }
         source.startClients()
+        if plan.run.isSecured == true { changers.append(source.start { await self.rules.run() }) }
         pass(.milliseconds(Int64(source.world.generator.below(1_500))))
         try source.perform("records are deleted") { await self.changes.deleteSomeRecords() }
         try target.perform("the link is created") {
             await self.link.create(bytesPerSecond: self.plan.bytesPerSecond)
         }
-        try target.wait("the topics are mirrored") {
+        try target.wait("the topics and the share groups' configurations are mirrored") {
             target.world.nodes.allSatisfy { node in
-                plan.topics.allSatisfy { node.image.topic($0.name) != nil }
+                plan.firstTopics.allSatisfy { node.image.topic($0) != nil }
+                    && (source.world.shares?.groups ?? []).allSatisfy {
+                        !node.image.configs(of: .group($0.rules.group)).isEmpty
+                    }
             }
         }
-        changers = [
-            source.start { await self.changes.addLateTopic() },
-            source.start { await self.changes.commitAnyOffsets() },
+        lateTopicIsDone = source.start { await self.changes.addLateTopic() }
+        changers += [
+            source.start { await self.changes.commitAnyOffsets(of: LinkPlan.roamingGroup) },
+            source.start { await self.changes.commitAnyOffsets(of: LinkPlan.trialGroup) },
+            source.start { await self.changes.createTakenTopic(on: self.source) },
+            source.start { await self.changes.changeShareGroupAtTimes() },
+            target.start { await self.changes.runTrialJob() },
             source.start { await self.changes.deleteRecordsAtTimes() },
         ]
         target.start { await self.link.pauseAtTimes() }
@@ -154,14 +169,16 @@ package final class LinkRun: @unchecked Sendable {
     // MARK: The cut-over
 
     private func cutOver() throws(Stuck) -> CutOverAudit {
+        var lost: SiteContent?
         switch plan.cutOver {
         case .promotion, .failoverFromIdle:
+            // Without faults they would settle every job.
+            if plan.setback == .never { source.shares?.dismissWorkers() }
             try mend()
-            try stopSource()
-            if plan.cutOver == .promotion, plan.bytesPerSecond == nil { try awaitConvergence() }
-            let before = try describeSource()
+            if plan.setback == .never { try prepareSource() } else { lost = try setSourceBack() }
+            let before = try source.describe()
             try promote()
-            for line in try describeSource() where !before.contains(line) {
+            for line in try source.describe() where !before.contains(line) {
                 source.world.report(.wrongAnswer, "the promotion has changed the source: \(line)")
             }
         case .failoverFromBusy, .failoverFromUnreachable:
@@ -169,19 +186,60 @@ package final class LinkRun: @unchecked Sendable {
             try promote()
             try stopSource()
         }
-        return try audit(against: try read(source))
+        return try audit(against: try source.read(), lost: lost)
+    }
+
+    private func prepareSource() throws(Stuck) {
+        try stopSource()
+        guard plan.cutOver == .promotion else { return }
+        // Otherwise the promotion itself must bring what the last round has not.
+        if plan.bytesPerSecond == nil, source.world.generator.chance(1, in: 2) {
+            try awaitConvergence()
+        }
+        guard plan.run.isSecured == true, source.world.generator.chance(2, in: 3) else { return }
+        try source.perform("the writers are fenced") {
+            await self.rules.fence(self.plan.topics.map(\.name))
+        }
+    }
+
+    /// Returns what the source held before it went back.
+    private func setSourceBack() throws(Stuck) -> SiteContent {
+        try wait("the late topic is done", for: lateTopicIsDone, on: link)
+        let setback = try SourceSetback(backingUp: source)
+        pass(.milliseconds(Int64(source.world.generator.below(2_500))))
+        try stopSource()
+        watcher.stopConsumers()
+        let lost = try source.read()
+        // A link that meets the shorter log has it easier than one that meets it regrown.
+        if source.world.generator.chance(1, in: 2) { between.separate() }
+        watcher.hasSetback = true
+        try setback.goBack()
+        // It ends the transactions and the locks that the backup has.
+        try source.stopClients(settlingJobs: false)
+        try source.perform("other records are written") { [plan, target] in
+            await setback.writeOtherRecords(to: plan.plainPlaces, past: target)
+        }
+        between.mend()
+        try target.perform("the link is resumed") { await self.link.resume() }
+        for isRetry in [false, true] {
+            if isRetry {
+                try target.perform("topics are resumed") { await self.link.resumeFailed() }
+            }
+            pass(.milliseconds(Int64(target.world.generator.below(4_000))))
+        }
+        return lost
     }
 
     private func stopSource() throws(Stuck) {
         // No producer is added after this.
-        try wait("the late topic is done", for: changers[0], on: link)
-        try source.stopClients()
+        try wait("the late topic is done", for: lateTopicIsDone, on: link)
+        try source.stopClients(settlingJobs: false)
         try source.wait("the source is left alone") { changers.allSatisfy(\.isSet) }
     }
 
     /// The log starts follow also while nothing is written.
     private func awaitConvergence() throws(Stuck) {
-        let names = plan.topics.map(\.name) + [LinkPlan.lateTopic]
+        let names = plan.firstTopics + [LinkPlan.lateTopic]
         for isDeleted in [false, true] {
             if isDeleted {
                 try source.perform("records are deleted") { await self.changes.deleteSomeRecords() }
@@ -195,8 +253,7 @@ package final class LinkRun: @unchecked Sendable {
     private func promote() throws(Stuck) {
         watcher.stopConsumers()
         let isForced = plan.cutOver != .promotion
-        // Topics that share transactions go together.
-        let first = plan.topics.filter(\.isTransactional).map(\.name)
+        let first = plan.transactionalTopics
         let isSplit = !first.isEmpty && target.world.generator.chance(1, in: 4)
         let promoted = target.start {
             if isSplit { await self.link.promote(first, isForced: isForced) }
@@ -218,49 +275,25 @@ package final class LinkRun: @unchecked Sendable {
         try target.wait("the watchers are done") { watchers.allSatisfy(\.isSet) }
     }
 
-    private func read(_ site: LinkSite, topics names: [String]? = nil) throws(Stuck) -> SiteContent
-    {
-        let topics = (site.image?.sortedTopics ?? []).filter {
-            names?.contains($0.name) ?? !$0.isInternal
-        }
-        let reader = SiteReader("auditor", in: site.world)
-        let groups = plan.movingGroups + [LinkPlan.roamingGroup]
-        return try site.perform("everything is read") {
-            SiteContent(
-                replicas: await reader.replicas(of: topics),
-                positions: await reader.allPositions(of: groups)
-            )
-        }
-    }
-
-    /// The source's topics, configurations, ends and positions, in lines.
-    private func describeSource() throws(Stuck) -> [String] {
-        try source.awaitEqualReplicas()
-        let topics = (source.image?.sortedTopics ?? []).filter { !$0.isInternal }
-        let reader = SiteReader("auditor", in: source.world)
-        let groups = plan.movingGroups + [LinkPlan.roamingGroup]
-        return try source.perform("the source is described") {
-            var lines = ["\(topics.map(\.name))", "\(await reader.allPositions(of: groups))"]
-            for topic in topics {
-                lines.append("\(topic.name) \(topic.configs.sorted { $0.key < $1.key })")
-                for place in topic.places {
-                    let end = await reader.insist { await reader.end(of: place) }
-                    lines.append("\(place) ends at \(end)")
-                }
-            }
-            return lines
-        }
-    }
-
-    private func audit(against content: SiteContent) throws(Stuck) -> CutOverAudit {
+    private func audit(
+        against content: SiteContent,
+        lost: SiteContent?
+    ) throws(Stuck) -> CutOverAudit {
         try target.awaitEqualReplicas()
         let status = try target.perform("the status is read") { await self.link.status() }
         let topics = link.topics.compactMap(PromotedTopic.init)
-        let mirrored = try read(target, topics: topics.map(\.topic.name))
-        let audit = CutOverAudit(plan: plan, source: content, target: mirrored, topics: topics)
+        let mirrored = try target.read(topics: topics.map(\.topic.name))
+        let audit = CutOverAudit(
+            plan: plan,
+            source: content,
+            lostSource: lost,
+            target: mirrored,
+            topics: topics
+        )
         let (world, history) = (target.world, source.world.history)
         world.add(audit.checkPromotions() + audit.check(status: status ?? .null))
         world.add(audit.check(failures: link.failures) + audit.checkPositions(after: history))
+        world.add(audit.checkInputs(of: history) + (try compareStates(after: audit)))
         for position in mirrored.positions {
             watcher.see(position, end: audit.promotionOffset(of: position.place))
         }
@@ -272,8 +305,25 @@ package final class LinkRun: @unchecked Sendable {
         let reads = world.history.filter {
             $0.isOfMirrorConsumer && $0.time < watcher.cutOverAt ?? 0
         }
-        world.add(audit.check(history.merged(with: reads), endingWith: content))
+        world.add(audit.check(history.merged(with: reads), endingWith: lost ?? content))
         return audit
+    }
+
+    private func compareStates(after audit: CutOverAudit) throws(Stuck) -> [HistoryViolation] {
+        guard audit.isPlanned || plan.cutOver == .failoverFromIdle && audit.lostSource == nil else {
+            return []
+        }
+        let own = (source.image?.sortedTopics ?? []).filter { !$0.isInternal }
+        let (theirs, ours) = try target.perform("both clusters' state is read") { [self] in
+            (
+                await SiteState.read(source, of: plan, topics: own, ignoring: rules.fenceAcls),
+                await SiteState.read(target, of: plan, topics: audit.topics.map(\.topic))
+            )
+        }
+        guard audit.isPlanned else { return theirs.checkSkips(in: ours, listed: link.listed) }
+        CoverageMark.statesCompared.hit()
+        if audit.lostSource != nil { CoverageMark.promotedAfterSetback.hit() }
+        return theirs.check(carriedTo: ours, listed: link.listed, accepted: link.accepted)
     }
 
     // MARK: After the cut-over
@@ -284,6 +334,7 @@ package final class LinkRun: @unchecked Sendable {
         for id in audit.mirroredProducers {
             target.world.producerStarted("a producer of the source", id: id)
         }
+        handOverWorkloads(after: audit)
         target.startClients()
         target.startConsumers()
         // They may be moved aside, which takes their replicas away as a deletion does.
@@ -291,19 +342,40 @@ package final class LinkRun: @unchecked Sendable {
             source.world.deletes(topic.topic.name)
         }
         let back = LinkOperator(on: source, from: target)
-        let rejoined =
-            plan.reverses
-            ? source.start { [topics = audit.topics] in await back.rejoin(topics) } : nil
+        // The registry's topic is never moved aside, and a failover may have left schemas in it.
+        let returning = audit.topics.filter { !$0.topic.holdsSchemas || !$0.result.isForced }
+        let rejoined = plan.reverses ? source.start { await back.rejoin(returning) } : nil
         beginFaults()
         pass(.seconds(plan.run.seconds) / 2)
         try mend()
-        try target.stopClients()
-        let content = try read(target, topics: names)
+        if let registry = target.registry {
+            try target.perform("every node registers, and lists the same schemas") { [target] in
+                target.world.areProducersEnding = true
+                await registry.awaitConvergence(of: target.world.nodes)
+            }
+        }
+        try target.stopClients(settlingJobs: true)
+        let content = try target.read(topics: names)
+        target.shares?.check(audit.ending([], with: content))
         let history = target.world.history.filter { !$0.isOfMirrorConsumer }
         target.world.add(audit.check(prehistory + history, endingWith: content))
         guard let rejoined else { return }
         try wait("the source's topics rejoin", for: rejoined, on: back)
-        try checkReversal(by: back, of: names, to: content, after: audit)
+        try checkReversal(by: back, of: returning.map(\.topic.name), to: content, after: audit)
+    }
+
+    /// The target's queues and registry are judged by what the source's clients have seen.
+    private func handOverWorkloads(after audit: CutOverAudit) {
+        // The source's clocks have set the times at which jobs are due.
+        target.world.clocks = max(target.world.clocks, source.world.clocks)
+        if let old = source.shares {
+            target.shares?.takeOver(from: old, ends: audit.ends, isPlanned: audit.isSeamless)
+        }
+        // A source that starts from a copy of its disks cannot know which ids it has lost.
+        guard let old = source.registry, plan.setback != .oldDisks || !audit.isPlanned else {
+            return
+        }
+        target.registry?.takeOver(from: old, isPlanned: audit.isSeamless)
     }
 
     /// The old source has the new one's records and positions, and takes no writes.
@@ -328,22 +400,23 @@ package final class LinkRun: @unchecked Sendable {
             )
         }
         let (reader, writer) = (SiteReader("auditor", in: world), EarlyWriter(on: back))
-        let wanted = content.positions.filter { $0.group != LinkPlan.roamingGroup }
-        try source.perform("the positions follow back") { [groups = plan.movingGroups] in
-            for place in content.places { await writer.write(to: place) }
+        let wanted = content.positions.filter { plan.movingGroups.contains($0.group) }
+        let places = content.places.filter { names.contains($0.topic) }
+        try source.perform("the positions follow back") { [source, groups = plan.movingGroups] in
+            for place in places where source.isRecorded(place) { await writer.write(to: place) }
             while !PositionLedger.checkRepeats(await reader.allPositions(of: groups), of: wanted)
                 .isEmpty
             {
                 await reader.client.pause(upTo: .seconds(1))
             }
         }
-        let mirrored = try read(source, topics: names)
-        for place in content.places {
+        let mirrored = try source.read(topics: names)
+        for place in places {
             for checker in content.checkers(of: place, in: mirrored, plan) {
                 world.add(checker.checkBatches(below: content.end(of: place)))
             }
         }
-        for position in mirrored.positions where position.group != LinkPlan.roamingGroup {
+        for position in mirrored.positions where plan.movingGroups.contains(position.group) {
             watcher.see(position, end: content.end(of: position.place))
         }
     }
@@ -359,6 +432,8 @@ package final class LinkRun: @unchecked Sendable {
             outcome.polled += world.counts.polled
             outcome.commits += world.counts.commits
             outcome.transactions += world.counts.transactions
+            outcome.deliveries += world.counts.deliveries
+            outcome.schemas += world.counts.schemas
             outcome.topics += world.counts.topics
             outcome.leaders += world.counts.reigns
             outcome.answered += world.counts.answered
@@ -370,11 +445,11 @@ package final class LinkRun: @unchecked Sendable {
         (outcome.faults, outcome.episodes, outcome.lastEvents) = (plan.faults, episodes, story)
         (outcome.trace, outcome.steps) = (plan.simulation.trace.description, plan.simulation.steps)
         outcome.time = plan.simulation.clock.monotonicNanoseconds
-        outcome.marks =
-            (CoverageMark.mirroringMarks + CoverageMark.linksMarks + CoverageMark.simulatorMarks)
-            .map {
-                ($0, $0.count)
-            }
+        let marks: [[CoverageMark]] = [
+            CoverageMark.mirroringMarks, CoverageMark.linksMarks, CoverageMark.linkRunMarks,
+            CoverageMark.simulatorMarks,
+        ]
+        outcome.marks = marks.joined().map { ($0, $0.count) }
         return outcome
     }
 }

@@ -12,18 +12,21 @@ final class LinkSite: @unchecked Sendable {
     struct Stuck: Error {}
 
     let world: ClusterWorld
-    private let plan: LinkPlan
+    let plan: LinkPlan
     /// One for each time of faults; their planned events refer to them until the simulation ends.
     private(set) var troubles: [Troubles]
     private var producers: [SimulatedProducer] = []
     private var members: [GroupMember] = []
     private var consumers: [AssignedConsumer] = []
     private var transactions: TransactionWorkload?
+    let shares: ShareWorkload?
+    let registry: RegistryWorkload?
 
     init(_ shape: ClusterShape, of plan: LinkPlan, clients: SimulatedPlatform) {
         self.plan = plan
         world = ClusterWorld(shape, of: plan, clients: clients)
         troubles = [Troubles(world)]
+        (shares, registry) = (ShareWorkload(in: world), RegistryWorkload(in: world))
     }
 
     private var loop: EventLoop { world.clients.loops[0] }
@@ -32,6 +35,11 @@ final class LinkSite: @unchecked Sendable {
     /// What some node that serves knows; another may know more.
     var image: MetadataImage? {
         world.nodes.filter(\.isUp).randomElement(using: &world.generator)?.image
+    }
+
+    /// Whether the partition's records are part of the history.
+    func isRecorded(_ place: TopicPartition) -> Bool {
+        !plan.unrecordedTopics.contains(place.topic)
     }
 
     // MARK: Running the simulation
@@ -106,6 +114,8 @@ final class LinkSite: @unchecked Sendable {
         for member in members { start { await member.run() } }
         transactions = TransactionWorkload(in: world)
         transactions?.begin()
+        if let shares { start { await shares.run() } }
+        if let registry { start { await registry.run() } }
     }
 
     /// They read every partition from its start, until the clients have stopped.
@@ -117,12 +127,15 @@ final class LinkSite: @unchecked Sendable {
     }
 
     /// Returns once no client works, no transaction is open, and all replicas end alike.
-    func stopClients() throws(Stuck) {
+    ///
+    /// Share groups leave what they have not settled, unless `settlingJobs`.
+    func stopClients(settlingJobs: Bool) throws(Stuck) {
         (world.areProducersEnding, world.areGroupsEnding) = (true, true)
         guard let transactions else { return }
+        if let shares { try stop(shares, settlingJobs: settlingJobs) }
         try wait("producers and members are done") {
             producers.allSatisfy(\.hasEnded) && members.allSatisfy(\.hasEnded)
-                && transactions.hasEnded
+                && transactions.hasEnded && registry?.hasEnded ?? true
         }
         try perform("transactions complete") { [nodeIDs] in
             await transactions.awaitCompletion(on: nodeIDs)
@@ -137,6 +150,53 @@ final class LinkSite: @unchecked Sendable {
                     while await reader.stableOffset(group: group, of: place) == nil {}
                 }
             }
+        }
+    }
+
+    private func stop(_ shares: ShareWorkload, settlingJobs: Bool) throws(Stuck) {
+        guard settlingJobs else {
+            shares.dismissWorkers()
+            return try wait("the share groups' clients are done") { shares.hasEnded }
+        }
+        do {
+            try perform("share groups settle every record") { await shares.finish() }
+        } catch {
+            world.tell(shares.unfinished)
+            throw error
+        }
+    }
+
+    /// Every replica of these topics, or of all, and the groups' positions.
+    func read(topics names: [String]? = nil) throws(Stuck) -> SiteContent {
+        let topics = (image?.sortedTopics ?? []).filter {
+            names?.contains($0.name) ?? (!$0.isInternal && $0.name != LinkPlan.takenTopic)
+        }
+        let (reader, groups) = (SiteReader("auditor", in: world), plan.allGroups)
+        return try perform("everything is read") {
+            SiteContent(
+                replicas: await reader.replicas(of: topics),
+                positions: await reader.allPositions(of: groups)
+            )
+        }
+    }
+
+    /// The topics, configurations, rules, ends and positions, in lines.
+    func describe() throws(Stuck) -> [String] {
+        try awaitEqualReplicas()
+        let image = image ?? MetadataImage()
+        let topics = image.sortedTopics.filter { !$0.isInternal }
+        let (reader, groups) = (SiteReader("auditor", in: world), plan.allGroups)
+        return try perform("the cluster is described") {
+            var lines = ["\(topics.map(\.name))", "\(await reader.allPositions(of: groups))"]
+            lines.append("\(image.acls.all.map { "\($0)" }.sorted())")
+            for topic in topics {
+                lines.append("\(topic.name) \(topic.configs.sorted { $0.key < $1.key })")
+                for place in topic.places {
+                    let end = await reader.insist { await reader.end(of: place) }
+                    lines.append("\(place) ends at \(end)")
+                }
+            }
+            return lines
         }
     }
 

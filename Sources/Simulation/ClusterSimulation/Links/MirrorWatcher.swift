@@ -16,7 +16,10 @@ final class MirrorWatcher: @unchecked Sendable {
     private var ledger = PositionLedger()
     /// From this time on a mirror may differ from its source, and is not read any more.
     private(set) var cutOverAt: Int64?
+    private var roamed: Int64 = 0
     var isEnding = false
+    /// Every position on the source may have gone back.
+    var hasSetback = false
 
     init(_ plan: LinkPlan, on link: LinkOperator, from source: LinkSite) {
         self.plan = plan
@@ -26,7 +29,7 @@ final class MirrorWatcher: @unchecked Sendable {
 
     private var world: ClusterWorld { link.site.world }
 
-    func stopConsumers() { cutOverAt = world.simulation.clock.monotonicNanoseconds }
+    func stopConsumers() { cutOverAt = cutOverAt ?? world.simulation.clock.monotonicNanoseconds }
 
     func consume(_ place: TopicPartition) async {
         let (ours, theirs) = (
@@ -62,7 +65,14 @@ final class MirrorWatcher: @unchecked Sendable {
     }
 
     func see(_ position: PositionLedger.Position, end: Int64?) {
-        for found in ledger.see(position, end: end) { world.report(found.rule, found.what) }
+        let isRoaming = position.group == LinkPlan.roamingGroup
+        if isRoaming, exchange(&roamed, with: position.offset) > position.offset {
+            CoverageMark.rewindSeen.hit()
+        }
+        let mayRewind = hasSetback || !plan.movingGroups.contains(position.group)
+        for found in ledger.see(position, end: end, mayRewind: mayRewind) {
+            world.report(found.rule, found.what)
+        }
     }
 
     /// Returns once every topic of an idle source has its ends and starts here, or one has failed.

@@ -1,3 +1,4 @@
+import Bytes
 import ClusterMetadata
 import KafkaHistory
 import KafkaMessages
@@ -11,6 +12,7 @@ final class SiteReader: @unchecked Sendable {
     typealias Position = SavedState.GroupOffset
 
     let requests: RetryingClient
+    private var written = 0
 
     var client: KafkaClient { requests.client }
 
@@ -92,13 +94,32 @@ final class SiteReader: @unchecked Sendable {
     private func log(of place: TopicPartition, on node: Int32) async -> SavedState.Log? {
         guard let held = await ReplicaView.batches(client, node, place) else { return nil }
         // A replica takes several fetches, and a cleaning may come between two of them.
-        if client.world.compaction(of: place.topic) != nil,
+        if client.world.compactedTopics.contains(place.topic),
             await ReplicaView.batches(client, node, place)?.batches != held.batches
         {
             return nil
         }
         let offsets = min(held.low, held.high)..<held.high
         return SavedState.Log(place, offsets: offsets, batches: held.batches)
+    }
+
+    /// One attempt to write a batch of records that are all different.
+    func write(_ count: Int64, to place: TopicPartition) async {
+        var builder = RecordBatchBuilder(baseTimestamp: client.loop.clock.wallMilliseconds)
+        for _ in 0..<count {
+            written += 1
+            let text = ByteSlice(Array("\(client.name):\(written)".utf8))
+            builder.append(key: text, value: text)
+        }
+        var part = ProduceRequest.PartitionProduceData()
+        (part.index, part.records) = (place.partition, ByteRope(builder.finish().bytes))
+        var topic = ProduceRequest.TopicProduceData()
+        (topic.name, topic.partitionData) = (place.topic, [part])
+        var request = ProduceRequest()
+        (request.acks, request.timeoutMs, request.topicData) = (-1, 1_000, [topic])
+        _ = await requests.send(request, version: 9, to: .leader(place), attempts: 1) {
+            $0.responses.first?.partitionResponses.first?.errorCode
+        }
     }
 
     /// Whether the records below `offset` are known to be deleted.

@@ -27,6 +27,53 @@ final class SourceChanges: @unchecked Sendable {
 
     func createTopics() async {
         for topic in plan.topics { await create(topic.name, partitions: topic.partitions) }
+        await source.shares?.configure()
+        await source.registry?.registerOne(on: world.nodes[0])
+    }
+
+    /// The target has the name first.
+    func createTakenTopic(on site: LinkSite) async {
+        guard plan.hasNameConflict else { return }
+        let (admin, client) = (Operator(in: site.world), KafkaClient("admin", in: site.world))
+        if site === source { await client.pause(upTo: .seconds(plan.run.seconds)) }
+        while !(await admin.create(LinkPlan.takenTopic, 1, replicas: 3, configs: [])) {
+            await client.pause(upTo: .milliseconds(200))
+        }
+        // Records that the link cannot copy hold the positions back.
+        guard site === source, client.generator.chance(1, in: 2) else { return }
+        await SiteReader("taker", in: world).write(
+            1,
+            to: .init(topic: LinkPlan.takenTopic, partition: 0)
+        )
+    }
+
+    /// Changes the idle share group's configuration, and moves its start forwards and back.
+    func changeShareGroupAtTimes() async {
+        let (admin, reader) = (Operator(in: world), SiteReader("group-admin", in: world))
+        let (client, group) = (reader.client, LinkPlan.idleShareGroup)
+        let place = TopicPartition(topic: SharePlan.queue, partition: 0)
+        while world.shares != nil, !world.areProducersEnding {
+            let limit = ("share.delivery.count.limit", "\(2 + client.generator.below(8))")
+            _ = await admin.configure(.group, group, [limit])
+            let end = await reader.end(of: place) ?? 0
+            var part = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition()
+            (part.partitionIndex, part.startOffset) = (
+                0, Int64(client.generator.below(Int(end) + 1))
+            )
+            var topic = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestTopic()
+            (topic.topicName, topic.partitions) = (place.topic, [part])
+            var request = AlterShareGroupOffsetsRequest()
+            (request.groupId, request.topics) = (group, [topic])
+            _ = await reader.requests.send(
+                request,
+                version: 0,
+                to: .groupCoordinator(group),
+                attempts: 2
+            ) {
+                $0.errorCode
+            }
+            await client.pause(upTo: .seconds(1))
+        }
     }
 
     private func create(_ name: String, partitions: Int32) async {
@@ -88,24 +135,53 @@ final class SourceChanges: @unchecked Sendable {
         }
     }
 
-    func commitAnyOffsets() async {
+    func commitAnyOffsets(of group: String) async {
         let requests = RetryingClient("roamer", requestTimeout: .seconds(2), in: world)
-        let (client, place) = (requests.client, plan.plainPlaces[0])
         while !world.areGroupsEnding {
-            var part = OffsetCommitRequest.OffsetCommitRequestPartition()
-            let end = Int(world.acknowledgedEnds[place] ?? 0)
-            part.committedOffset = Int64(client.generator.below(2 * end + 10))
-            (part.partitionIndex, part.committedMetadata) = (place.partition, "")
-            var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
-            (topic.name, topic.partitions) = (place.topic, [part])
-            var request = OffsetCommitRequest()
-            (request.groupId, request.topics) = (LinkPlan.roamingGroup, [topic])
-            (request.generationIdOrMemberEpoch, request.memberId) = (-1, "")
-            let coordinator = RetryingClient.Destination.groupCoordinator(request.groupId)
-            _ = await requests.send(request, version: 7, to: coordinator, attempts: 1) {
-                $0.topics.first?.partitions.first?.errorCode
-            }
-            await client.pause(upTo: .milliseconds(600))
+            let end = Int(world.acknowledgedEnds[plan.plainPlaces[0]] ?? 0)
+            // The trial group stays behind what its job commits on the mirror.
+            let limit = group == LinkPlan.trialGroup ? end / 2 + 1 : 2 * end + 10
+            await commit(Int64(requests.client.generator.below(limit)), of: group, via: requests)
+            await requests.client.pause(upTo: .milliseconds(600))
         }
+    }
+
+    /// Consumes the mirror to its end under the name of a group of the source, once or twice.
+    func runTrialJob() async {
+        let reader = SiteReader("trial-job", in: link.site.world)
+        for _ in 0...reader.client.generator.below(2) where plan.hasTrial {
+            await reader.client.pause(upTo: .seconds(plan.run.seconds) / 2)
+            guard let end = await reader.end(of: plan.plainPlaces[0]),
+                await commit(end, of: LinkPlan.trialGroup, via: reader.requests)
+            else { continue }
+            CoverageMark.trialCommitted.hit()
+        }
+    }
+
+    @discardableResult
+    private func commit(
+        _ offset: Int64,
+        of group: String,
+        via requests: RetryingClient
+    ) async -> Bool {
+        let place = plan.plainPlaces[0]
+        var part = OffsetCommitRequest.OffsetCommitRequestPartition()
+        (part.partitionIndex, part.committedOffset) = (place.partition, offset)
+        part.committedMetadata = ""
+        var topic = OffsetCommitRequest.OffsetCommitRequestTopic()
+        (topic.name, topic.partitions) = (place.topic, [part])
+        var request = OffsetCommitRequest()
+        (request.groupId, request.topics) = (group, [topic])
+        (request.generationIdOrMemberEpoch, request.memberId) = (-1, "")
+        let outcome = await requests.send(
+            request,
+            version: 7,
+            to: .groupCoordinator(group),
+            attempts: 2
+        ) {
+            $0.topics.first?.partitions.first?.errorCode
+        }
+        guard case .done = outcome else { return false }
+        return true
     }
 }

@@ -53,6 +53,12 @@ final class RegistryWorkload: @unchecked Sendable {
         versionCount = old.versionCount
     }
 
+    /// Goes on with the registry of a link's source; a failover may lose versions, but frees no id.
+    func takeOver(from old: RegistryWorkload, isPlanned: Bool) {
+        ledger = old.ledger.restored(requestedAt: isPlanned ? .max : .min)
+        versionCount = old.versionCount
+    }
+
     func record(_ change: (inout SchemaLedger) -> Void) {
         guard !world.isOver else { return }
         change(&ledger)
@@ -179,10 +185,7 @@ final class RegistryWorkload: @unchecked Sendable {
         let isWritable =
             !world.nodes.contains(where: \.isWiped)
             || nodes.contains { $0.image.topic(SchemasTopic.name) != nil }
-        for node in nodes where isWritable {
-            let schema = newSchema()
-            _ = await insist(on: node) { await $0.register(schema, in: "only-\(schema)") }
-        }
+        for node in nodes where isWritable { await registerOne(on: node) }
         while !world.isOver {
             var lists: [[Entry]?] = []
             for node in nodes { lists.append(await insist(on: node) { await $0.list() }) }
@@ -190,6 +193,11 @@ final class RegistryWorkload: @unchecked Sendable {
             lastFailure = "the nodes list different versions: \(lists.map { $0?.count ?? 0 })"
             await client.pause(upTo: .seconds(1))
         }
+    }
+
+    func registerOne(on node: SimulatedNode) async {
+        let schema = newSchema()
+        _ = await insist(on: node) { await $0.register(schema, in: "only-\(schema)") }
     }
 
     /// Repeats a request until it succeeds; `nil` if the run ends first.

@@ -108,7 +108,7 @@ package final class ClusterRun {
         }
         recordCompactedTopics()
         world.add(HistoryChecker.check(world.history))
-        shares?.check()
+        shares?.check(world.history)
         backups?.checkPoints(restored: restored)
         conclude()
     }

@@ -264,6 +264,7 @@ final class ClusterWorld: @unchecked Sendable {
         course = Course(seconds: 0, from: 0, &generator)
         self.generator = generator
         makeNodes()
+        if plan.hasShareGroups == true { shares = SharePlan(for: self) }
     }
 
     private func makeNodes() {
@@ -455,6 +456,9 @@ final class ClusterWorld: @unchecked Sendable {
     /// Who has won an election, by group and term.
     private var winners: [[UInt64]: (node: Int32, life: Int)] = [:]
     private var newestTerms: [UInt64: UInt64] = [:]
+
+    /// A cluster that goes back to a backup uses its terms again.
+    func forgetElections() { (winners, newestTerms) = ([:], [:]) }
 
     func newestTerm(of group: UInt64) -> UInt64? { newestTerms[group] }
 

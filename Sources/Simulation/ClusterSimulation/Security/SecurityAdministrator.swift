@@ -173,7 +173,7 @@ final class SecurityAdministrator {
         return request
     }
 
-    private static func deletion(of acl: AclBinding) -> DeleteAclsRequest {
+    static func deletion(of acl: AclBinding) -> DeleteAclsRequest {
         var entry = DeleteAclsRequest.DeleteAclsFilter()
         entry.resourceTypeFilter = acl.resourceType.rawValue
         (entry.resourceNameFilter, entry.patternTypeFilter) = (
@@ -186,7 +186,7 @@ final class SecurityAdministrator {
         return request
     }
 
-    private static func alteration(
+    static func alteration(
         of entity: QuotaEntity,
         _ key: QuotaKey,
         to value: Double?

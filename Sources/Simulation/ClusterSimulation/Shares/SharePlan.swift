@@ -57,7 +57,7 @@ struct SharePlan {
             topicConfigs += [("remote.storage.enable", "true"), local]
         }
         // The others may lose their majority, or have too many partitions.
-        let others = world.topics.filter {
+        let others = (world.plan.link == nil ? world.topics : []).filter {
             $0.keepsReplicas && $0.replicas >= min(3, world.nodes.count) && $0.partitions <= 3
         }
         for number in 0...generator.below(2) {

@@ -83,6 +83,19 @@ final class ShareWorkload: @unchecked Sendable {
         }
     }
 
+    /// Goes on with the groups of a link's source, whose topics were promoted at these `ends`.
+    func takeOver(from old: ShareWorkload, ends: [TopicPartition: Int64], isPlanned: Bool) {
+        let now = world.simulation.clock.monotonicNanoseconds
+        for (group, former) in zip(groups, old.groups) {
+            group.sessions = former.sessions
+            group.history =
+                isPlanned
+                ? former.history.restored(requestedAt: now, writtenAt: now, ends: ends)
+                : former.history.failedOver(at: now, ends: ends)
+        }
+        for (producer, former) in zip(producers, old.producers) { producer.sent = former.sent }
+    }
+
     // MARK: The start
 
     /// Creates the queue last, so that a node that knows it has the groups' configurations too.
@@ -127,6 +140,13 @@ final class ShareWorkload: @unchecked Sendable {
     }
 
     // MARK: The end
+
+    /// The workers leave, whatever is not settled.
+    func dismissWorkers() {
+        for group in groups { group.isEnding = true }
+    }
+
+    var hasEnded: Bool { producers.allSatisfy(\.hasEnded) && workers.allSatisfy(\.hasEnded) }
 
     /// Returns once the brokers say that every record is settled, and the workers have left.
     func finish() async {
@@ -179,7 +199,8 @@ final class ShareWorkload: @unchecked Sendable {
         return true
     }
 
-    func check() {
+    /// `events` must end with the replicas.
+    func check(_ events: [HistoryEvent]) {
         // Retention runs on each node, and a replica that has gone may have begun later.
         let hasSameDisks = !world.hasChangedDisks && world.damagedNodes.isEmpty
         let known = world.topics.filter { topic in
@@ -195,7 +216,7 @@ final class ShareWorkload: @unchecked Sendable {
         // Without the queue's replicas, each acknowledged job counts, whatever a node has deleted.
         let own = [SharePlan.deadLetters] + (world.hasWrongNode ? [] : [SharePlan.queue])
         let sources = ShareSources(
-            world.history,
+            events,
             queued: Dictionary(uniqueKeysWithValues: producers.map { ($0.place, $0.sent) }),
             topics: Set(known.map(\.name) + own)
         )

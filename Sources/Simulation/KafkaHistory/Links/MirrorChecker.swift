@@ -60,6 +60,14 @@ package struct MirrorChecker {
         return offset.map { violation(.mirrorDiffers, "offset \($0) is not the source's") } ?? []
     }
 
+    /// A source that went back to a backup has had two histories, and a mirror may hold either.
+    package func checkOneHistory(below end: Int64, or other: MirrorChecker) -> [HistoryViolation] {
+        guard let first = checkBatches(below: end).first,
+            let second = other.checkBatches(below: end).first
+        else { return [] }
+        return violation(.mirrorDiffers, "it holds two histories: \(first.what); \(second.what)")
+    }
+
     private static func isCopy(_ a: RecordBatch, of b: RecordBatch) -> Bool {
         a.bytes.prefix(epochBytes.lowerBound) == b.bytes.prefix(epochBytes.lowerBound)
             && a.bytes.dropFirst(epochBytes.upperBound) == b.bytes.dropFirst(epochBytes.upperBound)

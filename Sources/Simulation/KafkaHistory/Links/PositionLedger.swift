@@ -13,11 +13,19 @@ package struct PositionLedger {
         return [HistoryViolation(.wrongPosition, "\(subject), \(what)")]
     }
 
-    /// No position is rewound or lies beyond the mirror's `end`, which was read after it.
-    package mutating func see(_ position: Position, end: Int64?) -> [HistoryViolation] {
+    /// No position lies beyond the mirror's `end`, which was read after it.
+    ///
+    /// None goes back unless `mayRewind`, which says that the source's position may have.
+    package mutating func see(
+        _ position: Position,
+        end: Int64?,
+        mayRewind: Bool = false
+    ) -> [HistoryViolation] {
         let key = Reader(process: position.group, place: position.place)
         let before = newest.updateValue(position.offset, forKey: key) ?? -1
-        if position.offset < before { return Self.violation(position, "and was at \(before)") }
+        if position.offset < before, !mayRewind {
+            return Self.violation(position, "and was at \(before)")
+        }
         guard let end, position.offset > end else { return [] }
         return Self.violation(position, "which ends at \(end)")
     }

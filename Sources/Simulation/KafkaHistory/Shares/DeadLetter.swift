@@ -12,6 +12,8 @@ struct DeadLetter {
     let source: TopicPartition
     let offset: Int64
     let deliveryCount: Int
+    /// The source wrote it before a failover, so its record may have been delivered again.
+    var isMirrored = false
 
     /// `nil` if a header is missing.
     init?(_ record: Record, partition: Int32) {

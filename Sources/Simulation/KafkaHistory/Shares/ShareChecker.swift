@@ -22,7 +22,7 @@ package struct ShareChecker {
         _ history: ShareHistory,
         _ sources: ShareSources
     ) -> [HistoryViolation] {
-        var (letters, violations) = readLetters(of: history.rules, sources)
+        var (letters, violations) = readLetters(of: history, sources)
         for (place, records) in DeliveredRecord.all(of: history, sources) {
             let own = Dictionary(grouping: letters.filter { $0.source == place }, by: \.offset)
             var checker = ShareChecker(
@@ -39,18 +39,22 @@ package struct ShareChecker {
     }
 
     private static func readLetters(
-        of rules: ShareRules,
+        of history: ShareHistory,
         _ sources: ShareSources
     ) -> ([DeadLetter], [HistoryViolation]) {
+        let (rules, ends) = (history.rules, history.mirroredEnds)
         guard let target = rules.deadLetters else { return ([], []) }
         var (letters, violations) = ([DeadLetter](), [HistoryViolation]())
         for partition in 0..<target.partitions {
             let place = TopicPartition(topic: target.topic, partition: partition)
             for (offset, record) in (sources.retained[place] ?? [:]).sorted(by: { $0.key < $1.key })
             {
-                if let letter = DeadLetter(record, partition: partition),
+                if var letter = DeadLetter(record, partition: partition),
                     letter.source.partition % target.partitions == partition
                 {
+                    letter.isMirrored = offset < ends[place] ?? 0
+                    // Its record stayed on the source, and the offset is another's now.
+                    if letter.isMirrored, letter.offset >= ends[letter.source] ?? 0 { continue }
                     if letter.group == rules.group { letters.append(letter) }
                 } else {
                     let what = "\(place) at \(offset) lacks a header, or is in the wrong partition"
@@ -171,7 +175,7 @@ package struct ShareChecker {
     // MARK: In the end
 
     private mutating func check(_ letter: DeadLetter, _ record: DeliveredRecord) {
-        if record.attempts.contains(where: { $0.outcome?.kind == .accept }) {
+        if !letter.isMirrored, record.attempts.contains(where: { $0.outcome?.kind == .accept }) {
             violate(.wrongDeadLetter, record, "is a dead letter, and was accepted")
         } else if record.firstSent(.reject) == nil,
             mayBeExhausted(record) == nil || letter.deliveryCount != rules.deliveryLimit

@@ -94,6 +94,8 @@ package struct ShareHistory: Sendable {
     package var settledEnds: [TopicPartition: Int64] = [:]
     /// What was sent before this time went to the cluster that this one is restored from.
     private(set) var restoredAt = Int64.min
+    /// After a failover, the offsets below which each partition has its source's records.
+    private(set) var mirroredEnds: [TopicPartition: Int64] = [:]
 
     package init(_ rules: ShareRules) { self.rules = rules }
 
@@ -121,6 +123,15 @@ package struct ShareHistory: Sendable {
             if sent.confirmedAt ?? .max >= requestedAt { sent.confirmedAt = nil }
             next.acknowledgements.append(sent)
         }
+        return next
+    }
+
+    /// The history with which a link's target begins after a failover at these `ends`.
+    ///
+    /// Any acknowledgement may be lost, also one whose dead letter was mirrored.
+    package func failedOver(at time: Int64, ends: [TopicPartition: Int64]) -> ShareHistory {
+        var next = restored(requestedAt: .min, writtenAt: time, ends: ends)
+        next.mirroredEnds = ends
         return next
     }
 }
