@@ -32,8 +32,6 @@ struct GroupInfo {
     let state: String
     let assignor: String
     let members: [Member]
-    /// Of a share group: each join and each leave raises it.
-    private(set) var epoch: Int32?
 
     /// As ListGroups names the type.
     var protocolName: String {
@@ -78,7 +76,6 @@ struct GroupInfo {
 
     init(_ group: ShareGroupDescribeResponse.DescribedGroup) {
         (id, kind, state, assignor) = (group.groupId, .share, group.groupState, group.assignorName)
-        epoch = group.groupEpoch
         members = group.members.map { member in
             Member(
                 id: member.memberId,

@@ -11,7 +11,7 @@ enum LinkCopyBack: Command {
         "Appends to the source what was written here since the promotion, to go back to Kafka.",
         details: """
             Stop this cluster's clients first. It copies the committed records, and the positions \
-            of the groups that have moved here, also back. It lists what it cannot carry, and \
+            of the groups that have moved here. It lists what it cannot carry, and \
             refuses if that would lose, skip or open something. After an interruption, run it again.
             """,
         parameters: [LinkClient.name, LinkClient.topics, Differences.accept] + LinkSource.parameters

@@ -1,4 +1,7 @@
 import Arguments
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
 import Platform
 
 /// Plans a promotion, starts it, and waits while the cluster carries it out.
@@ -44,8 +47,6 @@ final class Promotion {
     private let source: BatchClient?
     private let fence: WriteFence?
     private var differences = Differences(in: .null)
-    /// Those of `--accept` that the cluster has listed; it refuses any other.
-    private var accepted: [String] = []
     private var request = Request.notAccepted
     private var isFenceRaised = false
 
@@ -108,7 +109,10 @@ final class Promotion {
                 "It will wait until this has ended: \(review.obstacles.joined(separator: "; "))"
             )
         }
-        for warning in review.warnings { context.output.warn(warning) }
+        for warning in differences.isCompared ? link.problems : review.warnings
+        where !differences.all.contains(where: { warning.hasPrefix($0.detail) }) {
+            context.output.warn(warning)
+        }
         return try await differences.confirm(plan, context)
     }
 
@@ -118,13 +122,6 @@ final class Promotion {
         if seeksHidden, let source {
             hidden = try await HiddenState(at: source, of: link, patterns: client.patterns)
         }
-        let given = context.arguments.all(Differences.accept)
-        if !given.isEmpty, link.hasComparison {
-            let listed = Set(
-                Differences(in: try await client.compare()).all.filter(\.stops).map(\.id)
-            )
-            accepted = given.distinct.filter(listed.contains)
-        }
         let response = try await client.post(kind.rawValue, fields + [("dry_run", .bool(true))])
         let found = try await Differences(in: response.json, with: hidden, context)
         if seeksHidden { differences = found }
@@ -132,7 +129,8 @@ final class Promotion {
     }
 
     private var fields: JSONFields {
-        client.selection + (accepted.isEmpty ? [] : [("accept", .strings(accepted))])
+        let accepted = link.hasComparison ? context.arguments.all(Differences.accept) : []
+        return client.selection + (accepted.isEmpty ? [] : [("accept", .strings(accepted))])
     }
 
     // MARK: Carrying it out
@@ -140,7 +138,9 @@ final class Promotion {
     /// Returns the selected topics once all are promoted.
     func carryOut() async throws -> [LinkView.Topic] {
         guard !pending.isEmpty else { return selected }
-        if fence != nil, !selected.contains(where: \.isPromoting) { try await catchUp() }
+        if let fence, !selected.contains(where: \.isPromoting) {
+            try await catchUp(with: fence.source.cluster)
+        }
         context.interrupt.handle()
         do {
             isFenceRaised = fence != nil
@@ -157,15 +157,15 @@ final class Promotion {
     }
 
     /// Waits for all that can happen while the source's writers still run.
-    private func catchUp() async throws {
+    private func catchUp(with source: ClusterClient) async throws {
         let rest: [String] = try await context.poll(milliseconds: milliseconds) {
             let review = try await review()
             if let refusal = review.refusal(mayWait: true) {
                 differences.print(refusing: nil, context)
                 throw refusal
             }
-            let link = try await client.read()
-            let rest = review.preconditions + link.lagBeyondASecond(of: topics(in: link))
+            var rest = review.preconditions
+            if rest.isEmpty { rest = try await lagAfterASecond(behind: source) }
             if let first = rest.first { context.output.progress(first, done: 0, of: 1) }
             return rest
         } until: {
@@ -176,6 +176,24 @@ final class Promotion {
                 "nothing was changed, and the writers were not stopped: \(abridged(rest, separator: "; "))",
                 remedy: "give a longer --wait; see `chronik link status \(link.name)`"
             )
+        }
+    }
+
+    /// Empty if the mirrors reach the source's present ends within a second.
+    ///
+    /// The lag in the status would not do: it is only as new as the last fetch of a throttled link.
+    private func lagAfterASecond(behind source: ClusterClient) async throws -> [String] {
+        let names = Set(pending)
+        let partitions = try await source.metadata(of: nil).topics.compactMap(TopicInfo.init)
+            .filter { names.contains($0.name) }.flatMap(\.partitions)
+        let ends = try await OffsetLookup(.latest, in: source).offsets(of: partitions)
+        return try await context.poll(milliseconds: 1_000) {
+            topics(in: try await client.read()).flatMap(\.partitions).compactMap { mirror in
+                guard let end = ends[mirror.id], mirror.end ?? -1 < end else { return nil }
+                return "\(mirror.id) has yet to reach offset \(end)"
+            }
+        } until: {
+            $0.isEmpty
         }
     }
 

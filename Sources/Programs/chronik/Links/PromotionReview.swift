@@ -13,14 +13,13 @@ struct PromotionReview {
 
     let differences: Differences
     let obstacles: [String]
-    /// Those that are not among the differences.
     let warnings: [String]
     let steps: Table
 
     init(_ response: AdminDocument, _ differences: Differences) throws {
         self.differences = differences
         obstacles = try response.texts("obstacles")
-        warnings = differences.isCompared ? [] : try response.texts("warnings")
+        warnings = try response.texts("warnings")
         let rows: [[Cell]] = try response.list("topics").map {
             [
                 .text(try $0.text("name")), .integer(try $0.integer("partitions")),
@@ -62,22 +61,5 @@ struct PromotionReview {
         phrases.contains { phrase in
             sentence.utf8.indices.contains { sentence.utf8[$0...].starts(with: phrase.utf8) }
         }
-    }
-}
-
-extension LinkView {
-    /// Empty if the link would copy what these topics lack within a second, at its present rate.
-    func lagBeyondASecond(of topics: [Topic]) -> [String] {
-        let mirrors = topics.filter { !$0.isPromoted }
-        guard let own = mirrors.map(\.lag).total else {
-            return [
-                "the lag of \(abridged(mirrors.filter { $0.lag == nil }.map(\.name))) is not known"
-            ]
-        }
-        var perSecond: Int64 = 0
-        if let lag, let seconds = json["seconds_left"]?.integerValue, seconds > 0 {
-            perSecond = lag / seconds
-        }
-        return own <= perSecond ? [] : ["the mirrors are \(counted(own, "offset")) behind"]
     }
 }

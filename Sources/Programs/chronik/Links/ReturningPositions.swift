@@ -9,9 +9,9 @@ struct ReturningPosition {
     enum Origin: Equatable {
         /// The link has copied it, so the source's is the same or newer.
         case imported
-        /// Since the promotion; a start offset has no time.
-        case setHere(time: Int64?)
-        /// Release 0.3.0 does not say when an offset was committed.
+        /// Since the promotion.
+        case setHere(time: Int64)
+        /// A start offset has no time, and release 0.3.0 does not give that of a commit.
         case unknown
     }
 
@@ -25,11 +25,11 @@ struct ReturningPosition {
         guard translated != theirs.offset else { return false }
         let isForward = translated > theirs.offset
         switch origin {
-        // No import is beyond the promotion.
+        // The times are from two nodes' clocks, but no import is beyond the promotion.
         case .imported: return isForward && offset > promotionOffset
         case .unknown: return isForward
         case .setHere(let time):
-            if let time, let theirTime = theirs.time { return time > theirTime }
+            if let theirTime = theirs.time { return time > theirTime }
             // Only after an earlier copy can the group be beyond the promotion there.
             return isForward || theirs.offset <= promotionOffset
         }
@@ -68,7 +68,8 @@ struct ReturningPositions {
                 guard let promotion = promotions[id] else { continue }
                 positions[id] = ReturningPosition(
                     offset: commit.offset,
-                    origin: Self.origin(of: commit, in: group, promotedAt: promotion.time),
+                    origin: commit.time.map { $0 > promotion.time ? .setHere(time: $0) : .imported }
+                        ?? .unknown,
                     promotionOffset: promotion.offset
                 )
             }
@@ -79,16 +80,6 @@ struct ReturningPositions {
             )
         }
         try here.failures.check()
-    }
-
-    private static func origin(
-        of commit: GroupQueries.Commit,
-        in group: GroupInfo,
-        promotedAt: Int64
-    ) -> ReturningPosition.Origin {
-        // A share group that a link has made stays in its first epoch until it has had a member.
-        if let epoch = group.epoch { return epoch > 1 ? .setHere(time: nil) : .imported }
-        return commit.time.map { $0 > promotedAt ? .setHere(time: $0) : .imported } ?? .unknown
     }
 
     /// A group that does not exist has no position; one that fails is reported, and left out.
@@ -153,9 +144,9 @@ struct ReturningPositions {
             group.id.wireText,
             .differs,
             .decision,
-            "group \(group.id.wireText) seems to have moved on the source since it did here, and stays in "
+            "group \(group.id.wireText) keeps its position on the source, which may be the newer one: "
                 + abridged(places, separator: "; "),
-            remedy: "if that is wrong, run `chronik group seek` there"
+            remedy: "if it is not, run `chronik group seek` there"
         )
     }
 }
