@@ -1,3 +1,5 @@
+import Bytes
+import ClusterMetadata
 import Compression
 import KafkaClient
 import KafkaProtocol
@@ -97,7 +99,7 @@ struct PartitionTail {
                 messages.append(message(of: record))
                 bytes += record.approximateBytes
             }
-            if messages.isEmpty { break }
+            if messages.allSatisfy(isRegistryNoOp) { break }
             if producer == nil {
                 producer = try await TopicProducer(topic: id.topic, codec: .lz4, in: source)
             }
@@ -113,6 +115,12 @@ struct PartitionTail {
             sourceEnd: end,
             translations: translation.finish(at: end)
         )
+    }
+
+    /// Such as the gap in schema ids after a failover, which a source that has lost nothing does not need.
+    private func isRegistryNoOp(_ message: TopicProducer.Message) -> Bool {
+        id.topic == SchemasTopic.name
+            && message.key?.array.starts(with: #"{"keytype":"NOOP""#.utf8) == true
     }
 
     private func message(of record: Record) -> TopicProducer.Message {
