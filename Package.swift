@@ -172,6 +172,7 @@ let package = Package(
         module("Mirroring", in: .node, ["Partitions", "KafkaClient"]),
         module("ControlPlane", in: .node, ["Partitions", "RaftTransport"]),
         module("ShareDelivery", in: .node, ["ControlPlane"]),
+        module("PartitionStates", in: .node, ["ShareDelivery", "Mirroring"]),
         module("Coordination", in: .node, ["ShareDelivery"]),
         module("Registry", in: .node, ["ControlPlane", "SchemaRegistry"]),
         module("Links", in: .node, ["Coordination", "Mirroring"]),
@@ -184,9 +185,9 @@ let package = Package(
             in: .node,
             ["Registry", "ClientMetrics", "Undo", "KafkaServer", "KafkaClient"]
         ),
-        module("Broker", in: .node, ["KafkaAPIs", "Operations", "Links"]),
+        module("Broker", in: .node, ["KafkaAPIs", "Operations", "Links", "PartitionStates"]),
 
-        module("Inspection", in: .management, ["ShareDelivery", "Mirroring"]),
+        module("Inspection", in: .management, ["PartitionStates"]),
         module("Admin", in: .management, ["Authentication", "JSONParsing"]),
         module("AdminHTTP", in: .management, ["Admin", "CMicroHTTPD"]),
         module("ConsoleAssets", in: .management, ["CConsoleFiles"]),

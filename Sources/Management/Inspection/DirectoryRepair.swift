@@ -2,10 +2,9 @@ import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import LogStorage
-import Mirroring
 import NodeCore
+import PartitionStates
 import Platform
-import ShareDelivery
 import WriteAheadLog
 
 /// Salvages what is readable in the data directory of a stopped standalone node; blocks.
@@ -158,7 +157,7 @@ extension PartitionInspection {
         let rebuild = try PartitionRebuild(
             survey,
             staging: staging,
-            features: [ShareTable.self, MirrorSection.self],
+            features: RegisteredStates.all,
             now: now
         )
         for state in survey.segments where !survey.isRepairedFromBucket(state) {

@@ -7,13 +7,13 @@ import LogStorage
 import Mirroring
 import NodeCore
 import ObjectStorage
+import PartitionStates
 import Partitions
 import Platform
 import Raft
 import RaftRuntime
 import RaftTransport
 import Registry
-import ShareDelivery
 import WriteAheadLog
 
 /// The shards, each with the features that observe its partitions.
@@ -87,7 +87,7 @@ struct PartitionLayer: Sendable {
 
     /// Before any partition starts.
     private func addFeatures(to shard: isolated PartitionShard) -> ShardMaintenance {
-        shard.features.states = [ShareTable.self, MirrorSection.self]
+        shard.features.states = RegisteredStates.all
         shard.features.transactionVerifier = verifier
         shard.features.schemaValidator = schemas
         shard.features.leadershipGate = restorer

@@ -20,7 +20,7 @@ package enum StateOutcome: Sendable, Equatable {
     case carried
     /// Carried but for this, which the command names.
     case partly(String)
-    /// Not carried, and named by the command; with what that means.
+    /// Not carried, and named by the command; with a clause that says what that means.
     case named(String)
 }
 
@@ -51,23 +51,23 @@ extension StateKind {
         }
     }
 
-    private static let sincePoint = StateOutcome.partly("Changes since the point are lost.")
+    private static let sincePoint = StateOutcome.partly("changes since the point are lost")
     private static let sinceSurvivors = StateOutcome.partly(
-        "Changes that no survivor has are lost."
+        "changes that no survivor has are lost"
     )
     private static let sinceContact = StateOutcome.partly(
-        "Changes since the link last read them are lost."
+        "changes since the link last read them are lost"
     )
-    private static let staysHere = StateOutcome.named("Changes since the promotion stay here.")
+    private static let staysHere = StateOutcome.named("changes since the promotion stay here")
 
     private var row: Row {
         switch self {
         case .records:
             Row(
-                retention: .named("They are deleted."),
+                retention: .named("the records are deleted"),
                 undo: .carried,
                 restore: .partly(
-                    "Later records are lost, and those of topics that are not tiered."
+                    "later records are lost, and those of topics that are not tiered"
                 ),
                 recovery: Self.sinceSurvivors,
                 mirroring: .carried,
@@ -77,13 +77,13 @@ extension StateKind {
             )
         case .positions:
             Row(
-                retention: .partly("A group skips the records that it has not read."),
+                retention: .named("a group skips the records that it has not read"),
                 undo: .carried,
                 restore: .partly(
-                    "Later commits are lost, and offsets move into the restored logs."
+                    "later commits are lost, and offsets move into the restored logs"
                 ),
                 recovery: .partly(
-                    "Commits that no survivor has are lost, and an offset beyond its log goes back."
+                    "commits that no survivor has are lost, and an offset beyond its log goes back"
                 ),
                 mirroring: .carried,
                 cutOver: .carried,
@@ -92,25 +92,25 @@ extension StateKind {
             )
         case .deliveryState:
             Row(
-                retention: .named("A share group skips the records that it has not settled."),
+                retention: .named("a share group skips the records that it has not settled"),
                 undo: .carried,
                 restore: Self.sincePoint,
                 recovery: Self.sinceSurvivors,
                 mirroring: .carried,
                 cutOver: .carried,
                 failover: Self.sinceContact,
-                copyBack: .named("Only start offsets go back; later records are delivered again.")
+                copyBack: .named("only start offsets go back; later records are delivered again")
             )
         case .producers:
             Row(
                 retention: .carried,
                 undo: .carried,
-                restore: .named("Transactional ids begin anew, and open transactions are aborted."),
+                restore: .named("transactional ids begin anew, and open transactions are aborted"),
                 recovery: Self.sinceSurvivors,
                 mirroring: Self.producersBeginAnew,
                 cutOver: Self.producersBeginAnew,
                 failover: .named(
-                    "Transactional ids begin anew, and open transactions are aborted."
+                    "transactional ids begin anew, and open transactions are aborted"
                 ),
                 copyBack: Self.producersBeginAnew
             )
@@ -128,19 +128,19 @@ extension StateKind {
         case .link:
             Row(
                 retention: .carried,
-                undo: .partly("A deleted mirror returns as an ordinary topic."),
-                restore: .partly("Links are paused, and changes since the point are lost."),
+                undo: .partly("a deleted mirror returns as an ordinary topic"),
+                restore: .partly("links are paused, and changes since the point are lost"),
                 recovery: Self.sinceSurvivors,
                 mirroring: Self.linksStay,
                 cutOver: Self.linksStay,
                 failover: Self.linksStay,
-                copyBack: .named("This cluster's other links stay here.")
+                copyBack: .named("this cluster's other links stay here")
             )
         }
     }
 
     private static let producersBeginAnew = StateOutcome.named(
-        "Transactional ids and sequences begin anew."
+        "transactional ids and sequences begin anew"
     )
-    private static let linksStay = StateOutcome.named("The source's own links stay there.")
+    private static let linksStay = StateOutcome.named("the source's own links stay there")
 }

@@ -102,6 +102,27 @@ struct LinkComparer {
         )
         let here =
             rules.stopped + rules.gaps(reports.partitions) + rules.atFailover(reports.partitions)
-        return Result(differences: [unknown] + here + remembered)
+        // With an error, a planned cut-over is refused, and nothing is left behind.
+        let behind = error == nil ? leftBehind(since) : []
+        return Result(differences: [unknown] + here + remembered + behind)
+    }
+
+    /// The inventory's other kinds that a failover does not carry, of those that the link copies.
+    private func leftBehind(_ since: String) -> [Difference] {
+        let needed: [StateKind: ClusterLink.Extra] = [
+            .acl: .acls, .quota: .quotas, .clientMetrics: .quotas, .user: .users,
+        ]
+        let hasSchemas = context.image.topics(of: link).contains(where: \.topic.holdsSchemas)
+        return StateKind.allCases.compactMap { kind in
+            guard kind != .records, kind != .schemas || hasSchemas,
+                needed[kind].map(link.extras.contains) ?? true
+            else { return nil }
+            return switch kind.outcome(of: .failover) {
+            case .carried: nil
+            case .partly: kind.lostChanges("on the source \(since)")
+            case .named(let detail):
+                Difference(kind, Difference.wholeKind, .differs, .decision, detail)
+            }
+        }
     }
 }

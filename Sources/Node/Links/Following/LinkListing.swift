@@ -8,6 +8,22 @@ struct LinkListing: FollowedState {
 
     func compare(in scope: ComparisonScope) async throws -> (differences: [Difference], changes: ())
     {
+        if scope.occasion == .copyBack {
+            let others = scope.context.image.links.all.filter {
+                $0.id != scope.link.id && $0.state != .promoted
+            }
+            return (
+                others.map {
+                    Difference(
+                        kind,
+                        $0.name,
+                        .differs,
+                        .decision,
+                        "this cluster's link \($0.name.quotedInput) is not copied back"
+                    )
+                }, ()
+            )
+        }
         guard scope.occasion == .check || scope.occasion == .cutOver else { return ([], ()) }
         let names = try await SourceDetails(source: scope.source).links()
         let differences = names.prefix(ClusterLink.maxCount).map {

@@ -10,6 +10,7 @@ import NodeCore
 import Platform
 import Raft
 import RaftRuntime
+import ShareDelivery
 import Simulator
 import Testing
 
@@ -24,7 +25,7 @@ import Testing
     /// What the node has of the partition after the commands, a kill, and the repair of its directory.
     private func repaired(
         after commands: [PartitionCommand]
-    ) throws -> (sections: CheckpointSections, mirror: MirrorCheckpoint?, producers: Int) {
+    ) throws -> (sections: CheckpointSections, features: FeatureSections, producers: Int) {
         // From level 4 on, a mirror's log that no link explains is promoted.
         let cluster = try NodeCluster(1, seed: 82) {
             ($0.cluster, $0.broker.maxFeatureLevel) = (nil, .level3)
@@ -57,7 +58,7 @@ import Testing
         let found = try #require(machine.node).admin.shards.compactMap { shard in
             try cluster.perform { _ in
                 await shard.readEach {
-                    ($0.log.sections, $0.log.mirror, $0.log.producers.producers.count)
+                    ($0.log.sections, $0.log.features, $0.log.producers.producers.count)
                 }[
                     Self.id
                 ]
@@ -74,8 +75,15 @@ import Testing
             mirror.stage = .promoted(MirrorPromotion(offset: 1, highestProducerID: 7, aborted: []))
         }
         let (_, kept, producers) = try repaired(after: [.mirror(copying), .mirror(mirror)])
-        #expect(kept == mirror)
+        #expect(kept[MirrorSection.self].encoded() == mirror.entry.dropFirst(1))
         #expect(producers == (isPromoted ? 0 : 1))
+    }
+
+    @Test func `a share group keeps its start`() throws {
+        let start = ShareCommand(group: "g", stateEpoch: 1, .start(at: 1))
+        #expect(
+            try repaired(after: [.share(start)]).features[ShareTable.self].groups["g"]?.start == 1
+        )
     }
 
     @Test func `a restore stays complete`() throws {

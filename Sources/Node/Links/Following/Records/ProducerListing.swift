@@ -10,6 +10,22 @@ struct ProducerListing: FollowedState {
 
     func compare(in scope: ComparisonScope) async throws -> (differences: [Difference], changes: ())
     {
+        if scope.occasion == .copyBack {
+            let detail = "the transactional ids and sequences of this cluster are not copied back"
+            let remedy = "start their producers anew at the source"
+            return (
+                [
+                    Difference(
+                        kind,
+                        Difference.wholeKind,
+                        .differs,
+                        .decision,
+                        detail,
+                        remedy: remedy
+                    )
+                ], ()
+            )
+        }
         guard scope.occasion == .check || scope.occasion == .cutOver else { return ([], ()) }
         let client = scope.source.client
         let requests = client.routes.brokers.keys.sorted().map {
