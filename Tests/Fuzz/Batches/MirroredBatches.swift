@@ -31,5 +31,24 @@ enum MirroredBatches {
         }
         require(end.rawValue == intake.end, "batches up to \(end), not \(intake.end)")
         require(intake.end <= MirrorIntake.offsetLimit, "a log up to \(intake.end)")
+        let copied = logEnd..<intake.end
+        let overlap = RecordOverlap(
+            ours: intake.batches,
+            theirs: bytes,
+            in: copied,
+            decoder: decoder
+        )
+        // Batches before a later fetch offset are skipped, whatever they hold.
+        require(overlap.conflict == nil || variant >> 2 & 3 != 0, "a copy differs: \(overlap)")
+        // The same bytes against a log whose records all have to be read.
+        var builder = RecordBatchBuilder(baseTimestamp: 0)
+        for _ in 0..<8 { builder.append(key: nil, value: nil) }
+        let other = RecordOverlap(
+            ours: [builder.finish()],
+            theirs: bytes,
+            in: 0..<8,
+            decoder: decoder
+        )
+        require(other.missing.allSatisfy(other.offsets.contains), "\(other)")
     }
 }

@@ -289,6 +289,37 @@ import Testing
         #expect(saved.links.releases(of: kept).count == 2)
     }
 
+    @Test mutating func `a source's brokers are kept only for the login that learned them`() throws
+    {
+        let brokers = [BrokerEndpoint(host: "second", port: 9092)]
+        #expect(run(.rememberBrokers(of: Self.link, brokers)) == .invalidRequest)
+        cluster.commit(cluster.controller.decide([.featureLevel(.level4)], ()))
+        #expect(run(.rememberBrokers(of: Self.link, brokers)) == nil)
+        let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        let saved = try MetadataImage(log: snapshot.map { try .init(decoding: $0.encoded()) })
+        #expect(saved.links.brokers(of: Self.link) == brokers)
+        var secured = Self.link
+        secured.credentials = "login"
+        #expect(cluster.image.links.brokers(of: secured).isEmpty)
+        #expect(run(.replace(Self.link, with: secured)) == nil)
+        #expect(run(.rememberBrokers(of: Self.link, brokers)) == .invalidUpdateVersion)
+        #expect(cluster.image.links.brokers(of: secured).isEmpty)
+    }
+
+    @Test(arguments: [-1, 0, 9, .max] as [Int64])
+    func `a source's end that was only seen earlier is stored as unknown`(seen: Int64) throws {
+        let partition = PromotionResult.Partition(offset: 5, sourceEnd: -1, lastSeenEnd: seen)
+        let result = PromotionResult(time: 3, isForced: true, partitions: [partition])
+        let mirror = TopicMirror(
+            linkID: Self.link.id,
+            sourceTopicID: .zero,
+            state: .promoted(result)
+        )
+        let record = MetadataRecord.link(.mirror(topicID: Cluster.id(1), mirror))
+        #expect(try MetadataRecord(decoding: record.encoded()) == record)
+        #expect((result.lostAtLeast > 0) == (seen > 5))
+    }
+
     @Test func `a star stands for any run of characters, and an exclusion wins`() {
         let filter = NameFilter(include: ["shop.*", "*-log*s", "exact"], exclude: ["*.tmp"])
         let names = [

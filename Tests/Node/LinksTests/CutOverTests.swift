@@ -1,4 +1,5 @@
 import Admin
+import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaProtocol
@@ -112,6 +113,10 @@ import Testing
         }
         #expect(result([:]).lost == nil && result(mirrors.ends(at: 13)).lost == 6)
         #expect(result(mirrors.ends(at: .max)).lost == .max)
+        for (seen, atLeast) in [(10, 0), (12, 4)] as [(Int64, Int64)] {
+            for id in mirrors.partitions { reports[id]?.sourceEnd = seen }
+            #expect(result([:]).lost == nil && result([:]).lostAtLeast == atLeast)
+        }
         #expect(result([:]).aborted.count == 1 && result([:]).abortedCount == 150)
     }
 
@@ -154,12 +159,17 @@ import Testing
             outcome: .pending("x")
         )
         report.aborted = [.init(partition: 1, producerID: 7, firstOffset: 8)]
+        (report.lastContact, report.sourceStart, report.gap) = (4, 6, 5..<9)
+        #expect(report.missing == 6..<9)
         let node = NodeMirrorReport(
             partitions: [report, MirrorReport(id: a1)],
             problems: ["p"],
             followedAt: 5
         )
         #expect(try NodeMirrorReport(decoding: node.encoded()) == node)
+        // As release 0.3.0 sends it.
+        let old = try NodeMirrorReport(decoding: node.encoded().prefix(node.encoded().count - 66))
+        #expect(old.partitions.map(\.lag) == [1, nil] && old.partitions[0].lastContact == nil)
         let offset = ImportedOffset(
             a1,
             topicID: Mirrors.id(1),

@@ -13,11 +13,6 @@ import Testing
 struct CopyTests {
     private static let compacted = ["cleanup.policy": "compact", "delete.retention.ms": "5000"]
 
-    private func singles(_ offsets: Range<Int64>, epoch: Int32 = 0, bytes: Int = 0) -> [RecordBatch]
-    {
-        offsets.map { .records(at: $0, epoch: epoch, valueBytes: bytes) }
-    }
-
     @Test func `scenario 69: every replica keeps odd batches and huge gaps through a restart`()
         throws
     {
@@ -49,7 +44,7 @@ struct CopyTests {
     }
 
     @Test func `a backlog is copied once although leaders are killed`() throws {
-        let sent = singles(0..<300, bytes: 4_000)
+        let sent = RecordBatch.singles(0..<300, bytes: 4_000)
         let cluster = try MirrorCluster { $0.source["a"].batches = sent }
         for end: Int64 in [1, 100, 200] {
             try cluster.eventually { cluster.status()?.logEnd ?? 0 >= end }
@@ -62,7 +57,9 @@ struct CopyTests {
 
     @Test func `the link's rate bounds the copying, and can be lifted`() throws {
         let cluster = try MirrorCluster {
-            ($0.source["a"].batches, $0.source.rate) = (singles(0..<200, bytes: 4_000), 40_000)
+            ($0.source["a"].batches, $0.source.rate) = (
+                RecordBatch.singles(0..<200, bytes: 4_000), 40_000
+            )
         }
         try cluster.eventually { cluster.status()?.logEnd ?? 0 > 0 }
         cluster.run(seconds: 8)
@@ -90,7 +87,7 @@ struct CopyTests {
     @Test func `our retention deletes nothing until the topic is promoted`() throws {
         let cluster = try MirrorCluster {
             $0.configs = ["retention.ms": "1000", "retention.bytes": "1"]
-            $0.source["a"].batches = singles(0..<3)
+            $0.source["a"].batches = RecordBatch.singles(0..<3)
         }
         try cluster.waitFor(0..<3)
         cluster.run(seconds: 10)
@@ -137,16 +134,19 @@ struct CopyTests {
     func `scenario 72: a source that diverges fails that topic, which keeps its records`(
         change: Change
     ) throws {
-        let sent = singles(0..<5)
+        let sent = RecordBatch.singles(0..<5)
         let cluster = try MirrorCluster { $0.source["a"].batches = sent }
         try cluster.waitFor(0..<5)
         var log = cluster.source["a"]
         switch change {
-        case .recreated: (log.id, log.batches) = (KafkaUUID(high: 3, low: 3), singles(0..<9))
-        case .outrun: (log.start, log.batches) = (7, singles(7..<9))
+        case .recreated:
+            (log.id, log.batches) = (KafkaUUID(high: 3, low: 3), RecordBatch.singles(0..<9))
+        case .outrun: (log.start, log.batches) = (7, RecordBatch.singles(7..<9))
         case .cut: log.batches.removeLast(2)
         case .cutAndRegrown:
-            (log.epochs, log.batches) = ([0, 3], singles(0..<3) + singles(3..<9, epoch: 1))
+            (log.epochs, log.batches) = (
+                [0, 3], RecordBatch.singles(0..<3) + RecordBatch.singles(3..<9, epoch: 1)
+            )
         case .malformed: log.batches += [RecordBatch.records(at: 5).flipping(byte: 65)]
         }
         cluster.source["a"] = log
@@ -154,20 +154,20 @@ struct CopyTests {
         // The next leader finds it by the log alone.
         try cluster.changeLeader()
         #expect(try cluster.waitForFailure().kind == change.kind)
-        cluster.source["b"].batches = singles(0..<2)
+        cluster.source["b"].batches = RecordBatch.singles(0..<2)
         try cluster.waitFor(0..<2, of: "b")
         try cluster.waitFor(0..<5)
         for node in cluster.nodes { #expect(try node.batches().content == sent.content) }
     }
 
     @Test func `a new leader at the source is no divergence`() throws {
-        let cluster = try MirrorCluster { $0.source["a"].batches = singles(0..<3) }
+        let cluster = try MirrorCluster { $0.source["a"].batches = RecordBatch.singles(0..<3) }
         try cluster.waitFor(0..<3)
         cluster.source["a"].epochs = [0, 5]
-        cluster.source["a"].batches += singles(8..<10, epoch: 1)
+        cluster.source["a"].batches += RecordBatch.singles(8..<10, epoch: 1)
         try cluster.waitFor(0..<10)
         try cluster.changeLeader()
-        cluster.source["a"].batches += singles(10..<11, epoch: 1)
+        cluster.source["a"].batches += RecordBatch.singles(10..<11, epoch: 1)
         try cluster.waitFor(0..<11)
     }
 
@@ -178,7 +178,7 @@ struct CopyTests {
         _ = try cluster.waitForFailure()
         try cluster.waitFor(0..<1)
         cluster.state = .stopped
-        cluster.source["a"].batches = singles(0..<2)
+        cluster.source["a"].batches = RecordBatch.singles(0..<2)
         cluster.state = .mirroring
         try cluster.waitFor(0..<2)
     }
@@ -186,20 +186,20 @@ struct CopyTests {
     @Test(
         arguments: [(1, true, false), (10, false, false), (10, true, true)] as [(Int64, Bool, Bool)]
     )
-    func `a compacted topic fails only if it was behind for too long and records are gone`(
+    func `below level 4 a compacted topic fails if it was behind for too long and has holes`(
         pause: Int64,
         hasHole: Bool,
         fails: Bool
     ) throws {
         let cluster = try MirrorCluster {
-            ($0.configs, $0.source["a"].batches) = (Self.compacted, singles(0..<3))
+            ($0.configs, $0.source["a"].batches) = (Self.compacted, RecordBatch.singles(0..<3))
         }
         try cluster.waitFor(0..<3)
         // Being idle is not being behind, also for the next leader.
         cluster.run(seconds: 10)
         cluster.state = .stopped
         try cluster.changeLeader()
-        cluster.source["a"].batches += singles((hasHole ? 5 : 3)..<6)
+        cluster.source["a"].batches += RecordBatch.singles((hasHole ? 5 : 3)..<6)
         cluster.run(seconds: pause)
         cluster.state = .mirroring
         if fails { #expect(try cluster.waitForFailure().kind == .compacted) }
@@ -214,18 +214,48 @@ struct CopyTests {
         condition: ScriptedSource.Condition,
         reason: String
     ) throws {
-        let cluster = try MirrorCluster { $0.source["a"].batches = singles(0..<2) }
+        let cluster = try MirrorCluster { $0.source["a"].batches = RecordBatch.singles(0..<2) }
         try cluster.waitFor(0..<2)
         cluster.source.condition = condition
         try cluster.eventually { cluster.status()?.delay?.firstRange(of: reason) != nil }
-        cluster.source["a"].batches += singles(2..<4)
+        cluster.source["a"].batches += RecordBatch.singles(2..<4)
         cluster.source.condition = .healthy
         try cluster.waitFor(0..<4)
         #expect(cluster.status()?.delay == nil && cluster.status()?.failure == nil)
     }
 
+    @Test func `a source without epochs and a log start is copied, also by the next leader`() throws
+    {
+        let cluster = try MirrorCluster {
+            ($0.source.isMinimal, $0.source["a"].batches) = (
+                true, RecordBatch.singles(0..<3, epoch: 7)
+            )
+        }
+        try cluster.waitFor(0..<3)
+        try cluster.changeLeader()
+        cluster.source["a"].batches += RecordBatch.singles(6..<8, epoch: 7)
+        try cluster.waitFor(0..<8)
+    }
+
+    @Test func `a source that sends nothing below its end is a delay, and nothing is skipped`()
+        throws
+    {
+        let cluster = try MirrorCluster { $0.source["a"].batches = RecordBatch.singles(0..<3) }
+        try cluster.waitFor(0..<3)
+        cluster.source["a"].emptyTail = 2
+        try cluster.eventually {
+            cluster.status()?.delay?.firstRange(of: "sends no records") != nil
+        }
+        #expect(cluster.status()?.lag == 2)
+        cluster.source["a"].emptyTail = 0
+        cluster.source["a"].batches += RecordBatch.singles(5..<6)
+        try cluster.waitFor(0..<6)
+    }
+
     @Test func `a stopped link sends no fetch and holds no memory`() throws {
-        let cluster = try MirrorCluster { $0.source["a"].batches = singles(0..<50, bytes: 4_000) }
+        let cluster = try MirrorCluster {
+            $0.source["a"].batches = RecordBatch.singles(0..<50, bytes: 4_000)
+        }
         try cluster.waitFor(0..<50)
         cluster.state = .stopped
         for node in cluster.nodes { try node.flush() }

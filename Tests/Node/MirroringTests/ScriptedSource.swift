@@ -16,8 +16,10 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         var batches: [RecordBatch] = []
         /// Where each leader epoch begins; the last is the current one.
         var epochs: [Int64] = [0]
+        /// Offsets at the end for which no batch is sent.
+        var emptyTail: Int64 = 0
 
-        var end: Int64 { max(start, batches.last?.nextOffset.rawValue ?? 0) }
+        var end: Int64 { max(start, batches.last?.nextOffset.rawValue ?? 0) + emptyTail }
     }
 
     enum Condition { case healthy, closing, silent, refusingLogin }
@@ -28,7 +30,11 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
     var logs = ids.mapValues { Log(id: $0) }
     var condition = Condition.healthy
     var rate: Int?
+    /// Its metadata has no leader epochs, and its fetches no log start.
+    var isMinimal = false
+    var isOtherCluster = false
     private(set) var fetches = 0
+    private(set) var sentBytes = 0
     private let platform: SimulatedPlatform
 
     init(_ simulation: Simulation) {
@@ -57,7 +63,15 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         if condition == .refusingLogin {
             throw .authentication(Self.address, reason: "no such user")
         }
-        return ClusterClient(bootstrap: [Self.address], ClientSettings(clientID: "link"), on: loop)
+        var settings = ClientSettings(clientID: "link")
+        if isOtherCluster { settings.check = Stranger() }
+        return ClusterClient(bootstrap: [Self.address], settings, on: loop)
+    }
+
+    private struct Stranger: ConnectionCheck {
+        func admit(_ connection: BrokerConnection, timeout: Int64) throws(ClientError) {
+            throw .otherCluster("another cluster")
+        }
     }
 
     func bytesPerSecond(of link: KafkaUUID) -> Int? { rate }
@@ -108,7 +122,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         response.brokers = [broker]
         response.topics = logs.sorted { $0.key < $1.key }.map { name, log in
             var partition = MetadataResponse.MetadataResponsePartition()
-            partition.leaderEpoch = Int32(log.epochs.count - 1)
+            partition.leaderEpoch = isMinimal ? -1 : Int32(log.epochs.count - 1)
             var topic = MetadataResponse.MetadataResponseTopic()
             (topic.name, topic.topicId, topic.partitions) = (name, log.id, [partition])
             return topic
@@ -147,6 +161,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         }
         var response = FetchResponse()
         response.responses = answer()
+        for topic in response.responses { sentBytes += topic.partitions[0].records?.count ?? 0 }
         return response
     }
 
@@ -157,6 +172,10 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         var data = FetchResponse.PartitionData()
         guard let log else {
             data.errorCode = ErrorCode.unknownTopicId.rawValue
+            return data
+        }
+        guard !isMinimal || asked.lastFetchedEpoch < 0 else {
+            data.errorCode = ErrorCode.invalidRequest.rawValue
             return data
         }
         let next = Int(asked.lastFetchedEpoch) + 1
@@ -178,7 +197,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         }
         data.records = records
         (data.logStartOffset, data.highWatermark, data.lastStableOffset) = (
-            log.start, log.end, log.end
+            isMinimal ? -1 : log.start, log.end, log.end
         )
         return data
     }

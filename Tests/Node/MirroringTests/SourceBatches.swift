@@ -32,6 +32,11 @@ extension RecordBatch {
         return batch.placed(at: offset, epoch: epoch)
     }
 
+    static func singles(_ offsets: Range<Int64>, epoch: Int32 = 0, bytes: Int = 0) -> [RecordBatch]
+    {
+        offsets.map { .records(at: $0, epoch: epoch, valueBytes: bytes) }
+    }
+
     static func marker(
         _ outcome: TransactionMarker.Outcome,
         of producer: Int64,
