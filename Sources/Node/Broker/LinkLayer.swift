@@ -25,6 +25,11 @@ extension LinkService {
                 shares: coordination.shares.state,
                 topics: clients.apis.creator
             ),
+            mirroredPositions: MirroredPositionServer(
+                cluster: control.cluster,
+                groups: coordination.groups,
+                topics: clients.apis.creator
+            ),
             metrics: boot.metrics
         )
     }

@@ -13,6 +13,7 @@ struct LinkContext: Sendable {
     let connector: SourceConnector
     let mirrors: ClusterMirrors
     let positions: PositionImporter
+    let mirroredPositions: MirroredPositionServer
     let stillness = Stillness()
     let log = Logger("links")
 

@@ -46,6 +46,7 @@ package actor LinkService: LoopActor, LinkBackend {
         cache: MetadataCache,
         mirrors: NodeMirrors,
         positions: PositionImporter,
+        mirroredPositions: MirroredPositionServer,
         metrics: MetricsRegistry
     ) {
         loop = cluster.loop
@@ -66,7 +67,8 @@ package actor LinkService: LoopActor, LinkBackend {
             staticConfigs: staticConfigs,
             connector: connector,
             mirrors: ClusterMirrors(cluster: cluster, local: local),
-            positions: positions
+            positions: positions,
+            mirroredPositions: mirroredPositions
         )
         monitor = LinkMonitor(context, metrics: metrics)
     }
@@ -75,6 +77,7 @@ package actor LinkService: LoopActor, LinkBackend {
     package func start(calls: NodeCallRouter, gate: any ProduceAdmitting) async {
         calls.register(context.mirrors.local)
         calls.register(context.positions)
+        calls.register(context.mirroredPositions)
         calls.register(context.positions.deliveries)
         calls.register(context.findings)
         await context.mirrors.local.mirrors.start(sources: context.connector, gate: gate)

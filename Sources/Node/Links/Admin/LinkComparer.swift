@@ -104,7 +104,10 @@ struct LinkComparer {
             rules.stopped + rules.gaps(reports.partitions) + rules.atFailover(reports.partitions)
         // With an error, a planned cut-over is refused, and nothing is left behind.
         let behind = error == nil ? leftBehind(since) : []
-        return Result(differences: [unknown] + here + remembered + behind)
+        let named = Set(remembered.map(\.id))
+        let groups = await FollowedPositions.withoutSource(on: rules.topics, of: link, in: context)
+            .filter { !named.contains($0.id) }
+        return Result(differences: [unknown] + here + remembered + behind + groups)
     }
 
     /// The inventory's other kinds that a failover does not carry, of those that the link copies.

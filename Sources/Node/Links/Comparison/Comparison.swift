@@ -15,6 +15,9 @@ struct Comparison: Sendable {
             return differences.filter {
                 unknown.contains($0)
                     || ($0.stops && !($0.resolution == .waiting && moving.contains($0.kind)))
+                    // Such a group falls further behind until the operator acts.
+                    || ($0.kind == .positions && $0.effect == .repeats
+                        && $0.resolution == .decision)
             }
             .map(\.sentence)
         }
@@ -30,7 +33,7 @@ struct Comparison: Sendable {
             TopicFollowing(), TopicConfigs(), RecordFollowing(), ProducerListing(), LinkListing(),
             // A group's configuration is here before its first job.
             FollowedSchemas(), FollowedGroupConfigs(on: context.loop),
-            FollowedDeliveries(on: context.loop),
+            FollowedPositions(on: context.loop), FollowedDeliveries(on: context.loop),
         ]
     }
 

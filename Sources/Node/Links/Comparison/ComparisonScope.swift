@@ -58,8 +58,9 @@ struct ComparisonScope: Sendable {
     var continuedTopics: [MirroredTopic] { continued(among: topics.filter(\.isFetched)) }
 
     /// Those that the source lists as the topics that were mirrored.
-    func continued(among topics: [MirroredTopic]) -> [MirroredTopic] {
-        let listed = Dictionary(sourceTopics.map { ($0.name, $0) }) { first, _ in first }
+    func continued(among topics: [MirroredTopic], in later: [SourceTopic]? = nil) -> [MirroredTopic]
+    {
+        let listed = Dictionary((later ?? sourceTopics).map { ($0.name, $0) }) { first, _ in first }
         return topics.filter { ours in
             listed[ours.topic.name].map { TopicRules.divergence(of: ours, from: $0) == nil }
                 ?? false

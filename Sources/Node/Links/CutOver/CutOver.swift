@@ -56,8 +56,6 @@ struct CutOver: Sendable {
         guard pending.isEmpty else { return pending }
         CoverageMark.partitionsPromoted.hit()
         let ends = if let early { await early.value } else { await lastLook() }
-        // Every round has imported what it could, so a failover does not wait for a coordinator.
-        if promotion.isForced { _ = await follower.importPositions(follower.positions, of: topics) }
         try await follower.comparison.finish(promotion, of: topics, in: context)
         // One id that is out of range must not hide the others.
         let highest = reports.values.map(\.highestProducerID).filter { $0 < 1 << 60 }.max() ?? -1
@@ -99,8 +97,6 @@ struct CutOver: Sendable {
             }
             let ends = try? await source.knownEnds(of: same.flatMap(\.partitions))
             found.ends.withLock { $0 = ends ?? [:] }
-            guard promotion.isForced, same.count == topics.count else { return }
-            _ = try? await follower.readPositions(of: link, at: source)
         }
         await done.wait()
         timer.cancel()

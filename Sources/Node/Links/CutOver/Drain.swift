@@ -60,18 +60,10 @@ struct Drain: Sendable {
             for (topic, reason) in differing { try await context.fail(topic, because: reason) }
             guard differing.isEmpty else { return [] }
             if try await cancel(for: blocking.filter { $0.resolution != .waiting }) { return [] }
-            let waits = blocking.map(\.sentence) + pending + (try await followRest())
+            let waits = blocking.map(\.sentence) + pending
             guard waits.isEmpty else { return waits }
             return try await finish(scope, rules, since: before)
         }
-    }
-
-    private func followRest() async throws -> [String] {
-        var waits: [String] = []
-        let names = Set(topics.map(\.topic.name))
-        let read = try await follower.readPositions(of: link, at: source, stable: names)
-        waits += read.problems + (await follower.importPositions(read.groups, of: topics).problems)
-        return waits
     }
 
     /// Whether the source's brokers have lately written schemas or dead letters, which no ACL stops.

@@ -27,13 +27,6 @@ struct SourceEnd: Sendable, Equatable {
     let lastStable: Int64
 }
 
-/// A group's committed offset on the source.
-struct GroupPosition: Sendable, Equatable {
-    let partition: TopicPartition
-    let offset: Int64
-    var metadata = ""
-}
-
 /// What a link asks its source; none of it changes anything there.
 struct SourceCluster: Sendable {
     struct Group: Sendable, Equatable {
@@ -139,14 +132,19 @@ struct SourceCluster: Sendable {
 
     /// The groups of every broker that the last call of ``topics()`` listed.
     func groups() async throws(ClientError) -> [Group] {
-        let requests = client.routes.brokers.keys.sorted().map {
-            (ListGroupsRequest(), Destination.broker($0))
-        }
         var groups: [Group] = []
-        for result in await client.send(each: requests, errorCodes: { [$0.errorCode] }) {
-            let response = try result.get()
+        for (_, result) in await groupsByBroker() { groups += try result.get() }
+        return groups
+    }
+
+    func groupsByBroker() async -> [(broker: Int32, groups: Result<[Group], ClientError>)] {
+        let brokers = client.routes.brokers.keys.sorted()
+        let results = await client.concurrently(brokers) { broker async throws(ClientError) in
+            let response = try await client.send(ListGroupsRequest(), to: .broker(broker)) {
+                [$0.errorCode]
+            }
             try ClientError.check(response.errorCode, "the source's groups")
-            groups += response.groups.map {
+            return response.groups.map {
                 Group(
                     id: $0.groupId,
                     isShareGroup: $0.groupType.lowercased() == "share",
@@ -154,78 +152,6 @@ struct SourceCluster: Sendable {
                 )
             }
         }
-        return groups
-    }
-
-    /// A result for each group, in their order.
-    ///
-    /// An offset that an open transaction may still change is an error for the `stable` topics.
-    func positions(
-        of groups: [Group],
-        stable: Set<String>
-    ) async throws(ClientError) -> [Result<[GroupPosition], ClientError>] {
-        let unrouted = groups.map(\.id).filter { client.routes.node(of: .group($0)) == nil }
-        if !unrouted.isEmpty { _ = try await client.coordinators(of: unrouted) }
-        return await client.concurrently(groups) { group async throws(ClientError) in
-            if group.isShareGroup { return try await startOffsets(of: group.id) }
-            return try await offsets(of: group.id, stable: stable)
-        }
-    }
-
-    private func offsets(
-        of group: String,
-        stable: Set<String>
-    ) async throws(ClientError) -> [GroupPosition] {
-        var request = OffsetFetchRequest()
-        (request.groupId, request.topics) = (group, nil)
-        if !stable.isEmpty {
-            request.requireStable = try await client.version(of: OffsetFetchRequest.self) >= 7
-        }
-        let response = try await client.send(request, to: .group(group), versions: 2...7) {
-            [$0.errorCode]
-        }
-        guard response.errorCode != ErrorCode.groupIdNotFound.rawValue else { return [] }
-        let subject = "the positions of group \(group.quotedInput)"
-        try ClientError.check(response.errorCode, subject)
-        var positions: [GroupPosition] = []
-        for topic in response.topics {
-            for entry in topic.partitions {
-                if stable.contains(topic.name) { try ClientError.check(entry.errorCode, subject) }
-                guard entry.errorCode == 0, entry.committedOffset >= 0 else { continue }
-                positions.append(
-                    GroupPosition(
-                        partition: TopicPartition(
-                            topic: topic.name,
-                            partition: entry.partitionIndex
-                        ),
-                        offset: entry.committedOffset,
-                        metadata: entry.metadata ?? ""
-                    )
-                )
-            }
-        }
-        return positions
-    }
-
-    private func startOffsets(of group: String) async throws(ClientError) -> [GroupPosition] {
-        var asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
-        (asked.groupId, asked.topics) = (group, nil)
-        var request = DescribeShareGroupOffsetsRequest()
-        request.groups = [asked]
-        let response = try await client.send(request, to: .group(group)) {
-            $0.groups.map(\.errorCode)
-        }
-        guard let found = response.groups.first,
-            found.errorCode != ErrorCode.groupIdNotFound.rawValue
-        else { return [] }
-        try ClientError.check(found.errorCode, "the start offsets of group \(group.quotedInput)")
-        return found.topics.flatMap { topic in
-            topic.partitions.filter { $0.errorCode == 0 && $0.startOffset >= 0 }.map {
-                GroupPosition(
-                    partition: TopicPartition(topic: topic.topicName, partition: $0.partitionIndex),
-                    offset: $0.startOffset
-                )
-            }
-        }
+        return zip(brokers, results).map { ($0, $1) }
     }
 }

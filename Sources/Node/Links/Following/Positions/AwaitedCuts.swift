@@ -11,6 +11,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
         var reached: (state: State, leaderless: [TopicPartition])?
         /// Of the newest cut; empty if none waits any more.
         var holdUps: [SourceCut.HoldUp] = []
+        var reports: [TopicPartition: MirrorReport] = [:]
     }
 
     private struct Entry {
@@ -53,7 +54,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
         of link: ClusterLink,
         in context: LinkContext
     ) async -> Progress {
-        var progress = Progress()
+        var progress = Progress(reports: reports)
         for cut in entries.reversed().map(\.cut) {
             let holdUps = await cut.holdUps(by: reports, of: link, in: context)
             if progress.holdUps.isEmpty { progress.holdUps = holdUps }

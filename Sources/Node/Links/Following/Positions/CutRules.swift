@@ -23,7 +23,7 @@ struct CutRules {
         }
     }
 
-    /// An election ends sooner. A partition whose replicas are lost must not stop all positions.
+    /// Longer than an election: a partition whose replicas are lost must not stop all positions.
     static let leaderlessTime = Int64.seconds(10)
 
     let link: ClusterLink
@@ -32,7 +32,7 @@ struct CutRules {
     /// Any topic may hold a group's output, but what the source gets after a promotion is nobody's.
     func covers(_ topic: SourceTopic) -> Bool {
         if let known = mirror(named: topic.name) { return known.mirror.isReadOnly }
-        return !topic.name.hasPrefix("__") && link.topics.matches(topic.name)
+        return link.topics.selects(topic: topic.name)
             && !image.links.hasReleased(topic.name, from: link)
     }
 

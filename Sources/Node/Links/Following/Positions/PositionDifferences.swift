@@ -1,0 +1,119 @@
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import Platform
+
+/// Says how one group's positions here differ from the source's.
+struct PositionDifferences {
+    let rules: PositionRules
+    let group: PositionRules.Group
+
+    static func ofGroup(
+        _ id: String,
+        _ effect: Difference.Effect,
+        _ resolution: Difference.Resolution,
+        _ predicate: String,
+        remedy: String = ""
+    ) -> Difference {
+        let detail = "group \(id.quotedInput) \(predicate)"
+        return Difference(.positions, id, effect, resolution, detail, remedy: remedy)
+    }
+
+    static func consumesHere(_ id: String) -> Difference {
+        ofGroup(
+            id,
+            .repeats,
+            .decision,
+            "has had members here, so it does not follow its later positions on the source",
+            remedy: "delete it here, or exclude it from the link"
+        )
+    }
+
+    /// The partitions in which the two sides differ.
+    private var unequal: [PartitionID] {
+        rules.places(of: group).filter { place in
+            let (here, source) = (group.local.positions[place], group.source[place])
+            return here != source && here != source.map { rules.clamped($0, in: place) }
+        }
+    }
+
+    private func isAhead(in place: PartitionID) -> Bool {
+        guard let here = group.local.positions[place] else { return false }
+        return here.offset > group.source[place]?.offset ?? .min
+    }
+
+    /// As in "is at 7 in orders-0 here, and is at 9 on the source".
+    private func describe(_ place: PartitionID, of count: Int) -> String {
+        let here = group.local.positions[place].map { "is at \($0.offset)" } ?? "has no position"
+        let there = group.source[place].map { "is at \($0.offset)" } ?? "has none"
+        let name = rules.name(of: place).map { "\($0)" } ?? ""
+        let others = count > 1 ? " (\(count) partitions differ)" : ""
+        return "\(here) in \(name) here, and \(there) on the source\(others)"
+    }
+
+    /// What following ends.
+    var pending: Difference? {
+        let places = unequal.filter { rules.follows(group.local, in: $0) }
+        let skipping = places.first { isAhead(in: $0) || group.local.positions[$0] == nil }
+        return (skipping ?? places.first).map {
+            let effect: Difference.Effect = skipping == nil ? .repeats : .skips
+            return Self.ofGroup(group.id, effect, .waiting, describe($0, of: places.count))
+        }
+    }
+
+    /// What is left of it after an import that the cut has limited.
+    func heldBack(by holdUp: SourceCut.HoldUp) -> Difference? {
+        let places = rules.places(of: group).filter {
+            rules.follows(group.local, in: $0)
+                && group.local.positions[$0]?.offset ?? -1 < group.source[$0]?.offset ?? -1
+        }
+        let missing = places.first { group.local.positions[$0] == nil }
+        return (missing ?? places.first).map {
+            Self.ofGroup(
+                group.id,
+                missing == nil ? .repeats : .skips,
+                holdUp.remedy.isEmpty || missing != nil ? .waiting : .decision,
+                "\(describe($0, of: places.count)), and is held back while \(holdUp.detail)",
+                remedy: holdUp.remedy
+            )
+        }
+    }
+
+    /// What the link leaves alone.
+    func lasting(hasMembersOnSource: Bool) -> Difference? {
+        let places = unequal.filter {
+            guard let source = group.source[$0] else { return false }
+            return !rules.follows(group.local, in: $0)
+                && source.offset != group.local.positions[$0]?.offset
+        }
+        guard !places.isEmpty else { return nil }
+        guard group.local.use != .shareGroup else {
+            let predicate = "is a share group here, so it cannot have the source's positions"
+            return Self.ofGroup(group.id, .skips, .decision, predicate, remedy: "delete it here")
+        }
+        guard let ahead = places.first(where: isAhead) else { return Self.consumesHere(group.id) }
+        // An application that runs only on the source has not moved, so others have consumed here.
+        let wasTrial = hasMembersOnSource && group.local.use == .hadMembers
+        return Self.ofGroup(
+            group.id,
+            wasTrial ? .skips : .differs,
+            .decision,
+            "has consumed here, and keeps its positions: it \(describe(ahead, of: places.count))",
+            remedy: "if that was a trial, stop it and delete the group here"
+        )
+    }
+
+    /// Since a promotion; `copy-back` carries offsets, but no deletion.
+    var deletedHere: Difference? {
+        let places = rules.places(of: group).filter { group.local.positions[$0] == nil }
+        return places.first.map {
+            Self.ofGroup(
+                group.id,
+                .differs,
+                .decision,
+                describe($0, of: places.count),
+                remedy: "if it is to begin anew, delete its offsets there"
+            )
+        }
+    }
+}

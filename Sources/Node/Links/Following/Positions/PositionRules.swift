@@ -1,0 +1,122 @@
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import KafkaWire
+import Platform
+
+/// Decides where a group's positions on some mirrored topics go.
+///
+/// A position is never beyond the source's, so going back needs no ``SourceCut``. It advances only
+/// to one whose cut is reached.
+struct PositionRules {
+    /// One group on both clusters.
+    struct Group {
+        let id: String
+        let source: GroupPositions
+        let local: LocalGroup
+        /// Its positions on the source whose cut is reached.
+        var settled: GroupPositions
+        /// Where the source's position has changed since the last commit here.
+        var livesOnSource: Set<PartitionID> = []
+    }
+
+    private var topics: [KafkaUUID: MirroredTopic] = [:]
+    private let reports: [TopicPartition: MirrorReport]
+
+    /// Each report must be younger than the positions, or they are held back further than needed.
+    init(topics: [MirroredTopic], reports: [TopicPartition: MirrorReport] = [:]) {
+        for topic in topics { self.topics[topic.topic.id] = topic }
+        self.reports = reports
+    }
+
+    /// `nil` for another topic's.
+    func name(of place: PartitionID) -> TopicPartition? {
+        topics[place.topic].map { TopicPartition(topic: $0.topic.name, partition: place.index) }
+    }
+
+    func hasReport(of place: PartitionID) -> Bool { report(of: place) != nil }
+
+    private func report(of place: PartitionID) -> MirrorReport? {
+        name(of: place).flatMap { reports[$0] }
+    }
+
+    /// Whether the link owns the position.
+    ///
+    /// Members that have consumed here may be the application itself, which has moved early. Where
+    /// they have no position, the source's is still better than `auto.offset.reset`.
+    func follows(_ local: LocalGroup, in place: PartitionID) -> Bool {
+        guard let topic = topics[place.topic] else { return false }
+        return switch local.use {
+        case .neverJoined: true
+        case .hadMembers: topic.mirror.wasPrimary || local.positions[place] == nil
+        case .hasMembers: local.positions[place] == nil
+        case .shareGroup: false
+        }
+    }
+
+    /// The partitions of these topics in which either side has a position; sorted.
+    func places(of group: Group) -> [PartitionID] {
+        Set(group.source.keys).union(group.local.positions.keys)
+            .filter { topics[$0.topic]?.topic.partitions.indices.contains(Int($0.index)) == true }
+            .sorted()
+    }
+
+    /// Whether following could change more than the age of a position.
+    func differs(_ group: Group) -> Bool {
+        places(of: group).contains {
+            group.source[$0] != group.local.positions[$0]
+                && (follows(group.local, in: $0) || group.livesOnSource.contains($0))
+        }
+    }
+
+    /// `nil` if nothing changes.
+    func update(of group: Group, mayDelete: (PartitionID) -> Bool) -> GroupUpdate? {
+        let changes = places(of: group).compactMap { place -> GroupUpdate.Change? in
+            let (old, follows) = (group.local.positions[place], follows(group.local, in: place))
+            func change(to new: GroupOffset?) -> GroupUpdate.Change {
+                GroupUpdate.Change(place, from: old?.offset, to: new)
+            }
+            guard let source = group.source[place] else {
+                return follows && mayDelete(place) ? change(to: nil) : nil
+            }
+            let isAhead = old?.offset ?? .min > source.offset
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .rewindNotFollowed, isAhead { return nil }
+            #endif
+            guard follows else {
+                let wasTrial = group.local.use == .hadMembers && group.livesOnSource.contains(place)
+                return wasTrial && isAhead ? change(to: source) : nil
+            }
+            let new = target(of: group, in: place, source: source)
+            return new != old || group.local.aged.contains(place) ? change(to: new) : nil
+        }
+        return changes.isEmpty ? nil : GroupUpdate(of: group.id, use: group.local.use, changes)
+    }
+
+    private func target(of group: Group, in place: PartitionID, source: GroupOffset) -> GroupOffset?
+    {
+        let old = group.local.positions[place]
+        guard let report = report(of: place) else {
+            return old.map { $0.offset >= source.offset ? source : $0 }
+        }
+        var safe = group.settled[place] ?? old
+        // Without a position in the log, `auto.offset.reset=latest` would skip all of it. A group
+        // that has consumed here would stay at the start, so it waits for the cut.
+        if safe.map({ $0.offset < report.start }) ?? (group.local.use == .neverJoined) {
+            safe = GroupOffset(report.start)
+        }
+        return safe.map { clamped($0.offset >= source.offset ? source : $0, in: place) }
+    }
+
+    /// A position beyond the mirror's end becomes that end: the group has consumed all that is here.
+    func clamped(_ position: GroupOffset, in place: PartitionID) -> GroupOffset {
+        guard let end = report(of: place)?.mirroredEnd, position.offset > end else {
+            return position
+        }
+        CoverageMark.positionClamped.hit()
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .positionNotClamped { return position }
+        #endif
+        return GroupOffset(end)
+    }
+}
