@@ -27,6 +27,8 @@ package final class LinkRun: @unchecked Sendable {
     private var changers: [Flag] = []
     private var watchers: [Flag] = []
     private var lateTopicIsDone = Flag()
+    /// The source's history up to its setback.
+    private var lostHistory: [HistoryEvent]?
     private var story: [String] = []
     private var episodes = 0
 
@@ -210,6 +212,7 @@ package final class LinkRun: @unchecked Sendable {
         try stopSource()
         watcher.stopConsumers()
         let lost = try source.read()
+        lostHistory = source.world.history
         // A link that meets the shorter log has it easier than one that meets it regrown.
         if source.world.generator.chance(1, in: 2) { between.separate() }
         watcher.hasSetback = true
@@ -290,7 +293,7 @@ package final class LinkRun: @unchecked Sendable {
             target: mirrored,
             topics: topics
         )
-        let (world, history) = (target.world, source.world.history)
+        let (world, history) = (target.world, lostHistory ?? source.world.history)
         world.add(audit.checkPromotions() + audit.check(status: status ?? .null))
         world.add(audit.check(failures: link.failures) + audit.checkPositions(after: history))
         world.add(audit.checkInputs(of: history) + (try compareStates(after: audit)))

@@ -41,9 +41,9 @@ struct SiteState {
 
     private mutating func add(_ topic: MetadataImage.Topic) {
         set(.topic, topic.name, "the number of partitions", .essential("\(topic.partitions.count)"))
-        // A mirror has the source's defaults too, as its own values.
         for (key, _) in plan.configs[topic.name] ?? [] {
-            set(.topic, "\(topic.name)/\(key)", "the value", .setting(topic.configs[key] ?? ""))
+            let value = topic.configs[key] ?? TopicConfigurationKey.named(key)?.defaultValue
+            set(.topic, "\(topic.name)/\(key)", "the value", .setting(value ?? ""))
         }
     }
 
