@@ -28,15 +28,14 @@ struct Differences: Printable {
     private(set) var all: [Entry]
     /// False if the response had no comparison, as those of release 0.3.0.
     let isCompared: Bool
-    /// How many the node has left out, since the user may not describe what they name.
-    private let withheld: Int64
+    /// For a failover, and after a promotion: there is nothing that they could stop.
+    var areOnlyListed = false
     /// The ids that the operator has accepted.
     private var accepted: Set<String> = []
 
     /// From any response of the admin API that has `differences`.
     init(in response: JSONValue, accepting ids: [String] = []) {
         accepted = Set(ids)
-        withheld = response["hidden_differences"]?.integerValue ?? 0
         let listed = response["differences"]?.arrayValue
         (all, isCompared) = ((listed ?? []).map(Entry.init), listed != nil)
     }
@@ -105,11 +104,6 @@ struct Differences: Printable {
                     + "groups, ACLs and users may differ unnoticed"
             )
         }
-        if withheld > 0 {
-            output.warn(
-                "\(counted(withheld, "difference")) left out; they need Describe on every topic and group"
-            )
-        }
         for id in accepted.subtracting(all.map(\.id)).sorted() {
             output.warn("no difference has the id \(id)")
         }
@@ -154,7 +148,7 @@ struct Differences: Printable {
     }
 
     private func verdict(on entry: Entry) -> String {
-        guard entry.stops else { return "passes" }
+        guard entry.stops, !areOnlyListed else { return "passes" }
         return isAccepted(entry) ? "accepted" : entry.resolution == .waiting ? "waits" : "stops"
     }
 

@@ -120,7 +120,24 @@ private struct SourceSurvey {
             )
         ]
         if let bytes, let finding = try await space(for: bytes) { findings.append(finding) }
-        return findings
+        return await findings + tiering()
+    }
+
+    private func tiering() async -> [Finding] {
+        let key = { ConfigValues.Key(resource: .topic, name: $0, key: "remote.storage.enable") }
+        let values = try? await ConfigValues(client: source.cluster).read(
+            topics.map { key($0.name) }
+        )
+        let tiered = topics.map(\.name).filter { values?[key($0)]?.text == "true" }
+        guard !tiered.isEmpty else { return [] }
+        return [
+            Finding(
+                .warning,
+                "topics",
+                "the size lacks the remote records of these, which are not tiered here: \(abridged(tiered))",
+                remedy: "set remote.storage.enable=true on the mirrors"
+            )
+        ]
     }
 
     private func space(for bytes: Int64) async throws -> Finding? {

@@ -1,4 +1,5 @@
 import Arguments
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
@@ -78,6 +79,8 @@ enum LinkVerify: Command {
                 remedy: "to copy a mirrored topic anew, delete it here"
             )
         }
+        let accepted = context.arguments.all(Differences.accept)
+        missing.removeAll { accepted.contains("\(StateKind.topic.rawValue):\($0)") }
         guard missing.isEmpty else {
             throw CommandError(
                 "the source no longer has \(abridged(missing))",

@@ -82,6 +82,9 @@ final class Promotion {
     func confirm(_ sequel: Sequel? = nil) async throws -> Bool {
         guard !pending.isEmpty else {
             guard sequel != nil || context.arguments[Plan.dryRun] else { return true }
+            differences = try await Differences(in: client.compare(), with: nil, context)
+            differences.areOnlyListed = true
+            differences.warn(context.output)
             let steps = sequel?.steps ?? Table(["topic"], rows: selected.map { [.text($0.name)] })
             let plan = Plan(sequel?.summary ?? "The topics are promoted already.", steps: steps)
             return try await differences.confirm(plan, context)
@@ -99,6 +102,7 @@ final class Promotion {
             sequel?.summary, "This cannot be undone.",
         ]
         let plan = Plan(sentences.compactMap(\.self).joined(separator: " "), steps: review.steps)
+        differences.areOnlyListed = kind == .forced
         differences.warn(context.output)
         if kind == .planned, let refusal = review.refusal(mayWait: fence != nil) {
             differences.print(refusing: plan, context)
