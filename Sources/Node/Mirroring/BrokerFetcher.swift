@@ -161,7 +161,13 @@ final class BrokerFetcher: @unchecked Sendable {
         let now = clock.monotonicNanoseconds
         for mirror in asked where has(mirror) {
             let uncompared = mirror.uncompared
-            if uncompared == nil, session?.isUnchanged(mirror.id) == true { mirror.heard(at: time) }
+            if session?.isUnchanged(mirror.id) == true {
+                if uncompared == nil {
+                    mirror.heard(at: time)
+                } else {
+                    mirror.awaitsComparison(at: time)
+                }
+            }
             if response.throttleTimeMs > 0 {
                 mirror.source.throttled(for: response.throttleTimeMs)
             } else if bytes < maxBytes / 2,
@@ -207,6 +213,8 @@ final class BrokerFetcher: @unchecked Sendable {
                 arrivals.append(arrival)
             } else if !records.isEmpty {
                 overlaps.append(arrival)
+            } else {
+                mirror.awaitsComparison(at: time)
             }
         }
         guard let router else { return (false, bytes) }

@@ -42,6 +42,8 @@ final class PartitionMirror: @unchecked Sendable {
         }
         // A topic that is resumed is tried again.
         if topic.state == .stopped, new.state == .mirroring { source.forgetFailure() }
+        // Writers may be waiting.
+        if topic.state != .draining, new.state == .draining { source.retryAtOnce() }
         topic = new
     }
 
@@ -277,6 +279,15 @@ final class PartitionMirror: @unchecked Sendable {
         current.completeAt = source.completeAt
         // What is refused is proposed again after the next fetch.
         try? writer.save(current)
+    }
+
+    /// A response had no room for the records to compare; in a long backlog that takes many.
+    func awaitsComparison(at time: Int64) {
+        source.compared(at: time)
+        // Whatever the comparison finds, a lag above zero claims nothing.
+        if !lineage.history.mustCompare, source.end > end {
+            source.sawEnd(at: time, now: clock.monotonicNanoseconds)
+        }
     }
 
     /// After a fetch that has shown the source to continue the log.

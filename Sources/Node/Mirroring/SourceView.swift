@@ -56,7 +56,7 @@ final class SourceView {
     /// The source has answered a fetch that was sent at `time` as a continuation of the log.
     func sawEnd(at time: Int64, now: Int64) { (lastContact, endSeenAt) = (time, now) }
 
-    /// A step of a comparison has succeeded.
+    /// The source has answered a fetch for a comparison.
     func compared(at time: Int64) { (lastContact, delay, backoff) = (time, nil, 0) }
 
     /// A response had room, but nothing from `offset`; returns whether that has lasted too long.
@@ -103,6 +103,8 @@ final class SourceView {
         suspected = found.kind
         postpone(found.description, at: now)
     }
+
+    func retryAtOnce() { retryAt = .min }
 
     func fail(with found: MirrorFailure) { failure = found }
 
