@@ -58,9 +58,7 @@ def stopping(response):
 
 def test_a_name_conflict_and_a_deleted_topic_stop_a_promotion_until_they_are_accepted(link):
     old, new = link("shop.*", "shop.orders", "shop.scratch")
-    with old.consumer("shop") as consumer:
-        consumer.subscribe(["shop.scratch"])
-        consumer.commit(consumer.poll(SECONDS), asynchronous=False)
+    old.commit("shop", "shop.scratch", 1)
     new.create("shop.payments")
     old.create("shop.payments")
     wait(old.admin.delete_topics(["shop.scratch"]))
@@ -93,6 +91,16 @@ def test_the_last_step_cancels_for_what_waiting_cannot_end(link):
     [promotion] = new.link()["promotions"]
     assert promotion["cancelled_by"] == result["differences"]
     new.topic("bank.orders", state="mirroring")
+
+
+def test_the_quiet_second_is_spared_only_behind_a_fence(link):
+    old, new = link("mail.*", "mail.fenced", "mail.idle")
+    fence(old, "mail.fenced")
+    for topic, shown_by in [("mail.fenced", "its fence"), ("mail.idle", "a quiet second")]:
+        before = len(new.broker.read_log())
+        result = new.post("promote", topics=[topic], fenced=True, wait_ms=20_000)
+        assert result["outcome"] == "promoted"
+        eventually(lambda start=before, text=shown_by: text in new.broker.read_log()[start:], topic)
 
 
 def test_a_drilled_topic_is_named_and_mirrored_again_but_a_moved_one_may_go(link):

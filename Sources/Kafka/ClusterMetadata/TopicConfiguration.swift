@@ -52,9 +52,9 @@ package struct ConfigurationKey: Sendable {
     package static let minInSyncReplicas = "min.insync.replicas"
     package static let acceptsDeadLetters = "errors.deadletterqueue.group.enable"
 
-    package static func named(_ name: String) -> TopicConfigurationKey? {
-        all.first { $0.name == name }
-    }
+    package static func named(_ name: String) -> TopicConfigurationKey? { byName[name] }
+
+    private static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
 
     /// A key that the broker's own code names.
     static func known(_ name: String) -> TopicConfigurationKey {

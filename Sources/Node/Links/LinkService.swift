@@ -144,13 +144,11 @@ package actor LinkService: LoopActor, LinkBackend {
         let context = context
         let follower = followers[link.id]?.follower ?? LinkFollower(context)
         var jobs: [Job] = []
+        let round = Job.follow(link.id)
         if link.state == .active {
-            let job = Job.follow(link.id)
-            jobs.append(job)
-            if !running.contains(job), followers[link.id]?.link != link {
-                (followers[link.id], due[job]) = ((link, follower), nil)
+            if !running.contains(round), followers[link.id]?.link != link {
+                (followers[link.id], due[round]) = ((link, follower), nil)
             }
-            run(job, pause: syncInterval) { _ in await follower.follow(link) }
         } else {
             followers[link.id] = (link, follower)
             board.update(link.id) { $0.ofFollower = [] }
@@ -170,6 +168,7 @@ package actor LinkService: LoopActor, LinkBackend {
             let rejoin = Rejoin(context: context, follower: follower, link: link, topics: rejoining)
             jobs.append(step(.rejoin(link.id), of: "rejoin") { try await rejoin.advance() })
         }
+        var writersWait = false
         for (promotion, topics) in promotions {
             let cutOver = CutOver(
                 context: context,
@@ -184,6 +183,14 @@ package actor LinkService: LoopActor, LinkBackend {
                 isCommitting: promotion.step == .committing
             )
             jobs.append(step(job, of: "promotion") { try await cutOver.advance() })
+            if !promotion.isForced, waits[job]?.attempts ?? 0 < Self.retryPauses.count {
+                writersWait = true
+            }
+        }
+        // No round begins during the first attempts of a planned promotion, which would wait for it.
+        if link.state == .active, !writersWait {
+            jobs.append(round)
+            run(round, pause: syncInterval) { _ in await follower.follow(link) }
         }
         if jobs.isEmpty { follower.onLoop { $0.disconnect() } }
         let waiting = jobs.flatMap { waits[$0]?.reasons ?? [] }

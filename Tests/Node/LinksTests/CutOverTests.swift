@@ -15,7 +15,7 @@ import Testing
 
     private var rules: CutOverRules { CutOverRules(topics: mirrors.topics) }
 
-    private var records: Links.RecordRules { .init(topics: mirrors.topics) }
+    private var records: RecordDifferences { .init(topics: mirrors.topics) }
 
     @Test func `an idle source that we have all of is no difference`() {
         let (ends, reports) = (mirrors.ends(at: 10), mirrors.reports(endingAt: 10))
@@ -32,6 +32,9 @@ import Testing
             + records.openTransactions(at: after)
         #expect(found.map(\.id) == ["records:a", "producers:a"])
         #expect(found.allSatisfy { $0.blocks(accepting: [$0.id]) })
+        after[a1] = SourceEnd(end: 10, lastStable: 11)
+        #expect(records.openTransactions(at: after).isEmpty)
+        #expect(records.writes(from: after, to: after).map(\.id) == ["records:a"])
         after[a1] = nil
         #expect(records.writes(from: after, to: after).map(\.id) == ["records:a"])
     }

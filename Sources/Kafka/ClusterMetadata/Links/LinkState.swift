@@ -149,8 +149,10 @@ extension MetadataImage {
 
     /// Sorted by name, the promoted ones too.
     package func topics(of link: ClusterLink) -> [MirroredTopic] {
-        links.mirrors.keys.compactMap(mirrored).filter { $0.link.id == link.id }
-            .sorted { $0.topic.name < $1.topic.name }
+        let own = links.mirrors.keys.compactMap(mirrored).filter { $0.link.id == link.id }
+        // The elements are too large to be moved about.
+        let names = own.map(\.topic.name)
+        return own.indices.sorted { names[$0] < names[$1] }.map { own[$0] }
     }
 }
 

@@ -58,7 +58,9 @@ struct LinkComparer {
         _ reports: ClusterMirrors.Reports,
         for audience: LinkAudience
     ) async -> [(name: String, value: JSONValue)] {
-        let rules = RecordRules(topics: context.image.topics(of: link).filter(\.mirror.isReadOnly))
+        let rules = RecordDifferences(
+            topics: context.image.topics(of: link).filter(\.mirror.isReadOnly)
+        )
         let here = rules.stopped + rules.gaps(reports.partitions)
         let followed = link.state == .promoted ? [] : await context.findings.differences(of: link)
         let known = followed == nil && here.isEmpty ? nil : here + (followed ?? [])
@@ -82,7 +84,7 @@ struct LinkComparer {
         because error: (any Error)? = nil
     ) async -> Result {
         let all = context.image.topics(of: link)
-        let rules = RecordRules(topics: topics.filter { !$0.mirror.isCommitted })
+        let rules = RecordDifferences(topics: topics.filter { !$0.mirror.isCommitted })
         let others = Set(all.map(\.topic.name)).subtracting(rules.topics.map(\.topic.name))
         let remembered = (await context.findings.differences(of: link) ?? []).filter { one in
             one.kind != .topic || !others.contains(String(one.name.prefix { $0 != "/" }))

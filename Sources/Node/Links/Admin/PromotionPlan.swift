@@ -63,7 +63,7 @@ struct PromotionPlan {
             ]
             findings.compared.differences = findings.obstacles
         } else if isFenced {
-            findings.obstacles = RecordRules(topics: open).stopped
+            findings.obstacles = RecordDifferences(topics: open).stopped
         } else if !isForced, !open.isEmpty {
             findings = await examine(open)
         }
@@ -84,7 +84,8 @@ struct PromotionPlan {
             let stored = context.image.links.promotions(of: link)
                 .last { terms == nil || $0.startedAt == terms?.startedAt }
             let failed = topics.compactMap { context.image.mirrored($0.topic.id) }
-            findings.obstacles = (stored?.cancelledBy ?? []) + RecordRules(topics: failed).stopped
+            findings.obstacles =
+                (stored?.cancelledBy ?? []) + RecordDifferences(topics: failed).stopped
             findings.compared.differences = findings.obstacles
         }
         return json(of: topics, findings, reports, outcome)
@@ -130,7 +131,7 @@ struct PromotionPlan {
             at: source,
             in: context
         )
-        let rules = RecordRules(topics: scope.continuedTopics)
+        let rules = RecordDifferences(topics: scope.continuedTopics)
         let before = try await source.ends(of: rules.partitions)
         let now = context.loop.clock.monotonicNanoseconds
         let quietAt = context.stillness.note(before, of: link.id, at: now)

@@ -12,6 +12,7 @@ import Synchronization
 struct CutOver: Sendable {
     /// How long the last step waits for a source that may be gone.
     private static let lastLookTime = Int64.seconds(3)
+    private static let learningTime = Int64.milliseconds(100)
 
     let context: LinkContext
     let follower: LinkFollower
@@ -51,8 +52,7 @@ struct CutOver: Sendable {
         // A planned promotion expects nothing new, so its writers need not wait for both in turn.
         let early =
             promotion.isForced ? nil : Task(executorPreference: context.loop) { await lastLook() }
-        let reports = await context.mirrors.ask(.promote, of: link, topics: topics).partitions
-        let pending = rules.unfinished(reports).pending
+        let (reports, pending) = await promotePartitions()
         guard pending.isEmpty else { return pending }
         CoverageMark.partitionsPromoted.hit()
         let ends = if let early { await early.value } else { await lastLook() }
@@ -74,9 +74,27 @@ struct CutOver: Sendable {
         }
         context.log.info(
             promotion.isForced ? "topics have failed over" : "topics are promoted",
-            ["link": link.name, "topics": "\(topics.count)"]
+            [
+                "link": link.name, "topics": "\(topics.count)",
+                "milliseconds": "\(time &- promotion.startedAt)",
+            ]
         )
         return []
+    }
+
+    /// Asks again at once, since the partitions learn of the step a moment after the metadata leader.
+    private func promotePartitions() async -> ([TopicPartition: MirrorReport], pending: [String]) {
+        var (reports, left): ([TopicPartition: MirrorReport], _) = ([:], topics)
+        let deadline = context.loop.clock.monotonicNanoseconds + Self.learningTime
+        while true {
+            let found = await context.mirrors.ask(.promote, of: link, topics: left).partitions
+            reports.merge(found) { $1 }
+            left.removeAll { $0.partitions.allSatisfy { reports[$0]?.outcome == .done } }
+            guard !left.isEmpty, context.loop.clock.monotonicNanoseconds < deadline else {
+                return (reports, rules.unfinished(reports).pending)
+            }
+            await context.loop.sleep(nanoseconds: .milliseconds(5))
+        }
     }
 
     /// The source's ends, to tell what was left behind; empty unless it responds in time.

@@ -32,7 +32,7 @@ struct Drain: Sendable {
             at: source,
             in: context
         )
-        let rules = RecordRules(topics: scope.continuedTopics)
+        let rules = RecordDifferences(topics: scope.continuedTopics)
         let isFenced = await SourceDetails(source: source)
             .hasStoppedWriters(of: rules.topics.map(\.topic.name))
         let before = try await source.ends(of: rules.partitions)
@@ -50,7 +50,8 @@ struct Drain: Sendable {
         let lastBatches = Task(executorPreference: context.loop) {
             await context.mirrors.ask(.compare, of: link, topics: rules.topics).partitions
         }
-        if !isFenced || hasOwnWriter(reports) { await context.loop.sleep(until: quietAt) }
+        let isSpared = isFenced && !hasOwnWriter(reports)
+        if !isSpared { await context.loop.sleep(until: quietAt) }
         return try await follower.exclusively {
             let found =
                 await follower.comparison.follow(in: scope).differences + rules.gaps(reports)
@@ -62,7 +63,7 @@ struct Drain: Sendable {
             if try await cancel(for: blocking.filter { $0.resolution != .waiting }) { return [] }
             let waits = blocking.map(\.sentence) + pending
             guard waits.isEmpty else { return waits }
-            return try await finish(scope, rules, since: before)
+            return try await finish(scope, rules, since: before, isSpared: isSpared)
         }
     }
 
@@ -88,8 +89,9 @@ struct Drain: Sendable {
 
     private func finish(
         _ scope: ComparisonScope,
-        _ rules: RecordRules,
-        since before: RecordRules.Ends
+        _ rules: RecordDifferences,
+        since before: RecordDifferences.Ends,
+        isSpared: Bool
     ) async throws -> [String] {
         func shapes(_ listed: [SourceTopic]) -> [SourceTopic] {
             let names = Set(topics.map(\.topic.name))
@@ -114,6 +116,10 @@ struct Drain: Sendable {
         var next = promotion
         next.step = .committing
         try await context.transition(topics) { _ in .promoting(next) }
+        context.log.info(
+            "the source stands still, and the mirrors have all of it",
+            ["link": link.name, "shown_by": isSpared ? "its fence" : "a quiet second"]
+        )
         return []
     }
 }

@@ -14,7 +14,7 @@ final class Stillness: Sendable {
     /// Takes ends that have just been read, and returns when the quiet period is over.
     ///
     /// A reading from then on must have the same. Both times are of the monotonic clock.
-    func note(_ ends: RecordRules.Ends, of link: KafkaUUID, at now: Int64) -> Int64 {
+    func note(_ ends: RecordDifferences.Ends, of link: KafkaUUID, at now: Int64) -> Int64 {
         seen.withLock { seen in
             var (own, latest) = (seen.removeValue(forKey: link) ?? [:], now - Self.quietTime)
             for (id, found) in ends {

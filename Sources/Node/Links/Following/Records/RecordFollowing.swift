@@ -12,7 +12,7 @@ struct RecordFollowing: FollowedState {
 
     func compare(in scope: ComparisonScope) async throws -> (differences: [Difference], changes: ())
     {
-        var found = RecordRules(topics: scope.topics).stopped
+        var found = RecordDifferences(topics: scope.topics).stopped
         switch scope.occasion {
         // A status has the mirrors' own reports, and the command copies the records back.
         case .round, .copyBack: return ([], ())
@@ -20,7 +20,7 @@ struct RecordFollowing: FollowedState {
             let names = scope.sourceTopics.map(\.name).filter(scope.link.topics.selects)
             found += try await unreadable(names, .decision, at: scope.source)
         case .cutOver:
-            let rules = RecordRules(topics: scope.continuedTopics)
+            let rules = RecordDifferences(topics: scope.continuedTopics)
             let ends = try await scope.source.knownEnds(of: rules.partitions)
             let reports = await scope.reports()
             found += rules.gaps(reports) + rules.behind(reports, source: ends)
@@ -47,7 +47,7 @@ struct RecordFollowing: FollowedState {
         let promoted = scope.context.image.topics(of: scope.link).filter {
             !$0.mirror.isReadOnly && scope.link.topics.matches($0.topic.name)
         }
-        let rules = RecordRules(topics: scope.continued(among: promoted))
+        let rules = RecordDifferences(topics: scope.continued(among: promoted))
         return rules.writesSincePromotion(at: try await scope.source.ends(of: rules.partitions))
     }
 

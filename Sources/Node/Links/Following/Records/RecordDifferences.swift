@@ -3,7 +3,7 @@ import KafkaProtocol
 import Platform
 
 /// Names where the records of some topics are not the source's, or may not stay so.
-struct RecordRules {
+struct RecordDifferences {
     typealias Ends = [TopicPartition: SourceEnd]
 
     let topics: [MirroredTopic]
@@ -57,7 +57,8 @@ struct RecordRules {
             guard let first = before[id], let second = after[id] else {
                 return "the source's end of \(id) is not known"
             }
-            guard first.end != second.end else { return nil }
+            // The last stable offset is read after the end.
+            guard first.end != second.end || second.lastStable > second.end else { return nil }
             return "topic \(id.topic) is still written to on the source"
         }
     }
@@ -65,8 +66,8 @@ struct RecordRules {
     /// No producer can go on with a transaction in another cluster.
     func openTransactions(at ends: Ends) -> [Difference] {
         perTopic(.producers, .waiting, remedy: "let it end, or abort it there") { id in
-            ends[id]?.end == ends[id]?.lastStable
-                ? nil : "\(id) has an open transaction on the source"
+            guard let found = ends[id], found.lastStable < found.end else { return nil }
+            return "\(id) has an open transaction on the source"
         }
     }
 
