@@ -97,6 +97,14 @@ CLIENT_PROPERTIES |= {"group.instance.id", "group.protocol", "group.remote.assig
 CLIENT_PROPERTIES |= {"connections.max.idle.ms", "metadata.max.age.ms"}
 # Of moving applications to another cluster.
 CLIENT_PROPERTIES |= {"application.id", "bootstrap.servers"}
+# Of logins with tokens.
+CLIENT_PROPERTIES |= {"aws.credentials.endpoint", "aws.credentials.service", "aws.region", "https.ca.location"}
+CLIENT_PROPERTIES |= {"sasl.login.callback.handler.class", "sasl.mechanism"}
+CLIENT_PROPERTIES |= {
+    f"sasl.oauthbearer.{key}"
+    for key in ("client.credentials.client.id", "client.credentials.client.secret", "client.id", "client.secret",
+                "extensions", "header.urlencode", "scope", "token.endpoint.url")
+}
 # A setting of classic consumers.
 CLIENT_PROPERTIES |= {"session.timeout.ms"}
 # A setting of all clients.

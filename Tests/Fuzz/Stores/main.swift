@@ -1,6 +1,7 @@
 import Bytes
 import Cryptography
 import FuzzDriver
+import HTTP
 import Security
 
 @testable import Configuration
@@ -43,6 +44,27 @@ enum StoreChecks {
         }
     }
 
+    static func tokenResponse(_ bytes: ByteSlice) {
+        let grant = ClientCredentialsGrant(
+            endpoint: HTTPURL(isSecure: true, host: "login.invalid"),
+            clientID: "id",
+            secret: KeyPassword("secret"),
+            scope: nil,
+            encodesHeader: false,
+            extensions: [:]
+        )
+        for status in [200, 401] {
+            let response = HTTPResponse(status: status, body: bytes)
+            guard let issued = try? grant.token(in: response, atMilliseconds: 1 << 40) else {
+                continue
+            }
+            require(
+                issued.token.value.text.isHeaderValue && issued.milliseconds >= 0,
+                "a bad token is used"
+            )
+        }
+    }
+
     static func dynamicValues(_ bytes: ByteSlice) {
         let file = ByteSlice(bytes.array + StoreOverridesFile.checksum(bytes))
         guard let values = try? overrides.decode(file).compactMapValues({ $0 }),
@@ -62,6 +84,7 @@ enum StoreChecks {
             ("jaas-module", Array(module.utf8)),
             ("jaas-file", Array("/* a */ KafkaServer { // b\n\(module) };".utf8)),
             ("dynamic-values", Array(values.utf8)),
+            ("token-response", Array(#"{"access_token":"e30.eyJleHAiOjl9.c","error":"e"}"#.utf8)),
         ]
     }
 }
@@ -70,4 +93,5 @@ FuzzProgram.run(seeds: StoreChecks.seeds) { bytes in
     StoreChecks.store(bytes)
     StoreChecks.jaas(String(decoding: bytes.array, as: UTF8.self))
     StoreChecks.dynamicValues(bytes)
+    StoreChecks.tokenResponse(bytes)
 }

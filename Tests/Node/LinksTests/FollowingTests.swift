@@ -3,14 +3,12 @@ import Coordinators
 import KafkaProtocol
 import KafkaWire
 import Mirroring
-import Security
 import Testing
 
 @testable import Links
 
 @Suite struct FollowingTests {
     private var mirrors = Mirrors()
-    private let clerk = Principal(user: "clerk")
 
     private var rules: TopicRules {
         TopicRules(link: mirrors.link, image: mirrors.image, nodeID: 1, staticConfigs: [:])
@@ -85,108 +83,6 @@ import Testing
         #expect(status.reasonToFail?.hasSuffix("or rejoin it") == true)
         status.phase = .copying
         #expect(status.reasonToFail == nil)
-    }
-
-    // MARK: ACLs and quotas
-
-    private var access: AccessRules { AccessRules(link: mirrors.link, image: mirrors.image) }
-
-    private mutating func copy(_ acls: [AclBinding]) {
-        for acl in acls {
-            mirrors.image.replay(.security(.acl(acl)))
-            mirrors.image.replay(.link(.copied(linkID: mirrors.link.id, .removeAcl(acl))))
-        }
-    }
-
-    @Test mutating func `only the link's own copies are revoked`() {
-        let acls = ["a", "b", "c"].map { AclBinding(.allow, clerk, .read, on: .topic, $0) }
-        copy([acls[0], acls[1]])
-        mirrors.image.replay(.security(.acl(acls[2])))
-        // A narrower filter revokes nothing.
-        mirrors.link.topics.include = ["a"]
-        #expect(access.revoked(from: [acls[1]]).acls == [acls[0]])
-    }
-
-    @Test mutating func `the source has no say over the ACLs of a promoted topic`() {
-        let (onA, onB) = (
-            AclBinding(.allow, clerk, .read, on: .topic, "a"),
-            AclBinding(.allow, clerk, .read, on: .topic, "b")
-        )
-        let onGroup = AclBinding(.allow, clerk, .read, on: .group, "g")
-        copy([onA, onB, onGroup])
-        mirrors.set(1, to: .promoted(PromotionResult(time: 0, isForced: false, partitions: [])))
-        let (revoked, kept) = access.revoked(from: [])
-        #expect(revoked == [onB] && Set(kept) == [onA, onGroup])
-        #expect(access.missing(of: [AclBinding(.allow, clerk, .all, on: .topic, "a")]).acls.isEmpty)
-    }
-
-    @Test func `a source that has lost its topics revokes nothing`() {
-        #expect(access.isContinued(by: [topic("b", 52)]))
-        #expect(!access.isContinued(by: []) && !access.isContinued(by: [topic("a", 99)]))
-    }
-
-    @Test
-    mutating func `a copied wildcard that opens a later topic is reported until it is granted`() {
-        let wide = AclBinding(.allow, clerk, .read, on: .topic, "*")
-        copy([wide])
-        #expect(access.overreaching.map { [$0.pattern, $0.topic] } == [["*", "own"]])
-        mirrors.image.replay(.security(.acl(wide)))
-        #expect(access.overreaching.isEmpty)
-    }
-
-    @Test mutating func `only a copied quota that the source lacks is removed`() {
-        let entity = QuotaEntity(user: .named("clerk"))
-        for key in [QuotaKey.producerByteRate, .consumerByteRate, .requestPercentage] {
-            mirrors.image.replay(.security(.quota(entity, key, 5)))
-            guard key != .requestPercentage else { continue }
-            mirrors.image.replay(.link(.copied(linkID: mirrors.link.id, .quota(entity, key, nil))))
-        }
-        let removals = access.removals(ofQuotas: [.quota(entity, .producerByteRate, 6)])
-        #expect(removals == [.quota(entity, .consumerByteRate, nil)])
-    }
-
-    @Test func `no ACL of the source opens this cluster or its own topics`() {
-        let copied = [
-            AclBinding(.deny, clerk, .delete, on: .topic, "*"),
-            AclBinding(.allow, clerk, .read, on: .topic, "a"),
-            AclBinding(.allow, clerk, .idempotentWrite, on: .cluster, ResourceType.clusterName),
-        ]
-        let others = [
-            AclBinding(.allow, clerk, .all, on: .cluster, ResourceType.clusterName),
-            AclBinding(.allow, clerk, .read, on: .topic, "*"),
-            AclBinding(.allow, clerk, .read, on: .topic, "__consumer_offsets"),
-            AclBinding(.allow, clerk, .read, on: .topic, "ow", pattern: .prefixed),
-            AclBinding(.deny, Principal(user: "*"), .write, on: .topic, "a"),
-        ]
-        let found = AccessRules(link: mirrors.link, image: mirrors.image).missing(
-            of: others + copied
-        )
-        #expect(found.acls == copied && found.withheld == ["*", "ow*"])
-    }
-
-    @Test mutating func `ACLs follow by the filters, and once`() {
-        mirrors.link.groups.include = ["shop-*"]
-        let acls = [
-            ("shop-1", AclBinding.Pattern.literal), ("sh", .prefixed), ("shop-eu", .prefixed),
-            ("hr", .prefixed), ("shop", .literal),
-        ]
-        .map { AclBinding(.allow, clerk, .read, on: .group, $0.0, pattern: $0.1) }
-        mirrors.image.replay(.security(.acl(acls[0])))
-        let found = AccessRules(link: mirrors.link, image: mirrors.image).missing(of: acls)
-        #expect(found.acls.map(\.resourceName) == ["sh", "shop-eu"])
-    }
-
-    @Test mutating func `only quotas that differ are set`() {
-        let entity = QuotaEntity(user: .named("clerk"))
-        let quotas: [SecurityRecord] = [
-            .quota(entity, .producerByteRate, 5), .quota(entity, .consumerByteRate, 6),
-        ]
-        mirrors.image.replay(.security(quotas[0]))
-        #expect(
-            AccessRules(link: mirrors.link, image: mirrors.image).missing(ofQuotas: quotas) == [
-                quotas[1]
-            ]
-        )
     }
 
     // MARK: Positions

@@ -22,10 +22,13 @@ struct AclDifferences {
     /// The source's ACLs that have no effect here.
     var inexpressible: [Difference] {
         let idle = rules.selected(from: source.known).filter {
-            $0.host.contains("/") || $0.principal.type != "User"
+            // Some services take these characters, which no topic's name has, as wildcards.
+            let isPattern = $0.isForOneTopic && $0.resourceName.contains(where: "*?".contains)
+            return isPattern || $0.host.contains("/") || $0.principal.type != "User"
         }
-        let reason = "names a range of addresses or a kind of principal that matches nobody here"
-        let remedy = "set ACLs here for single users and addresses"
+        let reason =
+            "names a range of addresses, a pattern or a kind of principal that matches nothing here"
+        let remedy = "set ACLs here for single users, addresses and topics"
         let unknown = [false, true].flatMap { isGrant in
             Set(source.unknown.filter { $0.isGrant == isGrant }.map(\.principal)).sorted().map {
                 Difference(

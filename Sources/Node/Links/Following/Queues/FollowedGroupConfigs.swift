@@ -166,7 +166,7 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
 
     /// Groups have had a configuration since Kafka 4.0; earlier brokers fail the whole request.
     private static func hasGroupConfigs(_ client: ClusterClient) async throws(ClientError) -> Bool {
-        try await client.send(ApiVersionsRequest(), versions: 0...2).apiKeys.contains {
+        try await client.send(ApiVersionsRequest(), versions: 0...0).apiKeys.contains {
             $0.apiKey == APIKey.consumerGroupHeartbeat.rawValue && $0.maxVersion >= 1
         }
     }

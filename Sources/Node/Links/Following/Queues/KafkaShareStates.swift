@@ -24,7 +24,7 @@ package struct KafkaShareStates: Sendable {
         _ group: String,
         _ partitions: [SharePartitionID]
     ) async throws(ClientError) -> States? {
-        let offered = try await client.send(ApiVersionsRequest(), versions: 0...2).apiKeys
+        let offered = try await client.send(ApiVersionsRequest(), versions: 0...0).apiKeys
         guard offered.contains(where: { $0.apiKey == Self.apiKey && $0.minVersion == 0 }) else {
             return nil
         }

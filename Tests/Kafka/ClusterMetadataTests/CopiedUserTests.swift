@@ -1,0 +1,71 @@
+import KafkaProtocol
+import Security
+import Testing
+
+@testable import ClusterMetadata
+
+@Suite struct CopiedUserTests {
+    private var cluster = Cluster()
+    private let link = ClusterLink(
+        id: Cluster.id(100),
+        name: "move",
+        sourceClusterID: "source",
+        bootstrap: [BrokerEndpoint(host: "old", port: 9092)]
+    )
+
+    private func user(_ name: String, _ byte: UInt8) -> SecurityRecord {
+        let key = [UInt8](repeating: byte, count: 32)
+        return .credential(
+            user: name,
+            ScramCredential(
+                mechanism: .sha256,
+                iterations: 4_096,
+                salt: [1],
+                storedKey: key,
+                serverKey: key
+            )
+        )
+    }
+
+    /// The first refusal.
+    private mutating func run(_ command: LinkCommand) throws -> ErrorCode? {
+        let sent = try MetadataCommand(decoding: MetadataCommand(.link(command)).encoded())
+        guard case .outcomes(let outcomes) = cluster.run(sent.request) else {
+            return .unknownServerError
+        }
+        return outcomes.first { $0.code != .none }?.code
+    }
+
+    private mutating func follow(_ rules: SecurityRecord...) throws -> ErrorCode? {
+        try run(.followRules(linkID: link.id, rules))
+    }
+
+    @Test mutating func `users wait for level 4, and a link changes only those that are its own`()
+        throws
+    {
+        var copying = link
+        copying.extras.insert(.users)
+        cluster.commit(cluster.controller.decide([.featureLevel(.level3)], ()))
+        #expect(try run(.create(copying)) == .invalidRequest)
+        #expect(try run(.create(link)) == nil)
+        #expect(try run(.replace(link, with: copying)) == .invalidRequest)
+        cluster.commit(cluster.controller.decide([.featureLevel(.level4)], ()))
+        #expect(try follow(user("copy", 1)) == .invalidRequest)
+        #expect(try run(.replace(link, with: copying)) == nil)
+        cluster.run(
+            .security(.alter(changes: [[user("own", 1), user("old", 1)]], validateOnly: false))
+        )
+        #expect(try follow(user("copy", 1), user("copy", 2)) == nil)
+        #expect(try follow(user("own", 2)) == .policyViolation)
+        #expect(try follow(user("ANONYMOUS", 2)) == .policyViolation)
+        #expect(try run(.adoptRules(linkID: link.id, [user("old", 1), user("own", 2)])) == nil)
+        let saved = try MetadataImage(
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 1, term: 1))
+        )
+        #expect(saved.links.copiedRules.owner(ofUser: "copy") == link.id)
+        for name in ["copy", "own", "old"] {
+            #expect(try follow(.removeCredential(user: name, .sha256)) == nil)
+        }
+        #expect(cluster.image.users.records == [user("own", 1)])
+    }
+}
