@@ -42,6 +42,7 @@ enum ConsoleCalls {
             require((try? GroupImport.decode(GroupImport.encode(imports))) == imports, "\(imports)")
         }
         DeliveryCalls.check(payload)
+        PositionCalls.check(payload)
         _ = BatchFingerprint(payload)
         let lines = payload.array.split(separator: 10, maxSplits: 1)
         if lines.count == 2,
@@ -88,6 +89,6 @@ enum ConsoleCalls {
                 "console-body",
                 [kind] + #"{"user":"\ud83d\ude00","partitions":[1,2e0],"dry_run":true}"#.utf8
             ),
-        ] + DeliveryCalls.seeds.map { ($0.name, [kind] + $0.payload) }
+        ] + (DeliveryCalls.seeds + PositionCalls.seeds).map { ($0.name, [kind] + $0.payload) }
     }
 }

@@ -1,0 +1,215 @@
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import Platform
+import Testing
+
+@testable import Links
+
+private let place = PartitionID(topic: Mirrors.id(1), index: 0)
+
+private func positions(_ offset: Int64?) -> GroupPositions {
+    offset.map { [place: GroupOffset($0)] } ?? [:]
+}
+
+@Suite struct PositionRuleTests {
+    private let mirrors = Mirrors()
+
+    private func rules(start: Int64 = 0) -> PositionRules {
+        var reports = mirrors.reports(endingAt: 1_000)
+        for id in reports.keys { reports[id]?.start = start }
+        return PositionRules(topics: mirrors.topics, reports: reports)
+    }
+
+    private func group(
+        here: Int64?,
+        source: Int64?,
+        settled: Int64? = nil,
+        _ use: LocalGroup.Use = .neverJoined
+    ) -> PositionRules.Group {
+        let local = LocalGroup(use, positions: positions(here))
+        return .init(id: "g", source: positions(source), local: local, settled: positions(settled))
+    }
+
+    /// Where the group is after the update.
+    private func result(_ group: PositionRules.Group, start: Int64 = 0) -> Int64? {
+        guard let update = rules(start: start).update(of: group, mayDelete: { _ in true }) else {
+            return group.local.positions[place]?.offset
+        }
+        return update.changes[0].new?.offset
+    }
+
+    private func reading(
+        here: Int64?,
+        source: Int64?,
+        _ use: LocalGroup.Use = .neverJoined
+    ) -> PositionReading {
+        var reading = PositionReading()
+        reading.topics = mirrors.topics
+        reading.local.groups["g"] = LocalGroup(use, positions: positions(here))
+        reading.source.groups["g"] = source.map(positions)
+        return reading
+    }
+
+    @Test func `a position advances only as far as its cut is reached`() {
+        #expect(result(group(here: 100, source: 900)) == 100)
+        #expect(result(group(here: 100, source: 900, settled: 500)) == 500)
+        #expect(result(group(here: 800, source: 900, settled: 500)) == 500)
+    }
+
+    @Test func `a rewind, a trial's commit and a deletion need no cut`() {
+        #expect(result(group(here: 900, source: 100)) == 100)
+        #expect(result(group(here: 900, source: nil)) == nil)
+    }
+
+    @Test func `a group that is held back has a position within the log`() {
+        #expect(result(group(here: nil, source: 900), start: 40) == 40)
+        #expect(result(group(here: 10, source: 900), start: 40) == 40)
+        #expect(result(group(here: nil, source: 30), start: 40) == 30)
+    }
+
+    @Test func `scenario 71: no position lies beyond our end`() {
+        #expect(result(group(here: nil, source: .max, settled: .max)) == 1_000)
+    }
+
+    @Test func `positions in other topics do not follow`() {
+        let own = [PartitionID(topic: Mirrors.id(3), index: 0): GroupOffset(1)]
+        let group = PositionRules.Group(id: "g", source: own, local: LocalGroup(), settled: own)
+        #expect(rules().update(of: group) { _ in true } == nil)
+    }
+
+    @Test(arguments: [LocalGroup.Use.hadMembers, .hasMembers])
+    func `a group that consumes here keeps its positions, and gets those it lacks`(
+        use: LocalGroup.Use
+    ) {
+        for source: Int64? in [2, 9, nil] {
+            #expect(result(group(here: 6, source: source, settled: source, use)) == 6)
+        }
+        #expect(result(group(here: nil, source: 9, settled: 9, use)) == 9)
+    }
+
+    @Test func `former members were a trial's once the group commits on the source after them`() {
+        var memory = PositionMemory()
+        memory.remember(reading(here: 200, source: 200), now: 0)
+        // An application that has moved may have committed last on either side.
+        let moved = reading(here: 800, source: 250, .hadMembers)
+        #expect(memory.groups(of: moved).map { result($0) } == [800])
+        memory.remember(moved, now: 0)
+        let later = reading(here: 800, source: 300, .hadMembers)
+        #expect(memory.groups(of: later).map { result($0) } == [300])
+    }
+
+    @Test func `a cut from before a rewind does not cover the work that is done again`() {
+        var memory = PositionMemory()
+        memory.settle(["g": positions(900)])
+        memory.remember(reading(here: 900, source: 100), now: 0)
+        #expect(result(memory.limited(group(here: 100, source: 500))) == 100)
+    }
+
+    @Test func `only what a promotion would leave skipped stops it`() {
+        func effects(_ reading: PositionReading) -> [Difference.Effect] {
+            reading.differences.filter { $0.resolution == .decision }.map(\.effect)
+        }
+        #expect(effects(reading(here: 800, source: 300)).isEmpty)
+        #expect(effects(reading(here: 800, source: nil)) == [.differs])
+        #expect(effects(reading(here: 100, source: 300, .hadMembers)) == [.repeats])
+        #expect(effects(reading(here: nil, source: 300, .shareGroup)) == [.skips])
+        var trial = reading(here: 800, source: 300, .hadMembers)
+        #expect(effects(trial) == [.differs])
+        trial.source.withMembers = ["g"]
+        #expect(effects(trial) == [.skips])
+    }
+
+    @Test func `a job that keeps committing here is named`() {
+        var memory = PositionMemory()
+        for (here, count): (Int64, Int) in [(300, 0), (800, 0), (900, 1)] {
+            memory.remember(reading(here: here, source: 300), now: 0)
+            #expect(memory.overwritten.count == count)
+        }
+    }
+
+    @Test func `an import is refused once its topics have taken the next step`() throws {
+        var mirrors = mirrors
+        let update = try #require(rules().update(of: group(here: 9, source: 1)) { _ in true })
+        let draining = Promotion(startedAt: 1, isForced: false)
+        let promoted = PromotionResult(time: 1, isForced: false, partitions: [])
+        let states: [(TopicMirror.State, [PositionImport.Stage])] = [
+            (.mirroring, [.mirroring]), (.promoting(draining), [.draining]),
+            (.promoted(promoted), []),
+        ]
+        for (state, accepted) in states {
+            mirrors.set(1, to: state)
+            let stages = [PositionImport.Stage.mirroring, .draining, .committing].filter {
+                PositionImport(linkID: mirrors.link.id, stage: $0, updates: [])
+                    .isDue(update, in: mirrors.image)
+            }
+            #expect(stages == accepted)
+        }
+    }
+
+    @Test func `calls between nodes keep every change, and have no group twice`() throws {
+        let changes = (0..<5).map {
+            GroupUpdate.Change(
+                .init(topic: place.topic, index: $0),
+                from: 7,
+                to: $0 == 0 ? nil : GroupOffset(1, metadata: "m")
+            )
+        }
+        let updates = ["a", "b"].map { GroupUpdate(of: $0, use: .hadMembers, changes) }
+        let calls = LocalCoordinators.calls(updates, limit: 900)
+        #expect(calls.map { $0.map(\.group) } == [["a"], ["a", "b"], ["b"], ["b"]])
+        #expect(calls.joined().flatMap(\.changes) == changes + changes)
+        let request = PositionImport(linkID: mirrors.link.id, stage: .draining, updates: updates)
+        #expect(try PositionImport(decoding: request.encoded()) == request)
+        var local = LocalGroup(.hasMembers, positions: positions(4))
+        local.aged = [place]
+        let response = ShardPositions(shards: [3], groups: ["g": local])
+        #expect(try ShardPositions(decoding: response.encoded()) == response)
+    }
+}
+
+@Suite struct CutRuleTests {
+    private var mirrors = Mirrors()
+
+    /// Partition `b-0` has the goal, and all mirrors end at 10.
+    private func holdUps(
+        _ goal: CutRules.Goal,
+        age: Int64 = 0,
+        more: [SourceTopic] = []
+    ) -> [SourceCut.HoldUp] {
+        let topics = Mirrors.source + more
+        var goals: CutReader.Goals = [:]
+        for id in topics.flatMap(\.partitionIDs) { goals[id] = id.topic == "b" ? goal : .end(10) }
+        return CutRules(link: mirrors.link, image: mirrors.image)
+            .holdUps(of: topics, goals: goals, reports: mirrors.reports(endingAt: 10), age: age)
+    }
+
+    @Test func `a cut waits for records, markers and unknown ends`() {
+        #expect(holdUps(.end(10)).isEmpty)
+        for goal in [CutRules.Goal.end(11), .afterTransactions(below: 5), .unknown("down")] {
+            #expect(holdUps(goal, age: .seconds(3_600)).map(\.remedy) == [""])
+        }
+    }
+
+    @Test func `a partition without a leader holds a cut up only for an election's time`() {
+        #expect(holdUps(.leaderless).count == 1)
+        #expect(holdUps(.leaderless, age: CutRules.leaderlessTime).isEmpty)
+    }
+
+    @Test mutating func `a stopped topic that is behind is named with a remedy`() {
+        for state in [TopicMirror.State.paused, .failed(reason: "r")] {
+            mirrors.set(2, to: state)
+            #expect(holdUps(.end(10)).isEmpty)
+            #expect(holdUps(.end(11)).map { $0.remedy.hasPrefix("resume it") } == [true])
+        }
+    }
+
+    @Test
+    mutating func `a topic that is not mirrored yet counts, unless it is excluded or promoted`() {
+        let new = [SourceTopic(name: "new", id: Mirrors.id(60), partitionCount: 1)]
+        #expect(holdUps(.end(10), more: new).map(\.detail) == ["topic 'new' is not mirrored yet"])
+        mirrors.link.topics.exclude = ["new"]
+        mirrors.set(2, to: .promoted(PromotionResult(time: 1, isForced: true, partitions: [])))
+        #expect(holdUps(.end(11), more: new).isEmpty)
+    }
+}
