@@ -122,9 +122,13 @@ struct TopicPlanner {
         if plan.name != act.topic, partitions.contains(where: { $0?.hasOpenTransactions == true }) {
             plan.details.append("It returns once its open transactions have ended.")
         }
-        if partitions.contains(where: { $0?.isMirror == true }) {
+        // A link releases a topic that was promoted before its deletion.
+        if let link = partitions.compactMap({ $0.flatMap { image.links[$0.linkID] } }).first,
+            !image.links.hasReleased(act.topic, from: link)
+        {
             let detail =
-                "It was a mirror, and returns as an ordinary topic whose open transactions are aborted."
+                "It was a mirror of link '\(link.name)', and returns as an ordinary topic whose open"
+                + " transactions are aborted."
             plan.differences.append(Difference(.link, topicName, .differs, .decision, detail))
         }
         if image.undo.deferredMarkers(of: act.id).count >= DeferredMarker.limit {

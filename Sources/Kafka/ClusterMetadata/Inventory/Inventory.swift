@@ -123,7 +123,7 @@ extension StateKind {
                 mirroring: .carried,
                 cutOver: .carried,
                 failover: Self.sinceContact,
-                copyBack: Self.staysHere
+                copyBack: self == .schemas ? Self.schemasStay : Self.staysHere
             )
         case .link:
             Row(
@@ -141,6 +141,9 @@ extension StateKind {
 
     private static let producersBeginAnew = StateOutcome.named(
         "transactional ids and sequences begin anew"
+    )
+    private static let schemasStay = StateOutcome.named(
+        "new schemas go back to Kafka's `_schemas`, but not to a Chronik registry"
     )
     private static let linksStay = StateOutcome.named("the source's own links stay there")
 }

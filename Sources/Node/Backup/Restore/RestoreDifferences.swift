@@ -15,8 +15,15 @@ struct RestoreDifferences {
 
     var all: [Difference] {
         let time = "after " + UTCText.iso8601(milliseconds: cluster.point.time)
-        let later = StateKind.allCases.filter { $0.outcome(of: .restore) != .carried }
-        return records + skips + producers + lostUsers + links + later.map { $0.lostChanges(time) }
+        let general: [Difference] = StateKind.allCases.compactMap { kind in
+            switch kind.outcome(of: .restore) {
+            case .carried: nil
+            case .partly: kind.lostChanges(time)
+            case .named(let detail):
+                Difference(kind, Difference.wholeKind, .differs, .decision, detail)
+            }
+        }
+        return records + skips + lostUsers + links + general
     }
 
     private var records: [Difference] {
@@ -85,11 +92,6 @@ struct RestoreDifferences {
                 return Difference(kind, group, .skips, .decision, detail)
             }
         }
-    }
-
-    private var producers: [Difference] {
-        let detail = "transactional ids begin anew, and open transactions are aborted"
-        return [Difference(.producers, Difference.wholeKind, .differs, .decision, detail)]
     }
 
     private var lostUsers: [Difference] {

@@ -1,13 +1,14 @@
 import Bytes
 import ClusterMetadata
 import KafkaProtocol
+import KafkaWire
 import LogStorage
 import Mirroring
 
 /// What a partition's leader has of its records.
 ///
 ///     first offset, end offset, bytes, hidden bytes (i64 each), has dropped early u8,
-///     has open transactions u8, is tiered u8, is mirror u8,
+///     has open transactions u8, is tiered u8, link uuid,
 ///     hidden: u16 count, each act, first offset, end offset (i64 each)
 package struct KeptPartition: Sendable, Equatable {
     /// The records that one act has hidden, whether the log still has them or not.
@@ -27,8 +28,8 @@ package struct KeptPartition: Sendable, Equatable {
     package var hasDroppedEarly = false
     package var hasOpenTransactions = false
     package var isTiered = false
-    /// Its log was never promoted.
-    package var isMirror = false
+    /// The link that has last written it, or zero.
+    package var linkID = KafkaUUID.zero
 }
 
 extension KeptPartition {
@@ -53,7 +54,7 @@ extension KeptPartition {
         }
         hasOpenTransactions = !log.producers.transactions.open.isEmpty
         isTiered = log.remote.isTiered
-        isMirror = log.mirror?.isPromoted == false
+        linkID = log.mirror?.linkID ?? .zero
     }
 
     func write(to out: inout ByteWriter) {
@@ -63,7 +64,7 @@ extension KeptPartition {
         out.write(flag: hasDroppedEarly)
         out.write(flag: hasOpenTransactions)
         out.write(flag: isTiered)
-        out.write(flag: isMirror)
+        out.write(linkID)
         out.write(UInt16(hidden.count))
         for entry in hidden {
             for number in [entry.act, entry.offsets.lowerBound, entry.offsets.upperBound] {
@@ -78,7 +79,7 @@ extension KeptPartition {
         hasDroppedEarly = try reader.readFlag()
         hasOpenTransactions = try reader.readFlag()
         isTiered = try reader.readFlag()
-        isMirror = try reader.readFlag()
+        linkID = try reader.readUUID()
         for _ in 0..<(try reader.readUInt16()) {
             hidden.append(Hidden(act: try reader.read(), offsets: try reader.readOffsets()))
         }

@@ -134,12 +134,13 @@ enum LinkCreate: Command {
                 Differences(in: result.json).below(Plan(summary, steps: table))
             )
         }
-        context.output.print(
-            Details(
-                ["link": .text(client.name), "source_cluster_id": .text(source)],
-                tables: ["topics": table]
-            )
+        let details = Details(
+            ["link": .text(client.name), "source_cluster_id": .text(source)],
+            tables: ["topics": table]
         )
+        // The link exists, so a comparison that fails is left to its status.
+        let compared = (try? await client.post("compare").json) ?? .null
+        context.output.print(Differences(in: compared).lasting.below(details))
         if topics.isEmpty {
             context.output.warn("the source shows no topic that matches; later ones will follow")
         }

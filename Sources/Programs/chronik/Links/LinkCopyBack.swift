@@ -30,18 +30,21 @@ enum LinkCopyBack: Command {
         }
         let here = BatchClient(context, try await context.connect())
         let source = try await LinkSource.connect(to: link, context)
-        let tails = try await PartitionTail.all(
+        var tails = try await PartitionTail.all(
             of: topics,
             here: here.cluster,
             source: source.cluster
         )
-        let positions = try await ReturningPositions(of: link.groups, in: topics, here: here)
+        let schemas = try await leaveOutRegistry(&tails, at: source.cluster)
+        let copied = topics.filter { schemas == nil || $0.name != SchemasTopic.name }
+        let positions = try await ReturningPositions(of: link.groups, in: copied, here: here)
         let plan = plan(tails, groups: positions.groupCount)
         var differences = try await Differences(
             in: client.compare(isBack: true),
             with: nil,
             context
         )
+        differences.add(schemas ?? [])
         differences.warn(context.output)
         if let refusal = differences.refusal("nothing was copied back") {
             differences.print(refusing: plan, context)
@@ -67,12 +70,31 @@ enum LinkCopyBack: Command {
         // Those of the plan were from before the copy.
         if differences.isCompared, let left = try? await client.compare(isBack: true) {
             differences = try await Differences(in: left, with: nil, context)
+            differences.add(schemas ?? [])
         }
         differences.add(kept)
         context.output.print(
             differences.below(Details([:], tables: ["partitions": table, "offsets": moved]))
         )
         try source.failures.check()
+    }
+
+    /// A Chronik source's registry lets no client write its topic; `nil` for any other source.
+    private static func leaveOutRegistry(
+        _ tails: inout [PartitionTail],
+        at source: ClusterClient
+    ) async throws -> [Difference]? {
+        let name = SchemasTopic.name
+        let key = ConfigValues.Key(resource: .topic, name: name, key: SchemasTopic.key)
+        guard let place = tails.firstIndex(where: { $0.id.topic == name }),
+            try await ConfigValues(client: source).read([key])[key]?.text == "true"
+        else { return nil }
+        guard try await tails.remove(at: place).hasRegistrations() else { return [] }
+        let detail =
+            "the source's registry lacks the changes of schemas since the promotion, and would give"
+            + " their ids to other schemas"
+        let remedy = "import them there with their ids; see `chronik schema register --help`"
+        return [Difference(.schemas, name, .loses, .decision, detail, remedy: remedy)]
     }
 
     private static func plan(_ tails: [PartitionTail], groups: Int) -> Plan {

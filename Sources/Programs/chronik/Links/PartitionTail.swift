@@ -117,6 +117,15 @@ struct PartitionTail {
         )
     }
 
+    /// For the registry's topic: whether a schema or a setting was changed since the promotion.
+    func hasRegistrations() async throws -> Bool {
+        var ours = RecordCursor(id, max(promotionOffset, own.start)..<own.end, in: here)
+        while let record = try await ours.next() {
+            if !isRegistryNoOp(message(of: record)) { return true }
+        }
+        return false
+    }
+
     /// Such as the gap in schema ids after a failover, which a source that has lost nothing does not need.
     private func isRegistryNoOp(_ message: TopicProducer.Message) -> Bool {
         id.topic == SchemasTopic.name
