@@ -218,7 +218,7 @@ def test_scenarios_70_and_71_no_position_is_rewound_or_beyond_the_end(site):
     assert "group 'moved' has had members" in str(new.post("promote", dry_run=True)["warnings"])
 
 
-def test_quotas_and_start_offsets_follow_but_no_rewind_or_deleted_topic(site):
+def test_quotas_and_start_offsets_follow_but_no_deleted_topic(site):
     old, new = site(), site()
     old.create("jobs")
     old.produce("jobs", 10)
@@ -236,13 +236,13 @@ def test_quotas_and_start_offsets_follow_but_no_rewind_or_deleted_topic(site):
     old.chronik.run("quota", "unset", "producer_byte_rate", "--user", "clerk")
     eventually(lambda: "clerk" not in new.chronik.run("quota", "list").stdout, "the quota is gone")
     old.chronik.run("group", "seek", "workers", "--to-offset", 2, "--yes")
-    new.follows_again()
+    eventually(lambda: start() == [8], "the rewind follows")
     wait(old.admin.delete_topics(["jobs"]))
     eventually(
         lambda: any("does not list topic jobs" in problem for problem in new.link()["problems"]),
         "the topic is missed",
     )
-    assert start() == [3] and "local" in new.chronik.run("quota", "list").stdout
+    assert start() == [8] and "local" in new.chronik.run("quota", "list").stdout
 
 
 def test_a_failover_says_what_was_lost_and_the_longer_topic_is_moved_aside(site):

@@ -96,7 +96,7 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         #expect(rules(members: ["other"]).compare(ahead).due.count == 1)
         for stuck in [rules(members: ["a"]), rules(isWhole: false)] {
             let (due, differences) = stuck.compare(ahead)
-            #expect(due.isEmpty && differences.map(\.id) == ["deliveryState:g"])
+            #expect(due.isEmpty && differences.map(\.id) == ["delivery:g"])
             #expect(differences.allSatisfy { $0.effect == .skips && $0.resolution == .decision })
             #expect(differences.first?.detail.contains("would skip 5 jobs") == true)
         }
@@ -200,7 +200,7 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         ])
         #expect(plan.changes.isEmpty && plan.differences.allSatisfy { $0.resolution == .decision })
         #expect(plan.differences.map(\.effect) == [.differs, .differs, .loses, .loses])
-        #expect(plan.differences.last?.id == "groupConfiguration:g/share.delivery.count.limit")
+        #expect(plan.differences.last?.id == "group-config:g/share.delivery.count.limit")
     }
 
     @Test func `a dead-letter topic outside the link is named`() {
