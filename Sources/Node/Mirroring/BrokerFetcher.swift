@@ -238,6 +238,10 @@ final class BrokerFetcher: @unchecked Sendable {
                 )
             }
         )
+        for (arrival, intake) in zip(arrivals, intakes)
+        where arrival.position.offset > arrival.mirror.end {
+            await arrival.mirror.prepare(for: intake)
+        }
         var isAdmitted = true
         if bytes > 0, !environment.gate.isOpen {
             isAdmitted = await environment.gate.admit(

@@ -17,11 +17,8 @@ struct MirrorRetention {
     var bytes: Int64
     private let partition: Partition
     private let shard: PartitionShard
-    /// Offsets without records, which say nothing about sizes.
-    private let gap: Range<Int64>
 
-    init(of partition: Partition, gap: Range<Int64>?, on shard: PartitionShard) {
-        self.gap = gap ?? 0..<0
+    init(of partition: Partition, on shard: PartitionShard) {
         self.partition = partition
         self.shard = shard
         milliseconds = partition.configuration.retentionMilliseconds
@@ -45,7 +42,6 @@ struct MirrorRetention {
     /// Whether a log with other segments could have expired all below `start`; `nil` if ours cannot
     /// be read now.
     func explains(_ start: Int64, sourceEnd: Int64) async -> Bool? {
-        if gap.contains(log.visibleStartOffset.rawValue), start <= gap.upperBound { return true }
         if keepsEnoughBytes(from: start, sourceEnd: sourceEnd) { return true }
         // Records without a timestamp show no age.
         guard maxAge >= 0, log.maxTimestamp != nil else { return false }
@@ -64,16 +60,12 @@ struct MirrorRetention {
     /// What is not copied yet counts with the average size of what is.
     private func keepsEnoughBytes(from start: Int64, sourceEnd: Int64) -> Bool {
         let (first, end) = (log.visibleStartOffset, log.logEndOffset)
-        let skipped = gap.clamped(to: first.rawValue..<end.rawValue).count
-        let copied = Int(end.rawValue - first.rawValue) - skipped
-        guard bytes >= 0, copied > 0 else { return false }
-        let average = Double(log.estimatedBytes(of: first..<end)) / Double(copied)
-        // Within a segment an estimate is by offsets, which a gap distorts.
-        let measured = (skipped > 0 ? end : min(Offset(start), end))..<end
-        let others =
-            max(sourceEnd, end.rawValue) - min(start, end.rawValue)
-            - (end.rawValue - measured.lowerBound.rawValue)
-        let kept = Double(log.estimatedBytes(of: measured)) + average * Double(others)
+        guard bytes >= 0, first < end else { return false }
+        let average =
+            Double(log.estimatedBytes(of: first..<end)) / Double(end.rawValue - first.rawValue)
+        let kept =
+            Double(log.estimatedBytes(of: min(Offset(start), end)..<end))
+            + average * Double(max(sourceEnd, end.rawValue) - end.rawValue)
         return kept >= Double(bytes) * (1 - Self.tolerance)
     }
 }

@@ -183,10 +183,28 @@ final class PartitionMirror: @unchecked Sendable {
         return intake.batches.prefix { $0.isGap && !$0.hasProducer }.last?.nextOffset.rawValue
     }
 
+    /// An earlier leader may have recorded the gap, and committed a part of it.
+    private var startOfGap: Int64 {
+        lineage.history.gap.flatMap { $0.upperBound > end ? min($0.lowerBound, end) : nil } ?? end
+    }
+
+    /// Has the start pass the log's records if the intake begins with a gap.
+    func prepare(for intake: MirrorIntake) async {
+        guard wantsRecords, endOfGap(in: intake) != nil, objection(to: intake) == nil else {
+            return
+        }
+        await start.finishMove()
+        if wantsRecords { followStart() }
+        await start.finishMove()
+    }
+
     /// Why the copy cannot go on beyond a gap yet.
     func obstacle(to intake: MirrorIntake) -> String? {
         guard let resumed = endOfGap(in: intake) else { return nil }
         guard log.logEndOffset.rawValue == end else { return "its last records are not committed" }
+        guard writer.start >= startOfGap || start.keepsRecords else {
+            return "the records that the source has deleted cannot be dropped here yet"
+        }
         let open = log.producers.transactions.open.count
         guard open > resumed - end else { return nil }
         return "the source has deleted offsets \(end) to \(resumed - 1), which are too few to abort"
@@ -201,14 +219,10 @@ final class PartitionMirror: @unchecked Sendable {
     /// records of one that is still open begin a transaction of their own, with the right outcome.
     private func skip(to resumed: Int64, in intake: MirrorIntake) -> [RecordBatch] {
         CoverageMark.mirrorOvertaken.hit()
-        let earlier = lineage.history.gap.flatMap { $0.upperBound >= end ? $0.lowerBound : nil }
-        lineage.history.gap = min(earlier ?? end, end)..<min(resumed, nextOffset ?? resumed)
+        lineage.history.gap = startOfGap..<min(resumed, nextOffset ?? resumed)
         // The epoch of the last record is about to be forgotten, and a restore must still show.
         lineage.history.leaderEpoch = max(lineage.history.leaderEpoch, source.leaderEpoch)
-        // A recent time would keep retention from explaining the records before them.
-        let markers = writer.abortMarkers(
-            timestamp: log.maxTimestamp?.timestamp ?? RecordBatch.noTimestamp
-        )
+        let markers = writer.abortMarkers(timestamp: clock.wallMilliseconds)
         let free = Offset(end + Int64(markers.count))
         return markers
             + intake.batches.filter { $0.nextOffset > free }.map {
@@ -238,8 +252,10 @@ final class PartitionMirror: @unchecked Sendable {
             ?? MirrorCheckpoint(linkID: topic.linkID, origin: first, start: first, completeAt: time)
         var batches = intake.batches
         if lateHole(in: intake) != nil { lineage.history.doubtBefore = intake.end }
+        var gap: Range<Int64>?
         if let resumed = endOfGap(in: intake) {
             batches = skip(to: resumed, in: intake)
+            gap = startOfGap..<resumed
             (current.sourceEpoch, current.completeAt) = (-1, max(0, time))
         }
         if lineage.isStored { current.history = lineage.history }
@@ -261,6 +277,8 @@ final class PartitionMirror: @unchecked Sendable {
             }
             #endif
             try writer.propose(batch, done: index == batches.count - 1 ? done : nil)
+            // It must not throw once `done` is promised; the next fetch moves the start otherwise.
+            if let gap, batch.nextOffset.rawValue == gap.upperBound { try? start.pass(gap) }
             bytes += batch.bytes.count
             if !batch.isControl {
                 partition.traffic.produced(records: batch.recordCount, bytes: batch.bytes.count)
@@ -294,6 +312,7 @@ final class PartitionMirror: @unchecked Sendable {
     func followStart() {
         guard !lineage.history.mustCompare || !hasRecords else { return }
         if hasBegun { lineage.accept(leaderEpoch: source.leaderEpoch) }
-        start.follow(source.fetchedStart, sourceEnd: source.end)
+        let sourceStart = source.fetchedStart >= 0 ? source.fetchedStart : source.resumeAt ?? -1
+        start.follow(sourceStart, sourceEnd: source.end)
     }
 }

@@ -4,6 +4,7 @@ import LogStorage
 import NodeCore
 import Partitions
 import Platform
+import Raft
 import RaftRuntime
 
 /// Moves a mirror's log start after its source's, during one term; confined to the partition's loop.
@@ -22,7 +23,7 @@ final class StartFollower: @unchecked Sendable {
     private weak var shard: PartitionShard?
     private let loop: EventLoop
     private let lineage: SourceLineage
-    private var isMoving = false
+    private var moving: Task<Void, Never>?
     /// By the monotonic clock.
     private var retryAt = Int64.min
 
@@ -53,7 +54,7 @@ final class StartFollower: @unchecked Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .logStartNotFollowed { return }
         #endif
-        guard !isMoving, sourceStart >= 0 else { return }
+        guard moving == nil, sourceStart >= 0 else { return }
         observeUndo(sourceStart: sourceStart)
         let target = min(sourceStart, log.logEndOffset.rawValue)
         guard target > writer.start, loop.clock.monotonicNanoseconds >= retryAt, let shard
@@ -65,14 +66,35 @@ final class StartFollower: @unchecked Sendable {
         } else if shard.environment.published.read({ $0.featureLevel < .level4 }) {
             delete(before: target)
         } else if mayMove(on: shard) {
-            isMoving = true
-            Task(executorPreference: loop) { [self] in
+            moving = Task(executorPreference: loop) { [self] in
                 await move(to: target, sourceEnd: sourceEnd, on: shard)
-                isMoving = false
+                moving = nil
                 observeUndo(sourceStart: sourceStart)
                 lineage.save()
             }
         }
+    }
+
+    func finishMove() async { await moving?.value }
+
+    /// Whether the records stay although the source's start has passed them all.
+    var keepsRecords: Bool {
+        let undoRetention = shard?.environment.published.read { $0.undoRetention } ?? 0
+        return mustKeep(before: writer.end, undoRetention: undoRetention)
+    }
+
+    /// Moves the start over a gap that has just been proposed, unless records stay before it.
+    ///
+    /// A consumer at the gap is then out of range, as at the source, instead of passing it unawares.
+    func pass(_ gap: Range<Int64>) throws(RaftError) {
+        guard gap.contains(writer.start) else { return }
+        // A deletion would take the hidden records along.
+        guard hasHidden, let act = log.hidden.entries.last?.act else {
+            try writer.deleteRecords(before: gap.upperBound)
+            return
+        }
+        let offsets = Offset(writer.start)..<Offset(gap.upperBound)
+        try writer.propose(.hiding(.hide(act: act, offsets: offsets)))
     }
 
     private func observeUndo(sourceStart: Int64) {
@@ -96,7 +118,7 @@ final class StartFollower: @unchecked Sendable {
 
     /// The limits from before any act that has shortened them.
     private func retention(on shard: PartitionShard) -> MirrorRetention {
-        var retention = MirrorRetention(of: partition, gap: history.gap, on: shard)
+        var retention = MirrorRetention(of: partition, on: shard)
         if let earlier = partition.configuration.undo.retention {
             (retention.milliseconds, retention.bytes) = (earlier.milliseconds, earlier.bytes)
         }
@@ -113,7 +135,7 @@ final class StartFollower: @unchecked Sendable {
         let isExpired = await retention(on: shard).explains(target, sourceEnd: sourceEnd)
         var isSteady = isExpired
         if isExpired == false, partition.configuration.undo.retention != nil {
-            isSteady = await MirrorRetention(of: partition, gap: history.gap, on: shard)
+            isSteady = await MirrorRetention(of: partition, on: shard)
                 .explains(target, sourceEnd: sourceEnd)
         }
         if isExpired == true, !hasHidden {

@@ -38,6 +38,9 @@ struct GapTests {
         // The epoch of the last copied record ends within the gap.
         cluster.source["a"].epochs = [0, 7]
         resume(cluster, from: 9, with: RecordBatch.singles(9..<9 + left, epoch: 1))
+        // No consumer can read across the gap.
+        try cluster.eventually { cluster.status()?.logEnd ?? 0 > 5 }
+        #expect(cluster.status()?.logStart == 9)
         try cluster.waitFor(9..<9 + left)
         try cluster.changeLeader()
         cluster.source["a"].batches.append(.records(at: 9 + left, epoch: 1))
@@ -90,7 +93,7 @@ struct GapTests {
         let cluster = try paused([1, 2].map { transactional($0, at: $0 - 1) })
         resume(cluster, from: 3, with: RecordBatch.singles(3..<8))
         try cluster.eventually { cluster.status()?.delay?.firstRange(of: "too few") != nil }
-        try cluster.waitFor(0..<2)
+        try cluster.waitFor(2..<2)
         cluster.source["a"].start = 4
         try cluster.waitFor(4..<8)
         #expect(cluster.status()?.lastStable == 8)
