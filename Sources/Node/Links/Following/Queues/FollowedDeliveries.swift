@@ -119,9 +119,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         )
         switch scope.occasion {
         case .check:
-            let isOpen = states.values.contains {
-                if case .start(_, let lag) = $0 { lag != 0 } else { false }
-            }
+            let isOpen = states.values.contains(where: \.mayHideSettledJobs)
             return .init(unchanged: isOpen ? [rules.repeating(nil)] : [])
         case .copyBack: return .init(unchanged: await comparison.settledSincePromotion())
         case .round: return await comparison.outcome(by: reports)
@@ -166,7 +164,11 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         var states = SourceDeliveries.States()
         do { states = try await source.read(group) } catch { return .failure(error) }
         let (now, isRound) = (loop.clock.monotonicNanoseconds, scope.occasion == .round)
-        if isRound, let refusedAt, now - refusedAt < Self.refusalPause { return .success(states) }
+        let isRefused = refusedAt.map { now - $0 < Self.refusalPause } ?? false
+        // Asking Kafka takes a connection, which an idle group is not worth in every round.
+        guard !isRound || !isRefused && states.values.contains(where: \.mayHideSettledJobs) else {
+            return .success(states)
+        }
         do {
             let whole = try await source.completing(states, of: group)
             if whole == nil { refusedAt = now }
@@ -237,7 +239,11 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         for partition in outcome.partitions.filter(\.agrees) + targets {
             followed[group, default: [:]][partition.id] = partition
         }
-        if scope.occasion == .round, outcome.partitions.isEmpty, outcome.unchanged.isEmpty {
+        // A round leaves out the topics of a failover, whose last step needs what is known of them.
+        let isFailingOver = scope.topics.contains { $0.mirror.isCommitted && $0.mirror.isReadOnly }
+        if scope.occasion == .round, outcome.partitions.isEmpty, outcome.unchanged.isEmpty,
+            !isFailingOver
+        {
             followed[group] = nil
         }
         let unknown = outcome.unchanged.filter { $0.resolution == .waiting }

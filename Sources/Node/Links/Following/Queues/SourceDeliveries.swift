@@ -13,6 +13,8 @@ enum SourceDelivery: Sendable, Equatable {
     /// The group has subscribed, but Kafka stores a start only with the first acknowledgement.
     case subscribed
     case unreadable(ClientError)
+
+    var mayHideSettledJobs: Bool { if case .start(_, let lag) = self { lag != 0 } else { false } }
 }
 
 /// Reads the delivery state of a source's share groups.
