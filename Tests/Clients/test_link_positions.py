@@ -218,7 +218,9 @@ class Application:
         self.has_read_all()
         try:
             return not any(
-                one.commit(offsets=[TopicPartition(self.topic, 0, offset)], asynchronous=False)[0].error
+                one.commit(offsets=[TopicPartition(self.topic, 0, offset)], asynchronous=False)[
+                    0
+                ].error
                 for one in self.consumers.values()
             )
         except KafkaException as error:

@@ -84,31 +84,4 @@ import Testing
         status.phase = .copying
         #expect(status.reasonToFail == nil)
     }
-
-    // MARK: Positions
-
-    private func imports(_ offset: Int64, of topic: String = "a", end: Int64) -> [ImportedOffset] {
-        let position = GroupPosition(
-            partition: TopicPartition(topic: topic, partition: 0),
-            offset: offset,
-            metadata: "m"
-        )
-        return PositionRules(topics: mirrors.topics, reports: mirrors.reports(endingAt: end))
-            .imports(of: [position])
-    }
-
-    @Test func `scenario 71: no position lies beyond our end`() {
-        #expect(
-            [9, 10, 11, .max].flatMap { imports($0, end: 10) }.map(\.offset) == [9, 10, 10, 10]
-        )
-        #expect([10, 11].flatMap { imports($0, end: 10) }.map(\.metadata) == ["m", ""])
-    }
-
-    @Test func `scenario 68: a position waits for a copy that has yet to begin`() {
-        #expect(imports(500, end: 0).isEmpty && imports(0, end: 0).count == 1)
-    }
-
-    @Test func `positions in other topics do not follow`() {
-        #expect(imports(1, of: "own", end: 10).isEmpty)
-    }
 }

@@ -29,11 +29,10 @@ struct PositionDifferences {
         )
     }
 
-    /// The partitions in which the two sides differ.
+    /// Without the positions that are only beyond the mirror's end.
     private var unequal: [PartitionID] {
         rules.places(of: group).filter { place in
-            let (here, source) = (group.local.positions[place], group.source[place])
-            return here != source && here != source.map { rules.clamped($0, in: place) }
+            group.local.positions[place] != group.source[place].map { rules.clamped($0, in: place) }
         }
     }
 

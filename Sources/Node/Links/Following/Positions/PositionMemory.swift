@@ -29,7 +29,8 @@ struct PositionMemory {
     func groups(of reading: PositionReading) -> [PositionRules.Group] {
         reading.groups.map { group in
             var group = group
-            guard let source = last.source.groups[group.id], let local = last.local[group.id]
+            guard group.local.use == .hadMembers, let source = last.source.groups[group.id],
+                let local = last.local[group.id]
             else { return group }
             group.livesOnSource = Set(
                 source.keys.filter {

@@ -54,24 +54,31 @@ struct PositionRules {
         }
     }
 
-    /// The partitions of these topics in which either side has a position; sorted.
-    func places(of group: Group) -> [PartitionID] {
-        Set(group.source.keys).union(group.local.positions.keys)
-            .filter { topics[$0.topic]?.topic.partitions.indices.contains(Int($0.index)) == true }
-            .sorted()
+    /// The partitions of these topics in which the two sides differ, and those of `more`; sorted.
+    func places(of group: Group, and more: Set<PartitionID> = []) -> [PartitionID] {
+        let (source, local) = (group.source, group.local.positions)
+        var places = more
+        if source != local {
+            for (place, position) in source where local[place] != position { places.insert(place) }
+            for place in local.keys where source[place] == nil { places.insert(place) }
+        }
+        return places.filter {
+            topics[$0.topic]?.topic.partitions.indices.contains(Int($0.index)) == true
+        }
+        .sorted()
     }
 
     /// Whether following could change more than the age of a position.
     func differs(_ group: Group) -> Bool {
         places(of: group).contains {
-            group.source[$0] != group.local.positions[$0]
-                && (follows(group.local, in: $0) || group.livesOnSource.contains($0))
+            follows(group.local, in: $0) || group.livesOnSource.contains($0)
         }
     }
 
     /// `nil` if nothing changes.
     func update(of group: Group, mayDelete: (PartitionID) -> Bool) -> GroupUpdate? {
-        let changes = places(of: group).compactMap { place -> GroupUpdate.Change? in
+        let changes = places(of: group, and: group.local.aged).compactMap {
+            place -> GroupUpdate.Change? in
             let (old, follows) = (group.local.positions[place], follows(group.local, in: place))
             func change(to new: GroupOffset?) -> GroupUpdate.Change {
                 GroupUpdate.Change(place, from: old?.offset, to: new)
