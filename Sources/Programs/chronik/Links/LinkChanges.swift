@@ -195,7 +195,9 @@ enum LinkResume: Command {
     static func run(_ context: CommandContext) async throws {
         let client = try LinkClient(context)
         let link = try LinkView(await client.post("resume", client.selection))
-        let topics = try client.selectedTopics(of: link)
+        // The node has checked the patterns; a topic that is to be copied anew is not listed yet.
+        let filter = NameFilter(include: client.patterns.isEmpty ? ["*"] : client.patterns)
+        let topics = link.topics.filter { filter.matches($0.name) }
         if context.arguments[allowsWriters] {
             let fence = WriteFence(try await LinkSource.connect(to: link, context))
             let open = topics.filter(\.isLeftToSource).map(\.name)

@@ -80,6 +80,17 @@ struct LinkClient {
             // The link or a topic may be what was not found.
             guard try await !read().hasComparison else { throw refusal }
             return .null
+        } catch let refusal as AdminClient.Refusal where refusal.status == 502 {
+            // The way back uses the operator's login, and must stay open without the link's.
+            let unknown = Difference(
+                .link,
+                Difference.wholeKind,
+                .loses,
+                .decision,
+                "nothing was compared: \(refusal.message)",
+                remedy: "let the link log in to the source again"
+            )
+            return .object(["differences": .array([unknown.json])])
         }
     }
 
