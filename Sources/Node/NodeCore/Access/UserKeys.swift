@@ -59,7 +59,7 @@ package struct UserKeys: Sendable, Equatable {
     }
 
     package let administrators: UserAdministrators
-    /// A recovery point has no users, so a restored cluster lacks those that nobody deleted.
+    /// A recovery point may be without users, so a restored cluster can lack some undeleted.
     package let isRestored: Bool
     /// Only records of the kind ``SecurityRecord/credential(user:_:)``.
     package let credentials: [SecurityRecord]
