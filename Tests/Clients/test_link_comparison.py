@@ -1,12 +1,15 @@
 """The comparison behind a link's cut-over: what stops it, what is accepted, and what cancels it."""
 
+import contextlib
 import json
 import socket
 import struct
+import threading
 
 import pytest
-from confluent_kafka.admin import AclBinding
+from confluent_kafka.admin import AclBinding, ConfigResource
 
+from test_link_access import hide_apis
 from test_link_api import SECONDS, Site, eventually, site, wait  # noqa: F401
 
 OPEN = ["authorization.enable=true", "allow.everyone.if.no.acl.found=true"]
@@ -115,6 +118,28 @@ def test_a_drilled_topic_is_named_and_mirrored_again_but_a_moved_one_may_go(link
     old.produce("__app.moved", 1)
     assert list(stopping(new.post("compare"))) == ["topic:__app.moved"]
     assert "__consumer_offsets" in new.post("alter", 400, topics=["__consumer_offsets"])["error"]
+
+
+def test_a_source_without_describe_configs_takes_the_links_retention(sites, site):  # noqa: F811
+    def relay():
+        with contextlib.suppress(OSError):
+            while True:
+                arguments = (front.accept()[0], old.broker.port, {32})
+                threading.Thread(target=hide_apis, args=arguments, daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 0)) as front:
+        source = [f"127.0.0.1:{front.getsockname()[1]}"]
+        old, new = site(f"advertised.addr={source[0]}"), sites[1]
+        threading.Thread(target=relay, daemon=True).start()
+        old.chronik.run("topic", "create", "events")
+        assert "--retention" in new.post("create", 400, bootstrap=source)["error"]
+        new.post("create", 400, bootstrap=[sites[0].broker.address], topics=["x"], retention_ms=5)
+        new.post("create", bootstrap=source, retention_ms=-1)
+        new.has("events", 0)
+        [config] = wait(new.admin.describe_configs([ConfigResource("topic", "events")]))
+        assert config["retention.ms"].value == "-1"
+        assert new.post("promote", wait_ms=20_000)["outcome"] == "promoted"
+        new.post("delete")
 
 
 def writers_stopped(source, topic):

@@ -124,11 +124,14 @@ private struct SourceSurvey {
     }
 
     private func tiering() async -> [Finding] {
-        let key = { ConfigValues.Key(resource: .topic, name: $0, key: "remote.storage.enable") }
-        let values = try? await ConfigValues(client: source.cluster).read(
-            topics.map { key($0.name) }
-        )
-        let tiered = topics.map(\.name).filter { values?[key($0)]?.text == "true" }
+        func keys(of topic: String) -> [ConfigValues.Key] {
+            ["remote.storage.enable", "confluent.tier.enable", "redpanda.remote.write"].map {
+                ConfigValues.Key(resource: .topic, name: topic, key: $0)
+            }
+        }
+        let names = topics.map(\.name)
+        let values = try? await ConfigValues(client: source.cluster).read(names.flatMap(keys))
+        let tiered = names.filter { keys(of: $0).contains { values?[$0]?.text == "true" } }
         guard !tiered.isEmpty else { return [] }
         return [
             Finding(
