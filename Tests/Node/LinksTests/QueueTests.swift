@@ -203,6 +203,17 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         #expect(plan.differences.last?.id == "group-config:g/share.delivery.count.limit")
     }
 
+    @Test func `a value that is only here stops the way back only for a group with jobs`() {
+        let rules = rules(local: [
+            "share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed",
+            "share.ordering": "none",
+        ])
+        #expect(
+            rules.differences(goingBackTo: [], hasJobs: true).map(\.effect) == [.differs, .opens]
+        )
+        #expect(!rules.differences(goingBackTo: [], hasJobs: false).contains { $0.stops })
+    }
+
     @Test func `a dead-letter topic outside the link is named`() {
         var link = Mirrors().link
         let source = [SourceConfig(key: "errors.deadletterqueue.topic.name", value: "dlq.a")]

@@ -4,6 +4,7 @@ import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
+import ShareDelivery
 
 /// Makes the configuration of the link's groups follow the source's.
 actor FollowedGroupConfigs: LoopActor, FollowedState {
@@ -54,7 +55,10 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
             case .failure(let error) where isTransient(error): throw error
             case .failure: denied.append(id)
             case .success(let values) where scope.occasion == .copyBack:
-                differences += rules.differences(goingBackTo: values)
+                differences += rules.differences(
+                    goingBackTo: values,
+                    hasJobs: await Self.hasJobs(id, in: scope)
+                )
             case .success(let values):
                 if values.contains(where: \.isOverride) { followed.insert(id) }
                 let plan = rules.plan(toFollow: values)
@@ -83,6 +87,17 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
             }
         }
         return (differences, changes)
+    }
+
+    /// Whether a share group has started here in one of the scope's topics.
+    private static func hasJobs(_ group: String, in scope: ComparisonScope) async -> Bool {
+        let partitions = scope.topics.flatMap { known in
+            known.topic.partitions.map {
+                SharePartitionID(topicID: known.topic.id, partition: $0.index)
+            }
+        }
+        return await scope.context.positions.deliveries.states(of: group, in: partitions)
+            .contains { $0.progress != nil }
     }
 
     /// Only listed: a login with no more than Describe on groups has always been enough to cut over.

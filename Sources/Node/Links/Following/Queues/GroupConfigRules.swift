@@ -132,12 +132,19 @@ struct GroupConfigRules {
     }
 
     /// The values that were set here, and that the source lacks.
-    func differences(goingBackTo source: [SourceConfig]) -> [Difference] {
+    ///
+    /// They matter only if the group `hasJobs` in the topics that go back, with its start offsets.
+    func differences(goingBackTo source: [SourceConfig], hasJobs: Bool) -> [Difference] {
         local.sorted { $0.key < $1.key }.compactMap { key, value in
-            guard source.first(where: { $0.key == key })?.value != value else { return nil }
+            let builtIn = GroupConfigurationKey.all.first { $0.definition.name == key }?.definition
+                .defaultValue
+            guard source.first(where: { $0.key == key })?.value ?? builtIn != value else {
+                return nil
+            }
+            let effect = Self.effects[key] ?? .differs
             return difference(
                 key,
-                isShareGroup ? Self.effects[key] ?? .differs : .differs,
+                hasJobs && effect != .skips ? effect : .differs,
                 .decision,
                 "\(key)=\(value.quotedInput) of \(subject) is set only here",
                 remedy: "set it on the source, or remove it here"
