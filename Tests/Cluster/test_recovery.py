@@ -157,10 +157,10 @@ def test_an_offset_beyond_a_recovered_log_goes_back_to_its_end(cluster_factory):
     assert "Applied" in documented(survivor, "chronik --apply PLAN", plan, reset).stdout
     survivor.start().wait_ready()
     assert group_offsets.committed(survivor.address, "g") == {
-        "both-0": (1, ""),
-        "elsewhere-0": (0, ""),
+        "both-0": [1, ""],
+        "elsewhere-0": [0, ""],
     }
-    assert group_offsets.committed(survivor.address, "ahead") == {"both-0": (2, "")}
+    assert group_offsets.committed(survivor.address, "ahead") == {"both-0": [2, ""]}
 
 
 def test_two_survivors_of_five_keep_the_longest_log_of_each_partition(cluster_factory):
