@@ -56,6 +56,19 @@ import Testing
         #expect(found.map(\.id) == ["topic:new", "topic:b"])
     }
 
+    @Test func `a round that fails for a kind keeps what was known of it`() {
+        let unknown = Difference(.topic, Difference.wholeKind, .loses, .waiting, "")
+        let earlier =
+            differences(from: []).conflicts(["own"]) + [
+                Difference(.acl, "x", .opens, .decision, "")
+            ]
+        let failed = Comparison.Findings(differences: [unknown], unknown: [unknown])
+        #expect(
+            failed.replacing(failed.replacing(earlier)).map(\.id) == ["topic:all", "topic:own"]
+        )
+        #expect(Comparison.Findings().replacing(earlier).isEmpty)
+    }
+
     @Test func `Redpanda's values for no limit and no clean-up are understood`() throws {
         let source = [
             SourceConfig(key: "cleanup.policy", value: "none"),

@@ -8,6 +8,12 @@ struct Comparison: Sendable {
         /// Those of them that stand for a part which has failed.
         var unknown: [Difference] = []
 
+        /// Keeps what was known of the kinds that have failed: the source may be going down.
+        func replacing(_ earlier: [Difference]) -> [Difference] {
+            let (failed, ids) = (Set(unknown.map(\.kind)), Set(differences.map(\.id)))
+            return differences + earlier.filter { failed.contains($0.kind) && !ids.contains($0.id) }
+        }
+
         /// What a status and the health complain of.
         var problems: [String] {
             // While the source is in use, these kinds are always a little behind.

@@ -93,7 +93,7 @@ actor LinkFollower: LoopActor {
         await context.rememberBrokers(of: link, at: source)
         let found = await comparison.follow(in: scope)
         context.mirrors.local.board.update(link.id) {
-            $0.differences = found.differences.limited(to: 500)
+            $0.differences = found.replacing($0.differences ?? []).limited(to: 500)
         }
         return found.problems
     }
