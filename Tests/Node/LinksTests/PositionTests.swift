@@ -68,6 +68,15 @@ private func positions(_ offset: Int64?) -> GroupPositions {
         #expect(result(group(here: nil, source: 30), start: 40) == 30)
     }
 
+    @Test func `input that is deleted before its output is here is named as skipped`() {
+        let held = group(here: 40, source: 900, settled: 10)
+        let effects = [0, 40].map {
+            PositionDifferences(rules: rules(start: $0), group: held)
+                .heldBack(by: .init(detail: "d"))?.effect
+        }
+        #expect(effects == [.repeats, .skips])
+    }
+
     @Test func `scenario 71: no position lies beyond our end`() {
         #expect(result(group(here: nil, source: .max, settled: .max)) == 1_000)
     }

@@ -94,7 +94,7 @@ actor FollowedPositions: LoopActor, FollowedState {
         else { return found }
         return found
             + memory.last.groups.compactMap {
-                PositionDifferences(rules: rules, group: $0).heldBack(by: holdUp)
+                PositionDifferences(rules: rules, group: memory.limited($0)).heldBack(by: holdUp)
             }
     }
 

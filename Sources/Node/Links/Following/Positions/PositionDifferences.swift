@@ -66,6 +66,17 @@ struct PositionDifferences {
             rules.follows(group.local, in: $0)
                 && group.local.positions[$0]?.offset ?? -1 < group.source[$0]?.offset ?? -1
         }
+        // As in a Streams application, which deletes its repartitioned input once it is processed.
+        let deleted = group.settled.filter {
+            rules.isDeleted($1, in: $0) && $1.offset < group.source[$0]?.offset ?? -1
+        }
+        if let place = deleted.keys.min() {
+            let name = rules.name(of: place).map { "\($0)" } ?? ""
+            let predicate =
+                "has processed records of \(name) that are deleted, and their output may be missing"
+                + " here while \(holdUp.detail)"
+            return Self.ofGroup(group.id, .skips, .waiting, predicate, remedy: holdUp.remedy)
+        }
         let missing = places.first { group.local.positions[$0] == nil }
         return (missing ?? places.first).map {
             Self.ofGroup(

@@ -36,6 +36,11 @@ struct PositionRules {
 
     func hasReport(of place: PartitionID) -> Bool { report(of: place) != nil }
 
+    /// Whether the mirror's log starts beyond the position.
+    func isDeleted(_ position: GroupOffset, in place: PartitionID) -> Bool {
+        position.offset < report(of: place)?.start ?? .min
+    }
+
     private func report(of place: PartitionID) -> MirrorReport? {
         name(of: place).flatMap { reports[$0] }
     }
