@@ -125,7 +125,7 @@ def test_the_guide_moves_from_a_secured_source_and_back(
 
     printed = steps.follow("Give the link a login", credentials / "kafka.properties")
     findings = steps.follow("Check")
-    assert "1 topic, 1 partition, 4 offsets" in findings and "link, shop" in findings
+    assert "1 topic, 1 partition, 4 offsets" in findings and "shop" in findings
     printed += findings + steps.follow("Mirror") + steps.follow("Cut over")
     shop = secured.login("shop", "shop-password")
     assert secured.refusal("orders", **shop).code() == KafkaError.TOPIC_AUTHORIZATION_FAILED
@@ -207,8 +207,11 @@ def test_a_cut_over_is_cancelled_and_a_source_with_other_records_is_found(
 
     producer = secured.begin("orders", b"open")
     promote = ["link", "promote", "move", "--stop-writers", *source, "--yes", "--wait", 0]
-    assert "--allow-writers" in target.chronik.run(*promote, code=1).stderr
-    assert [acl["permission"] for acl in secured.chronik.json("acl", "list")] == ["deny"]
+    interrupted = target.chronik.start(*promote[:-2])
+    eventually(lambda: target.topic_state("move", "orders") == "promoting", "it has begun")
+    interrupted.terminate()
+    assert "--allow-writers" in interrupted.communicate(timeout=SECONDS)[1]
+    assert [acl["permission"] for acl in secured.chronik.json("acl", "list")] == ["deny", "deny"]
     target.chronik.run("link", "resume", "move", "--allow-writers", *source)
     producer.abort_transaction(SECONDS)
     target.chronik.run("link", "pause", "move")
@@ -218,11 +221,36 @@ def test_a_cut_over_is_cancelled_and_a_source_with_other_records_is_found(
     secured.chronik.run("topic", "delete", "orders", "--yes")
     secured.chronik.run("topic", "create", "orders")
     secured.write("orders", [b"x"] * 9)
-    [found] = target.chronik.json("link", "verify", "move", *source, code=1)
+    found, _ = target.chronik.json("link", "verify", "move", *source, code=1)
     assert found["difference"] == "partition 0: the records at offset 0 differ"
     assert "still mirrors" in target.chronik.run("link", "delete", "move", "-y", code=1).stderr
     target.chronik.run("topic", "delete", "orders", "--yes")
     target.chronik.run("link", "delete", "move", "--yes")
+
+
+def test_what_only_the_operator_sees_stops_a_cut_over(cluster_factory, secured, credentials):
+    target = Site(cluster_factory, f"link.credentials.dir={credentials}", count=1).start()
+    secured.chronik.run("topic", "create", "orders", "payroll")
+    for group in ("billing", "audit"):
+        secured.chronik.run("group", "seek", group, "-t", "orders", "--to-start", "--yes")
+    secured.chronik.run("user", "create", "link", "--password-stdin", input="link-password")
+    secured.write_login(credentials / "link.properties", "link", "link-password")
+    rights = [f"--operation={name}" for name in ("read", "describe", "describe-configs")]
+    secured.chronik.run(
+        "acl", "grant", "--principal=link", "-t", "orders", "-g", "billing", *rights
+    )
+    link = ["--from", secured.bootstrap, "--credentials=link.properties"]
+    link += ["--acls=no", "--quotas=no", "--users=no"]
+    source, hidden = ["--source-config", secured.admin_file], ["topic:payroll", "positions:audit"]
+
+    findings = target.chronik.json("link", "check", *link, *source, code=1)
+    assert [one["id"] for one in findings if one["status"] == "failed"] == hidden
+    target.chronik.run("link", "create", "move", *link)
+    target.chronik.run("link", "status", "move", "--wait", SECONDS)
+    promote = ["link", "promote", "move", *source, "--yes"]
+    differences = target.chronik.json(*promote, code=1)["differences"]
+    assert [one["id"] for one in differences if one["stops"]] == hidden
+    target.chronik.run(*promote, *[f"--accept={one}" for one in hidden])
 
 
 def test_a_link_needs_the_right_to_alter_the_cluster(cluster_factory, secured, tmp_path):
@@ -289,7 +317,7 @@ def test_the_guide_switches_a_standby_and_fails_over(cluster_factory, tmp_path):
 
     west.start()
     refused = east.chronik.run("link", "switch", "standby", "--yes", code=1).stderr
-    assert "does not mirror orders" in refused and b"lost" in values(west.read("orders"))
+    assert "up to 3 in orders" in refused and b"lost" in values(west.read("orders"))
     steps.follow("The old primary returns")
     eventually(lambda: west.read("orders") == east.read("orders"), "the old primary follows")
     eventually(lambda: topic_id(west, "orders") != ids[west][0], "it is a new topic")
