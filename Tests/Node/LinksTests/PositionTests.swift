@@ -214,9 +214,11 @@ private func positions(_ offset: Int64?) -> GroupPositions {
     }
 
     @Test
-    mutating func `a topic that is not mirrored yet counts, unless it is excluded or promoted`() {
+    mutating func `a topic that is not mirrored yet counts, unless it never will be`() {
         let new = [SourceTopic(name: "new", id: Mirrors.id(60), partitionCount: 1)]
         #expect(holdUps(.end(10), more: new).map(\.detail) == ["topic 'new' is not mirrored yet"])
+        let taken = [SourceTopic(name: "own", id: Mirrors.id(61), partitionCount: 1)]
+        #expect(holdUps(.end(10), more: taken).isEmpty)
         mirrors.link.topics.exclude = ["new"]
         mirrors.set(2, to: .promoted(PromotionResult(time: 1, isForced: true, partitions: [])))
         #expect(holdUps(.end(11), more: new).isEmpty)

@@ -30,9 +30,11 @@ struct CutRules {
     let image: MetadataImage
 
     /// Any topic may hold a group's output, but what the source gets after a promotion is nobody's.
+    ///
+    /// A topic whose name is taken here is never copied, and a difference of its own says so.
     func covers(_ topic: SourceTopic) -> Bool {
         if let known = mirror(named: topic.name) { return known.mirror.isReadOnly }
-        return link.topics.selects(topic: topic.name)
+        return image.topic(topic.name) == nil && link.topics.selects(topic: topic.name)
             && !image.links.hasReleased(topic.name, from: link)
     }
 
@@ -83,8 +85,8 @@ struct CutRules {
             return .init(detail: "\(subject) is not mirrored yet")
         case nil:
             return .init(
-                detail: "\(subject) is another topic here",
-                remedy: "delete it here, or exclude it from the link"
+                detail: "\(subject) was created again on the source",
+                remedy: "fail it over, or delete it here"
             )
         case .paused: return .init(detail: "\(subject) is paused", remedy: "resume it")
         case .failed:
