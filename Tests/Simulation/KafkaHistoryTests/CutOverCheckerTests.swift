@@ -65,6 +65,7 @@ import Testing
     private static func rules(
         position: Int64,
         mirrored: Int,
+        inputStart: Int64 = 0,
         second outcome: TransactionMarker.Outcome = .commit
     ) -> [HistoryViolation.Rule] {
         func story(endingWith last: TransactionMarker.Outcome) -> TransactionStory {
@@ -85,7 +86,10 @@ import Testing
         return FailoverChecker.checkInputs(
             story(endingWith: outcome).events,
             positions: [.init(group: "g", TransactionStory.input, offset: position)],
-            logs: [.init(Story.place, offsets: 0..<Int64(log.count), batches: log.map(\.bytes))],
+            logs: [
+                .init(Story.place, offsets: 0..<Int64(log.count), batches: log.map(\.bytes)),
+                .init(TransactionStory.input, offsets: inputStart..<9, batches: []),
+            ],
             ends: [Story.place: Int64(mirrored)]
         ).map(\.rule)
     }
@@ -100,6 +104,11 @@ import Testing
         for (position, mirrored) in [(9, 3), (9, 2), (6, 2), (5, 0)] as [(Int64, Int)] {
             #expect(Self.rules(position: position, mirrored: mirrored) == [.inputSkipped])
         }
+    }
+
+    @Test func `input that is deleted is not skipped`() {
+        #expect(Self.rules(position: 7, mirrored: 2, inputStart: 7) == [])
+        #expect(Self.rules(position: 8, mirrored: 2, inputStart: 7) == [.inputSkipped])
     }
 
     @Test func `a transaction that the source aborted has no output to miss`() {

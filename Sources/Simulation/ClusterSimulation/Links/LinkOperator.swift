@@ -78,9 +78,13 @@ final class LinkOperator: @unchecked Sendable {
 
     func status() async -> JSONValue? { await ask("status", .status(Self.name)) }
 
-    func create(bytesPerSecond: Int? = nil, isReverse: Bool = false) async {
+    func create(
+        bytesPerSecond: Int? = nil,
+        isReverse: Bool = false,
+        excluded: [String]? = nil
+    ) async {
         var options = LinkRequest.Options(bootstrap: source.world.nodes.map(\.address))
-        options.bytesPerSecond = bytesPerSecond
+        (options.bytesPerSecond, options.excludedTopics) = (bytesPerSecond, excluded)
         while site.image?.links[Self.name] == nil {
             await ask("create", .create(Self.name, options, isReverse: isReverse))
             await pause()
@@ -204,7 +208,9 @@ final class LinkOperator: @unchecked Sendable {
                 promotedAt: $0.result.time
             )
         }
-        await create(isReverse: true)
+        // Schemas that cannot be mirrored would hold every position back.
+        let hasSchemas = promoted.contains(where: \.topic.holdsSchemas)
+        await create(isReverse: true, excluded: hasSchemas ? nil : [SchemasTopic.name])
         while self.topics.count < topics.count {
             await ask("rejoin", .rejoin(Self.name, topics, mayMoveAside: true))
             await pause()

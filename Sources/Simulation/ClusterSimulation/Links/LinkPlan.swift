@@ -137,6 +137,12 @@ struct LinkPlan {
         return topics.filter { $0.isTransactional || inputs.contains($0.name) }.map(\.name)
     }
 
+    /// Whether the link has time to follow all that an idle source has, before it fails over.
+    var failsOverInSync: Bool {
+        cutOver == .failoverFromIdle && setback == .never && bytesPerSecond == nil && !mayOutrun
+            && targetShape.linkSyncMilliseconds ?? 0 <= 1_000
+    }
+
     /// Every group that commits offsets.
     var allGroups: [String] { movingGroups + [Self.roamingGroup, Self.trialGroup] }
 

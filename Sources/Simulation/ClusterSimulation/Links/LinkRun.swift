@@ -193,6 +193,10 @@ package final class LinkRun: @unchecked Sendable {
 
     private func prepareSource() throws(Stuck) {
         try stopSource()
+        if plan.failsOverInSync {
+            try awaitConvergence()
+            pass(.milliseconds(3 * (plan.targetShape.linkSyncMilliseconds ?? 0)))
+        }
         guard plan.cutOver == .promotion else { return }
         // Otherwise the promotion itself must bring what the last round has not.
         if plan.bytesPerSecond == nil, source.world.generator.chance(1, in: 2) {
@@ -313,9 +317,7 @@ package final class LinkRun: @unchecked Sendable {
     }
 
     private func compareStates(after audit: CutOverAudit) throws(Stuck) -> [HistoryViolation] {
-        guard audit.isPlanned || plan.cutOver == .failoverFromIdle && audit.lostSource == nil else {
-            return []
-        }
+        guard audit.isPlanned || plan.failsOverInSync else { return [] }
         let own = (source.image?.sortedTopics ?? []).filter { !$0.isInternal }
         let (theirs, ours) = try target.perform("both clusters' state is read") { [self] in
             (

@@ -35,7 +35,10 @@ package enum FailoverChecker {
                 let position = positions.first {
                     $0.group == input.group && $0.place == input.place
                 }
-                guard let position, position.offset > input.offsets.lowerBound,
+                // Input that the source has deleted cannot be repeated.
+                let starts = logs.filter { $0.place == input.place }.map(\.offsets.lowerBound)
+                let first = starts.reduce(input.offsets.lowerBound, max)
+                guard let position, first < min(position.offset, input.offsets.upperBound),
                     groups.insert(input.group).inserted
                 else { continue }
                 let what =
