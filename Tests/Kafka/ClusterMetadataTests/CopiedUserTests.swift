@@ -30,10 +30,11 @@ import Testing
     /// The first refusal.
     private mutating func run(_ command: LinkCommand) throws -> ErrorCode? {
         let sent = try MetadataCommand(decoding: MetadataCommand(.link(command)).encoded())
-        guard case .outcomes(let outcomes) = cluster.run(sent.request) else {
-            return .unknownServerError
+        return switch cluster.run(sent.request) {
+        case .outcomes(let outcomes): outcomes.first { $0.code != .none }?.code
+        case .refused(let outcome): outcome.code
+        default: .unknownServerError
         }
-        return outcomes.first { $0.code != .none }?.code
     }
 
     private mutating func follow(_ rules: SecurityRecord...) throws -> ErrorCode? {
