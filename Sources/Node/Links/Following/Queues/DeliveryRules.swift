@@ -107,7 +107,7 @@ struct DeliveryRules {
                 "has gone back on the source, and",
                 remedy: Self.levelRemedy
             ),
-            difference(due, .waiting, "", remedy: ""),
+            difference(due, .waiting, "", remedy: "a planned cut-over copies it first"),
         ]
         return (due, differences.compactMap { $0 })
     }
