@@ -69,6 +69,15 @@ struct Differences: Printable {
         return copy
     }
 
+    /// Leaves out what concerns other topics, which a node adds if these are the link's last mirrors.
+    mutating func restrict(toTopics filter: NameFilter) {
+        all.removeAll { entry in
+            let topic = String(entry.name.prefix { $0 != "/" })
+            return [.records, .topic].contains(entry.kind) && !filter.matches(topic)
+                && ![Difference.wholeKind, "*"].contains(topic)
+        }
+    }
+
     /// `nil` without obstacles; the remedy has the options that accept them.
     func refusal(_ outcome: String) -> CommandError? {
         let obstacles = obstacles

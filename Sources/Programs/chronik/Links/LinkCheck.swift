@@ -41,6 +41,10 @@ enum LinkCheck: Command {
         let (reached, response) = try await rehearse(context)
         var differences = Differences(in: .null)
         if let response { differences = try await Differences(in: response, with: hidden, context) }
+        // The link's login may see the transactional ids too.
+        if differences.all.contains(where: { $0.kind == .producers }) {
+            surveyed.removeAll { $0.check == "transactions" }
+        }
         let findings = Findings(all: [reached] + surveyed)
         let rows = (findings.json.arrayValue ?? []) + differences.all.map { row($0, differences) }
         context.output.print(differences.below(findings.text, json: .array(rows)))

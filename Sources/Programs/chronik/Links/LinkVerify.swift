@@ -36,7 +36,10 @@ enum LinkVerify: Command {
         let here = try await context.connect()
         let source = try await LinkSource.connect(to: link, context)
         let hidden = try await HiddenState(at: source, of: link, patterns: client.patterns)
-        let differences = try await Differences(in: client.compare(), with: hidden, context)
+        var differences = try await Differences(in: client.compare(), with: hidden, context)
+        if !client.patterns.isEmpty {
+            differences.restrict(toTopics: NameFilter(include: client.patterns))
+        }
         let policy = { ConfigValues.Key(resource: .topic, name: $0, key: "cleanup.policy") }
         let policies = try await ConfigValues(client: here).read(topics.map { policy($0.name) })
         var table = Table(["topic", "status", "records", "compacted", "unchecked", "difference"])
