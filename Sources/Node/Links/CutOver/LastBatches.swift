@@ -139,12 +139,15 @@ struct LastBatches: Sendable {
                 case .success(nil): continue
                 case .success(let batch?):
                     let policy = image.topic(report.id.topic)?.configs["cleanup.policy"]
+                    let isCompacted = policy?.split(separator: ",").contains("compact") ?? true
+                    // A purge thins the batch in which a log starts, on each side at its own time.
+                    let isCut = batch.offsets.lowerBound < max(report.start, report.sourceStart)
                     tails.append(
                         Tail(
                             id: report.id,
                             offset: report.mirroredEnd - 1,
                             batch: batch,
-                            isCompacted: policy?.split(separator: ",").contains("compact") ?? true
+                            isCompacted: isCompacted || isCut
                         )
                     )
                 }
