@@ -148,7 +148,8 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         func answer() -> [FetchResponse.FetchableTopicResponse] {
             request.topics.map { asked in
                 var topic = FetchResponse.FetchableTopicResponse()
-                let log = logs.values.first { $0.id == asked.topicId }
+                let log = logs[asked.topic] ?? logs.values.first { $0.id == asked.topicId }
+                topic.topic = asked.topic
                 (topic.topicId, topic.partitions) = (
                     asked.topicId, [read(asked.partitions[0], log)]
                 )

@@ -129,9 +129,10 @@ struct StartTests {
 
     @Test func `a resume after a divergence leaves the earlier records to retention`() throws {
         let cluster = try start()
+        let copied = cluster.source["a"].batches
         cluster.source["a"].batches.removeLast(3)
         #expect(try cluster.waitForFailure().kind == .truncated)
-        cluster.source["a"].batches += (7..<12).map { .records(at: $0) }
+        cluster.source["a"].batches = copied + RecordBatch.singles(10..<12)
         cluster.source["a"].start = 9
         cluster.state = .stopped
         cluster.run(seconds: 1)
