@@ -143,6 +143,31 @@ def test_a_position_waits_for_outputs_but_not_for_an_undecided_transaction(sites
     assert [new.position(group, "input").offset for group in ("copier", "late")] == [4, 0]
 
 
+def test_input_that_the_source_deletes_stays_until_its_outputs_are_mirrored(sites):
+    old, new = sites
+
+    def start():
+        with new.consumer("probe") as consumer:
+            return consumer.get_watermark_offsets(TopicPartition("shuffled", 0), SECONDS)[0]
+
+    for name in ("shuffled", "counts"):
+        old.create(name)
+        old.produce(name, 10)
+    old.commit("counter", "shuffled", 4)
+    new.reaches("counter", "shuffled", 4)
+    new.post("pause", topics=["counts"])
+    new.follows_again()
+    old.produce("counts", 5)
+    old.commit("counter", "shuffled", 9)
+    wait(old.admin.delete_records([TopicPartition("shuffled", 0, 9)]))
+    eventually(lambda: start() > 0, "the start moves")
+    new.follows_again()
+    assert (start(), new.position("counter", "shuffled").offset) == (4, 4)
+    new.post("resume", topics=["counts"])
+    eventually(lambda: start() == 9, "the start follows")
+    assert new.position("counter", "shuffled").offset == 9
+
+
 class Application:
     """Consumers of every kind and two producers, which are never restarted."""
 

@@ -31,6 +31,14 @@ package struct NodeMirrors: Sendable {
         return statuses.sorted { $0.partition < $1.partition }
     }
 
+    /// Lets these partitions follow deletions at the source up to these offsets.
+    package func allowStarts(_ starts: [(id: TopicPartition, offset: Int64)]) async {
+        let tasks = starts.compactMap { id, offset in
+            shard(of: id).map { run(on: $0) { await $0.allowStart(offset, of: id) } }
+        }
+        for task in tasks { await task.value }
+    }
+
     /// Ends the copying of partitions whose topics are `committing`, all at once.
     ///
     /// Each aborts its open transactions and forgets the source's producers. It can be repeated,

@@ -308,6 +308,12 @@ final class PartitionMirror: @unchecked Sendable {
         }
     }
 
+    /// See ``StartFollower/allow(before:)``.
+    func allowStart(_ offset: Int64) async {
+        guard wantsRecords, !lineage.history.mustCompare else { return }
+        await start.allow(before: offset)
+    }
+
     /// After a fetch that has shown the source to continue the log.
     func followStart() {
         guard !lineage.history.mustCompare || !hasRecords else { return }

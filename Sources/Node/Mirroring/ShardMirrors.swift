@@ -101,6 +101,10 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         }
     }
 
+    func allowStart(_ offset: Int64, of id: TopicPartition) async {
+        await named[id]?.allowStart(offset)
+    }
+
     func promote(_ id: TopicPartition) async -> Result<MirrorPromotion, MirrorRefusal> {
         guard let mirror = named[id] else { return .failure(.notLeader) }
         guard mirror.topic.state == .committing || mirror.topic.state == .promoted else {

@@ -28,6 +28,8 @@ extension PlantedMistake {
     package static let abortMarkerNotCopied = Self()
     /// A mirror keeps what its source deletes.
     package static let logStartNotFollowed = Self()
+    /// A mirror deletes input with its source, although the outputs are not mirrored yet.
+    package static let startOutrunsPositions = Self()
     /// A failover leaves the open transactions open.
     package static let openTransactionsKept = Self()
     /// A mirror trusts the source's epochs, and compares no record.

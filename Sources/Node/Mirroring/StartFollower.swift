@@ -12,7 +12,7 @@ import RaftRuntime
 /// | the records below the source's start | are |
 /// |---|---|
 /// | those that the topic's retention explains | deleted |
-/// | any others | hidden under an act |
+/// | any others | hidden under an act, once the link's positions have passed them |
 /// | back by an undo, or from before a divergence | left to the topic's retention |
 final class StartFollower: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
@@ -26,6 +26,11 @@ final class StartFollower: @unchecked Sendable {
     private var moving: Task<Void, Never>?
     /// By the monotonic clock.
     private var retryAt = Int64.min
+    /// From the last fetch that continued the log.
+    private var seen: (start: Int64, end: Int64) = (-1, -1)
+    /// No group would need the records below it after a failover; see ``allow(before:)``.
+    private var allowedStart: Int64 = 0
+    private var awaitsPositions = false
 
     init(_ writer: MirrorWriter, _ lineage: SourceLineage, on shard: PartitionShard) {
         self.writer = writer
@@ -48,6 +53,7 @@ final class StartFollower: @unchecked Sendable {
     /// Takes what a fetch has said that the source answered as a continuation of the log.
     func follow(_ sourceStart: Int64, sourceEnd: Int64) {
         guard let checkpoint = writer.checkpoint else { return }
+        seen = (sourceStart, sourceEnd)
         defer { lineage.save() }
         // Below it are only gap batches.
         _ = try? writer.deleteRecords(before: checkpoint.start)
@@ -77,10 +83,23 @@ final class StartFollower: @unchecked Sendable {
 
     func finishMove() async { await moving?.value }
 
+    /// Lets the start follow a deletion at the source up to `offset`, and returns once it has.
+    ///
+    /// Kafka Streams deletes what it has processed. While the outputs are not mirrored, a failover
+    /// must process it again, so only the metadata leader knows when it may go.
+    func allow(before offset: Int64) async {
+        await finishMove()
+        guard offset > allowedStart else { return }
+        (allowedStart, retryAt) = (offset, .min)
+        guard let shard, mayMove(on: shard) else { return }
+        follow(seen.start, sourceEnd: seen.end)
+        await finishMove()
+    }
+
     /// Whether the records stay although the source's start has passed them all.
     var keepsRecords: Bool {
         let undoRetention = shard?.environment.published.read { $0.undoRetention } ?? 0
-        return mustKeep(before: writer.end, undoRetention: undoRetention)
+        return awaitsPositions || mustKeep(before: writer.end, undoRetention: undoRetention)
     }
 
     /// Moves the start over a gap that has just been proposed, unless records stay before it.
@@ -133,6 +152,13 @@ final class StartFollower: @unchecked Sendable {
 
     private func move(to target: Int64, sourceEnd: Int64, on shard: PartitionShard) async {
         let isExpired = await retention(on: shard).explains(target, sourceEnd: sourceEnd)
+        let limit = isExpired == true ? target : min(target, limit(on: shard))
+        awaitsPositions = limit < target
+        guard limit > writer.start else {
+            retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
+            guard !hasHidden, mayMove(on: shard) else { return }
+            return delete(before: min(target, retention(on: shard).segmentStart))
+        }
         var isSteady = isExpired
         if isExpired == false, partition.configuration.undo.retention != nil {
             isSteady = await MirrorRetention(of: partition, on: shard)
@@ -148,14 +174,22 @@ final class StartFollower: @unchecked Sendable {
             act = try? await shard.environment.deletionActs
                 .act(for: partition.topicID, isMirror: true)
         }
-        if let act, mayMove(on: shard), writer.start < target {
-            if act == 0 { return delete(before: target) }
-            let offsets = Offset(writer.start)..<Offset(target)
+        if let act, mayMove(on: shard), writer.start < limit {
+            if act == 0 { return delete(before: limit) }
+            let offsets = Offset(writer.start)..<Offset(limit)
             try? writer.propose(.hiding(.hide(act: act, offsets: offsets)))
             try? await writer.settle()
         }
-        guard writer.start < target else { return CoverageMark.mirrorStartFollowed.hit() }
+        guard writer.start < limit else { return CoverageMark.mirrorStartFollowed.hit() }
         retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
+    }
+
+    private func limit(on shard: PartitionShard) -> Int64 {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .startOutrunsPositions { return .max }
+        #endif
+        let link = shard.environment.published.read { $0.links[writer.linkID] }
+        return link?.groups.include.isEmpty == false ? allowedStart : .max
     }
 
     /// Checked again after each wait.

@@ -38,10 +38,16 @@ struct ClusterMirrors: Sendable {
     func ask(
         _ step: MirrorCall.Step,
         of link: ClusterLink,
-        topics: [MirroredTopic] = []
+        topics: [MirroredTopic] = [],
+        starts: [MirrorCall.Start] = []
     ) async -> Reports {
-        let call = MirrorCall(step: step, linkID: link.id, topics: topics.map(\.topic.id))
-        let timeout: Int64 = step == .status ? .seconds(2) : .seconds(60)
+        let call = MirrorCall(
+            step: step,
+            linkID: link.id,
+            topics: topics.map(\.topic.id),
+            starts: starts
+        )
+        let timeout: Int64 = [.status, .moveStarts].contains(step) ? .seconds(2) : .seconds(60)
         let nodes = cluster.nodeIDs.filter(cluster.hears)
         let responses = await cluster.loop.concurrently(nodes) { node -> NodeMirrorReport? in
             guard node != cluster.nodeID else { return await local.perform(call) }

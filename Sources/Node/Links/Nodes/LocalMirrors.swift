@@ -38,6 +38,7 @@ struct LocalMirrors: NodeCallHandler {
         var reports = statuses.filter { names.contains($0.partition.topic) }.map(MirrorReport.init)
         switch call.step {
         case .status: break
+        case .moveStarts: await mirrors.allowStarts(call.starts.map { ($0.id, $0.offset) })
         case .compare:
             // A log that was restored empty may end where the source does, with no batch to differ.
             var unknown: [TopicPartition: MirrorReport.Outcome] = [:]

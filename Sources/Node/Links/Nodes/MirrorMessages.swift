@@ -16,18 +16,33 @@ package struct MirrorCall: Sendable, Equatable {
         case promote = 3
         /// Makes a rejoining partition a mirror, if it ends at its promotion offset.
         case follow = 4
+        /// Lets log starts follow the source's up to ``MirrorCall/starts``; from feature level 4.
+        case moveStarts = 5
+    }
+
+    struct Start: Sendable, Equatable {
+        let id: TopicPartition
+        let offset: Int64
     }
 
     let step: Step
     let linkID: KafkaUUID
     /// Empty for a status of all topics.
     let topics: [KafkaUUID]
+    /// On the wire only for its step.
+    var starts: [Start] = []
 
     func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 64)
         writer.write(step.rawValue)
         writer.write(linkID)
         writer.write(list: topics) { $0.write($1) }
+        if step == .moveStarts {
+            writer.write(list: starts) {
+                $0.write($1.id)
+                $0.write($1.offset)
+            }
+        }
         return writer.finishContiguous()
     }
 }
@@ -41,6 +56,10 @@ extension MirrorCall {
         linkID = try reader.readUUID()
         topics = try reader.readList(elementBytes: 16) { (reader) throws(MalformedBytes) in
             try reader.readUUID()
+        }
+        guard step == .moveStarts else { return }
+        starts = try reader.readList(elementBytes: 14) { (reader) throws(MalformedBytes) in
+            Start(id: try reader.readTopicPartition(), offset: try reader.read())
         }
     }
 }

@@ -30,7 +30,9 @@ actor FollowedPositions: LoopActor, FollowedState {
         guard !scope.link.groups.include.isEmpty, !topics.isEmpty || scope.occasion == .check else {
             return ([], PositionReading())
         }
-        let reading = try await PositionReading(of: topics, followed: memory.followed, in: scope)
+        let starts = await PendingStarts(in: scope)
+        var reading = try await PositionReading(of: topics, followed: memory.followed, in: scope)
+        reading.starts = starts
         var found = reading.unknowns(in: scope)
         let canCompare = LocalCoordinators(context: scope.context, link: scope.link).canCompare
         if scope.occasion == .copyBack { return (canCompare ? reading.notCopiedBack : [], reading) }
@@ -52,9 +54,13 @@ actor FollowedPositions: LoopActor, FollowedState {
             guard !rules.places(of: group).allSatisfy(rules.hasReport) else { continue }
             refused[group.id] = .leaderNotAvailable
         }
-        return reading.unknowns(in: scope).filter { $0.resolution == .waiting }
+        let pending =
+            reading.unknowns(in: scope).filter { $0.resolution == .waiting }
             + Self.differences(of: refused)
-            + reading.stillConsuming
+        if !pending.contains(where: { $0.blocks(accepting: scope.accepted) }) {
+            await reading.starts.follow(by: nil, in: scope)
+        }
+        return pending + reading.stillConsuming
     }
 
     // MARK: A round
@@ -88,6 +94,7 @@ actor FollowedPositions: LoopActor, FollowedState {
             return end >= reading.reports[id]?.mirroredEnd ?? .max
         }
         found += Self.differences(of: refused) + memory.overwritten
+        await reading.starts.follow(by: memory.last, in: scope)
         guard
             let holdUp = progress.holdUps.first(where: { !$0.remedy.isEmpty })
                 ?? progress.holdUps.first

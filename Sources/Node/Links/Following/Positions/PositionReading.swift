@@ -8,6 +8,8 @@ import Platform
 /// The positions on some mirrored topics: first this cluster's, then the source's.
 struct PositionReading: Sendable {
     var topics: [MirroredTopic] = []
+    /// Read first.
+    var starts = PendingStarts()
     var local = LocalPositions()
     var source = SourcePositions()
     /// Read last, and only if a position differs.

@@ -1,0 +1,46 @@
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import Testing
+
+@testable import Links
+
+@Suite struct PendingStartTests {
+    private let mirrors = Mirrors()
+    private let place = PartitionID(topic: Mirrors.id(2), index: 0)
+
+    /// The source has deleted the first 500 records of topic b.
+    private func allowed(_ change: (inout PositionReading) -> Void) -> [Int64] {
+        var reports = mirrors.reports(endingAt: 1_000)
+        reports[TopicPartition(topic: "b", partition: 0)]?.sourceStart = 500
+        var reading = PositionReading()
+        reading.topics = mirrors.topics
+        change(&reading)
+        return PendingStarts(of: mirrors.topics, reports: reports).allowed(by: reading)
+            .map(\.offset)
+    }
+
+    @Test(arguments: [(100, 600, 100), (100, 300, 100), (100, 100, 500), (550, 600, 500)])
+    func `a start stops at a position that is held back`(here: Int, source: Int, expected: Int) {
+        let found = allowed {
+            $0.local.groups["g"] = LocalGroup(positions: [place: GroupOffset(Int64(here))])
+            $0.source.groups["g"] = [place: GroupOffset(Int64(source))]
+        }
+        #expect(found == [Int64(expected)])
+    }
+
+    @Test func `positions that are not known hold a start back`() {
+        let local = LocalGroup(positions: [place: GroupOffset(100)])
+        #expect(allowed { $0.local.groups["g"] = local } == [500])
+        #expect(
+            allowed { ($0.local.groups["g"], $0.source.failures["g"]) = (local, "down") } == [100]
+        )
+        #expect(allowed { $0.local.unread = [0] } == [])
+    }
+
+    @Test func `a call carries its starts`() throws {
+        let start = MirrorCall.Start(id: TopicPartition(topic: "b", partition: 3), offset: 7)
+        let call = MirrorCall(step: .moveStarts, linkID: Mirrors.id(1), topics: [], starts: [start])
+        #expect(try MirrorCall(decoding: call.encoded()) == call)
+    }
+}
