@@ -87,10 +87,10 @@ import Testing
             story(endingWith: outcome).events,
             positions: [.init(group: "g", TransactionStory.input, offset: position)],
             logs: [
-                .init(Story.place, offsets: 0..<Int64(log.count), batches: log.map(\.bytes)),
-                .init(TransactionStory.input, offsets: inputStart..<9, batches: []),
+                .init(Story.place, offsets: 0..<Int64(log.count), batches: log.map(\.bytes))
             ],
-            ends: [Story.place: Int64(mirrored)]
+            ends: [Story.place: Int64(mirrored)],
+            lostInput: [TransactionStory.input: inputStart]
         ).map(\.rule)
     }
 
@@ -106,7 +106,7 @@ import Testing
         }
     }
 
-    @Test func `input that is deleted is not skipped`() {
+    @Test func `input that the source has lost is not skipped`() {
         #expect(Self.rules(position: 7, mirrored: 2, inputStart: 7) == [])
         #expect(Self.rules(position: 8, mirrored: 2, inputStart: 7) == [.inputSkipped])
     }

@@ -131,6 +131,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case markersNotAwaited = "markers-not-awaited"
     case overlapNotCompared = "overlap-not-compared"
     case conflictNotReported = "conflict-not-reported"
+    case startOutrunsPositions = "start-outruns-positions"
     case keptTopicRemoved = "kept-topic-removed"
     case keptRecordsDropped = "kept-records-dropped"
     case positionsNotSaved = "positions-not-saved"
@@ -274,6 +275,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .markersNotAwaited: .markersNotAwaited
         case .overlapNotCompared: .overlapNotCompared
         case .conflictNotReported: .conflictNotReported
+        case .startOutrunsPositions: .startOutrunsPositions
         case .keptTopicRemoved: .keptTopicRemoved
         case .keptRecordsDropped: .keptRecordsDropped
         case .positionsNotSaved: .positionsNotSaved

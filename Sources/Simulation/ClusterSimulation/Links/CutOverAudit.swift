@@ -149,17 +149,24 @@ struct CutOverAudit {
     }
 
     /// The applications' outputs are on the target for all input below their positions.
-    func checkInputs(of history: [HistoryEvent]) -> [HistoryViolation] {
+    func checkInputs(
+        of history: [HistoryEvent],
+        blindDeletions: [TopicPartition: Int64]
+    ) -> [HistoryViolation] {
         guard !isSeamless else { return [] }
         let old = lostSource ?? source
         if ends.contains(where: { $0.value < old.end(of: $0.key) }) {
             CoverageMark.inputsChecked.hit()
         }
+        // Retention, a setback and an overtaken copy may lose anything below the source's start.
+        let starts = old.places.map { ($0, max(old.start(of: $0), target.start(of: $0))) }
+        let mayLoseAny = plan.mayOutrun || lostSource != nil
         return FailoverChecker.checkInputs(
             ending(history, with: old),
             positions: movedPositions,
             logs: target.places.flatMap { target.replicas[$0] ?? [] }.map(\.log),
-            ends: ends
+            ends: ends,
+            lostInput: mayLoseAny ? Dictionary(uniqueKeysWithValues: starts) : blindDeletions
         )
     }
 

@@ -138,7 +138,8 @@ package final class LinkRun: @unchecked Sendable {
         try target.perform("the link is created") {
             await self.link.create(bytesPerSecond: self.plan.bytesPerSecond)
         }
-        try target.wait("the topics and the share groups' configurations are mirrored") {
+        try target.wait("the topics and the share groups' configurations are mirrored", seconds: 20)
+        {
             target.world.nodes.allSatisfy { node in
                 plan.firstTopics.allSatisfy { node.image.topic($0) != nil }
                     && (source.world.shares?.groups ?? []).allSatisfy {
@@ -300,7 +301,8 @@ package final class LinkRun: @unchecked Sendable {
         let (world, history) = (target.world, lostHistory ?? source.world.history)
         world.add(audit.checkPromotions() + audit.check(status: status ?? .null))
         world.add(audit.check(failures: link.failures) + audit.checkPositions(after: history))
-        world.add(audit.checkInputs(of: history) + (try compareStates(after: audit)))
+        world.add(audit.checkInputs(of: history, blindDeletions: changes.blindDeletions))
+        world.add(try compareStates(after: audit))
         for position in mirrored.positions {
             watcher.see(position, end: audit.promotionOffset(of: position.place))
         }

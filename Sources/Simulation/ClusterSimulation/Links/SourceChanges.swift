@@ -11,6 +11,8 @@ final class SourceChanges: @unchecked Sendable {
     private let plan: LinkPlan
     private let source: LinkSite
     private let link: LinkOperator
+    /// The offsets below which records were to be deleted, whether or not they were processed.
+    private(set) var blindDeletions: [TopicPartition: Int64] = [:]
 
     init(_ plan: LinkPlan, at source: LinkSite, for link: LinkOperator) {
         self.plan = plan
@@ -116,6 +118,7 @@ final class SourceChanges: @unchecked Sendable {
         guard let place = deletablePlaces.randomElement(using: &reader.client.generator),
             let end = await reader.end(of: place)
         else { return }
+        blindDeletions[place] = max(end / 2, blindDeletions[place] ?? 0)
         _ = await reader.deleteRecords(of: place, before: end / 2)
     }
 
@@ -123,16 +126,37 @@ final class SourceChanges: @unchecked Sendable {
     func deleteRecordsAtTimes() async {
         let reader = SiteReader("deleter", in: world)
         let limiter = plan.mayOutrun ? reader : SiteReader("deleter", in: link.site.world)
+        let purgesInput = reader.client.generator.chance(1, in: 2)
         while !world.areProducersEnding {
             await reader.client.pause(upTo: .milliseconds(400))
-            guard reader.client.generator.chance(1, in: 5),
+            guard purgesInput || reader.client.generator.chance(1, in: 5),
                 link.released.isSubset(of: [LinkPlan.lateTopic]),
                 let place = deletablePlaces.randomElement(using: &reader.client.generator),
                 let end = await limiter.end(of: place)
             else { continue }
-            let offset = Int64(reader.client.generator.below(Int(end) + 1))
+            var offset = Int64(reader.client.generator.below(Int(end) + 1))
+            if purgesInput, let processed = await processedEnd(of: place, by: reader) {
+                offset = min(end, processed)
+            } else if !purgesInput || reader.client.generator.chance(1, in: 5) {
+                blindDeletions[place] = max(offset, blindDeletions[place] ?? 0)
+            } else {
+                continue
+            }
             _ = await reader.deleteRecords(of: place, before: offset)
         }
+    }
+
+    /// What Kafka Streams would delete; `nil` if no application reads the partition.
+    private func processedEnd(of place: TopicPartition, by reader: SiteReader) async -> Int64? {
+        var offsets: [Int64] = []
+        for (group, application) in zip(
+            plan.transactionalGroups,
+            plan.transactions?.applications ?? []
+        )
+        where application.consumes && application.input == place {
+            offsets.append(await reader.positions(of: group)?.first?.offset ?? 0)
+        }
+        return offsets.min()
     }
 
     func commitAnyOffsets(of group: String) async {

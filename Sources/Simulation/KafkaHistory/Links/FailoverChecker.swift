@@ -9,12 +9,14 @@ package enum FailoverChecker {
     ///   - positions: Those with which the groups go on.
     ///   - logs: The target's after the failover, with the abort markers that it has written.
     ///   - ends: The offsets below which the target's records are the source's.
+    ///   - lostInput: The offsets below which the source may have deleted input that was not processed.
     /// - Returns: At most one violation for each group.
     package static func checkInputs(
         _ events: [HistoryEvent],
         positions: [SavedState.GroupOffset],
         logs: [SavedState.Log],
-        ends: [TopicPartition: Int64]
+        ends: [TopicPartition: Int64],
+        lostInput: [TopicPartition: Int64]
     ) -> [HistoryViolation] {
         var compacted: Set<String> = []
         for case .compacted(let topic, _) in events.map(\.what) { compacted.insert(topic) }
@@ -35,9 +37,7 @@ package enum FailoverChecker {
                 let position = positions.first {
                     $0.group == input.group && $0.place == input.place
                 }
-                // Input that the source has deleted cannot be repeated.
-                let starts = logs.filter { $0.place == input.place }.map(\.offsets.lowerBound)
-                let first = starts.reduce(input.offsets.lowerBound, max)
+                let first = max(input.offsets.lowerBound, lostInput[input.place] ?? 0)
                 guard let position, first < min(position.offset, input.offsets.upperBound),
                     groups.insert(input.group).inserted
                 else { continue }
