@@ -51,6 +51,8 @@ CALLS = """
     link create other --from {source} --topic none --dry-run
     link create other --from {source} --topic none
 """
+# The stored source has more records of two topics that were failed over, which stops a promotion.
+ACCEPTED = {"link promote": ["records:failed-over-flushed", "records:failed-over-logged"]}
 # These figures are known only once a link has heard from its source.
 MAY_BE_NULL = re.compile(r"link .*\.(lag|time_left|last_sync|rate) int")
 SCHEMA = registry.fixed("Route")
@@ -99,6 +101,7 @@ def command_results(nodes):
     lines = set()
     for call in map(str.strip, CALLS.strip().splitlines()):
         line = call.format(source=nodes.source.address, schema=schema)
+        line += "".join(f" --accept {one}" for one in ACCEPTED.get(" ".join(call.split()[:2]), []))
         for result in nodes.run(f"{line} --format json").splitlines():
             lines |= {f"{call}: {field}" for field in json_fields(json.loads(result))}
         nodes.wait_for_metadata()
