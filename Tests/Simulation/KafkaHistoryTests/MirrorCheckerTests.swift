@@ -79,6 +79,14 @@ import Testing
         }
     }
 
+    @Test func `a promoted mirror may have cleaned a record that its own has superseded`() {
+        for (key, count) in [("a", 0), ("b", 1)] {
+            let mirror: [Item] = [.gap, .record(key: key, value: "own")]
+            let checker = Self.checker([.record(key: "a")], mirror, isCompacted: true)
+            #expect(checker.checkBatches(below: 1).count == count)
+        }
+    }
+
     @Test func `a mirror holds the history from before a setback, or the one after it`() {
         let (shared, lost, new) = (
             Item.record(key: "a"), Item.record(key: "b"), Item.record(key: "c")

@@ -108,6 +108,10 @@ package struct MirrorChecker {
     private func firstMissingValue(in offsets: Range<Int64>) -> Int64? {
         var last: [String?: HistoryEvent.Entry] = [:]
         for entry in source.sortedRecords { last[entry.key] = entry }
+        // A failover writes to the registry's topic, which supersedes a mirrored record.
+        for entry in mirror.sortedRecords where entry.offset >= offsets.upperBound {
+            last[entry.key] = nil
+        }
         let transactional = Set(source.transactional.map(\.entry.offset))
         return last.values.filter {
             $0.value != nil && offsets.contains($0.offset) && !transactional.contains($0.offset)
