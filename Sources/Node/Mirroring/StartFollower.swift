@@ -30,7 +30,6 @@ final class StartFollower: @unchecked Sendable {
     private var seen: (start: Int64, end: Int64) = (-1, -1)
     /// No group would need the records below it after a failover; see ``allow(before:)``.
     private var allowedStart: Int64 = 0
-    private var awaitsPositions = false
 
     init(_ writer: MirrorWriter, _ lineage: SourceLineage, on shard: PartitionShard) {
         self.writer = writer
@@ -99,7 +98,7 @@ final class StartFollower: @unchecked Sendable {
     /// Whether the records stay although the source's start has passed them all.
     var keepsRecords: Bool {
         let undoRetention = shard?.environment.published.read { $0.undoRetention } ?? 0
-        return awaitsPositions || mustKeep(before: writer.end, undoRetention: undoRetention)
+        return mustKeep(before: writer.end, undoRetention: undoRetention)
     }
 
     /// Moves the start over a gap that has just been proposed, unless records stay before it.
@@ -152,8 +151,9 @@ final class StartFollower: @unchecked Sendable {
 
     private func move(to target: Int64, sourceEnd: Int64, on shard: PartitionShard) async {
         let isExpired = await retention(on: shard).explains(target, sourceEnd: sourceEnd)
-        let limit = isExpired == true ? target : min(target, limit(on: shard))
-        awaitsPositions = limit < target
+        // Records that stayed before a gap would let consumers pass it without an error.
+        let isOvertaken = seen.start > log.logEndOffset.rawValue
+        let limit = isExpired == true || isOvertaken ? target : min(target, limit(on: shard))
         guard limit > writer.start else {
             retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
             guard !hasHidden, mayMove(on: shard) else { return }
