@@ -54,10 +54,15 @@ struct SiteState {
     }
 
     private mutating func addRules(ignoring ignored: Set<AclBinding>) {
+        let grants = image.acls.all.filter { $0.permission == .allow }
+        // A grant on a group or a transactional id opens nothing without one on a topic.
+        let users = Set(grants.filter { $0.resourceType == .topic }.map(\.principal))
         for record in image.securityRecords {
             switch record {
             case .acl(let acl) where !ignored.contains(acl):
-                let value: CarriedState.Value = acl.permission == .deny ? .essential("set") : .grant
+                let grant: CarriedState.Value =
+                    users.contains(acl.principal) ? .grant : .setting("")
+                let value = acl.permission == .deny ? .essential("set") : grant
                 set(.acl, "\(acl.principal)", "\(acl)", value)
             case .quota(let entity, let key, let value?):
                 set(.quota, Difference.wholeKind, "\(key) of \(entity)", .setting("\(value)"))
