@@ -86,7 +86,10 @@ final class PartitionMirror: @unchecked Sendable {
         )
     }
 
-    private var isOvertaken: Bool { hasBegun && nextOffset ?? 0 > end }
+    /// Offsets below the origin were never to be copied.
+    private var isOvertaken: Bool {
+        hasBegun && nextOffset ?? 0 > max(end, checkpoint?.origin ?? 0)
+    }
 
     private var hasRecords: Bool { max(writer.start, checkpoint?.start ?? end) < end }
 

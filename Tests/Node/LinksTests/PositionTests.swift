@@ -213,6 +213,29 @@ private func positions(_ offset: Int64?) -> GroupPositions {
         }
     }
 
+    @Test mutating func `a failed mirror that is longer than its source has not reached a cut`() {
+        #expect(holdUps(.end(8)).isEmpty)
+        mirrors.set(2, to: .failed(reason: "r"))
+        #expect(holdUps(.end(8)).map(\.detail) == ["topic 'b' has failed"])
+    }
+
+    @Test(arguments: [(2, 9, 8, true), (6, 9, 8, false), (2, 2, 8, false), (2, 9, 4, false)])
+    func `a gap in what was unprocessed at a cut spoils it`(
+        then: Int,
+        now: Int,
+        end: Int,
+        isSpoiled: Bool
+    ) {
+        let id = TopicPartition(topic: "a", partition: 0)
+        var (reading, memory) = (PositionReading(), PositionMemory())
+        (reading.topics, reading.source.groups["g"]) = (mirrors.topics, positions(Int64(now)))
+        memory.remember(reading, now: 0)
+        var reports = mirrors.reports(endingAt: 10)
+        reports[id]?.gap = 4..<6
+        let snapshot = ["g": positions(Int64(then))]
+        #expect(memory.lacksInput(of: snapshot, before: [id: Int64(end)], by: reports) == isSpoiled)
+    }
+
     @Test
     mutating func `a topic that is not mirrored yet counts, unless it never will be`() {
         let new = [SourceTopic(name: "new", id: Mirrors.id(60), partitionCount: 1)]

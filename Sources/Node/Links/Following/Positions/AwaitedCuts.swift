@@ -9,6 +9,8 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
     struct Progress: Sendable {
         /// The newest state whose cut is reached, and the partitions that this cut left out.
         var reached: (state: State, leaderless: [TopicPartition])?
+        /// The ends of that cut.
+        var ends: [TopicPartition: Int64] = [:]
         /// Of the newest cut; empty if none waits any more.
         var holdUps: [SourceCut.HoldUp] = []
         var reports: [TopicPartition: MirrorReport] = [:]
@@ -62,6 +64,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
             let leaderless = await cut.leaderless
             guard let place = entries.firstIndex(where: { $0.cut === cut }) else { break }
             progress.reached = (entries[place].state, leaderless)
+            progress.ends = cut.ends
             entries.removeFirst(place + 1)
             break
         }

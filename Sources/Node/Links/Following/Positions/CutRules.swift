@@ -51,7 +51,7 @@ struct CutRules {
             let details = topic.partitionIDs.lazy.compactMap { id -> String? in
                 switch goals[id] ?? .unknown("it was not read") {
                 case .end(let end) where end <= 0: nil
-                case .end(let end): Self.shortfall(of: id, known == nil ? nil : reports[id], end)
+                case .end(let end): Self.shortfall(of: id, in: known, reports[id], end)
                 case .afterTransactions: "\(id) has an open transaction on the source"
                 case .leaderless:
                     age < Self.leaderlessTime ? "\(id) has no leader on the source" : nil
@@ -70,10 +70,16 @@ struct CutRules {
 
     private static func shortfall(
         of id: TopicPartition,
+        in known: MirroredTopic?,
         _ report: MirrorReport?,
         _ end: Int64
     ) -> String? {
-        guard let report else { return "\(id) has no leader here" }
+        guard let known, let report else { return "\(id) has no leader here" }
+        // A source that was cut writes other records at offsets that the mirror has.
+        let hasFailed = if case .failed = known.mirror.state { true } else { false }
+        if hasFailed || report.isBeingVerified, report.mirroredEnd > end {
+            return "the copy of \(id) may have other records than the source"
+        }
         return report.mirroredEnd < end ? "the copy of \(id) is behind" : nil
     }
 

@@ -121,15 +121,22 @@ actor FollowedPositions: LoopActor, FollowedState {
     ) async -> Progress {
         await cuts.add(reading.source.groups, cut)
         let first = await cuts.takeReached(in: scope)
-        if let reached = first.reached { memory.settle(reached.state) }
+        settle(first)
         guard !first.holdUps.isEmpty, first.holdUps.allSatisfy(\.remedy.isEmpty) else {
             return first
         }
         await loop.sleep(nanoseconds: Self.copyTime)
         var second = await cuts.takeReached(in: scope)
-        if let reached = second.reached { memory.settle(reached.state) }
+        settle(second)
         second.reached = second.reached ?? first.reached
         return second
+    }
+
+    private func settle(_ progress: Progress) {
+        guard let snapshot = progress.reached?.state,
+            !memory.lacksInput(of: snapshot, before: progress.ends, by: progress.reports)
+        else { return }
+        memory.settle(snapshot)
     }
 
     /// Returns the groups whose updates were refused.
@@ -175,9 +182,7 @@ actor FollowedPositions: LoopActor, FollowedState {
         await done.wait()
         timer.cancel()
         let reports = await context.mirrors.ask(.status, of: link).partitions
-        if let reached = await cuts.takeReached(by: reports, of: link, in: context).reached {
-            memory.settle(reached.state)
-        }
+        settle(await cuts.takeReached(by: reports, of: link, in: context))
         // A position that was set here since the last reading makes its coordinator refuse.
         let rules = PositionRules(topics: topics, reports: reports)
         _ = await write(memory.last.groups, by: rules, at: .committing, of: link, in: context) {

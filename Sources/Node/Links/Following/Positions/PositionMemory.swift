@@ -87,6 +87,27 @@ struct PositionMemory {
         }
     }
 
+    /// Whether a mirror has skipped records that a group had yet to process at a cut, and has since.
+    ///
+    /// Their outputs came after the cut, and the positions of the cut would not make them again.
+    func lacksInput(
+        of snapshot: Snapshot,
+        before ends: [TopicPartition: Int64],
+        by reports: [TopicPartition: MirrorReport]
+    ) -> Bool {
+        guard reports.values.contains(where: { $0.gap != nil }) else { return false }
+        let rules = PositionRules(topics: last.topics)
+        return snapshot.contains { group, positions in
+            positions.contains { place, position in
+                guard let id = rules.name(of: place), let gap = reports[id]?.gap else {
+                    return false
+                }
+                return max(position.offset, gap.lowerBound) < min(gap.upperBound, ends[id] ?? .max)
+                    && last.source.groups[group]?[place]?.offset ?? .min > position.offset
+            }
+        }
+    }
+
     /// A cut may be reached after the positions here have passed it.
     mutating func settle(_ snapshot: Snapshot) {
         settled.merge(snapshot) { $0.merging($1) { $1.offset >= $0.offset ? $1 : $0 } }

@@ -248,7 +248,11 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         }
         let unknown = outcome.unchanged.filter { $0.resolution == .waiting }
         guard code == .none else {
-            return [rules.unknown("its coordinator here responds with \(code.name)")]
+            // Behind a fence, writers must not wait for what no retry ends.
+            let isAccepted = scope.accepted.contains("\(kind.rawValue):\(group)")
+            let isLasting = isAccepted || [.invalidGroupId, .invalidRequest].contains(code)
+            let reason = "its coordinator here responds with \(code.name)"
+            return [rules.unknown(reason, isTransient: !isLasting)]
         }
         let isBehind = zip(outcome.due, targets).contains {
             !$0.wanted.agrees(with: $1.wanted, from: 0)

@@ -104,6 +104,10 @@ struct SourceDeliveries: Sendable {
         for (name, id) in ids {
             switch found[id] {
             case .success(let progress): states[name] = .whole(progress)
+            // Only Kafka 4.3.1 and later take a request without the partition's leader epoch.
+            case .failure(let error)
+            where [.fencedLeaderEpoch, .invalidRequest].contains(error.code):
+                return nil
             case .failure(let error) where isTransient(error): throw error
             case .failure, nil: break
             }
