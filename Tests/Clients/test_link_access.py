@@ -144,6 +144,28 @@ def test_denials_and_users_follow_in_both_directions(site, tmp_path):
     assert east.admits("twin", "twin-east") and east.admits("auditor", "auditor-east")
 
 
+def test_a_queue_whose_rules_the_link_may_not_read_stops_a_cut_over(site, tmp_path):
+    east, west = site("east"), site("west")
+    east.chronik.run("produce", "jobs", input="job\n")
+    east.add_user("link", "link-east")
+    rights = ["--operation", "describe,describe-configs"]
+    east.acl("grant", "link", "--topic", "*", "--cluster", *rights)
+    east.acl("grant", "link", "--topic", "*", "--operation", "read")
+    east.acl("grant", "link", "--group", "*", "--operation", "describe")
+    for group in ("payers", "plain"):
+        east.chronik.run("group", "seek", group, "--share", "-t", "jobs", "--to-offset", 0, "--yes")
+    rule = ["config", "set", "--group", "payers", "share.isolation.level=read_committed"]
+    east.chronik.run(*rule)
+    write(tmp_path / "links/link", east.login("link", "link-east"))
+    link = ["--from", east.broker.address, "--credentials", "link"]
+    west.chronik.run("link", "create", "standby", *link)
+    eventually(lambda: "group-config:payers" in west.differences(), "the group is named")
+    refused = west.chronik.run("link", "promote", "standby", "--yes", code=1)
+    assert "--accept group-config:payers" in refused.stderr and "plain" not in refused.stderr
+    west.chronik.run(*rule)
+    west.chronik.run("link", "promote", "standby", "--yes")
+
+
 def test_a_source_without_logins_lets_nobody_in(site, tmp_path):
     west, source = site("west"), Broker(tmp_path / "open").start()
     try:

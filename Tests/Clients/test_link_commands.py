@@ -10,6 +10,7 @@ import share_groups
 from broker import Broker
 from command import Chronik
 from console_api import Caller
+from test_link_api import eventually
 
 SECONDS = 60
 SETTINGS = [
@@ -125,6 +126,41 @@ def test_writers_are_not_stopped_while_the_mirror_is_far_behind(sites):
     promote = ["link", "promote", "slow", "--stop-writers", "--yes", "--wait", 0]
     assert "the writers were not stopped" in new.run(*promote, code=1).stderr
     assert old.denials("slow") == []
+
+
+def test_a_topic_that_appears_while_a_switch_waits_is_switched_too(sites):
+    old, new = sites
+    old.fill("late-first", 1)
+    new.mirror("late", old, "--throttle", "1KiB")
+    for _ in range(4):
+        old.run("produce", "late-first", input=f"{secrets.token_hex(500)}\n" * 1000)
+    switch = new.start("link", "switch", "late", "--stop-writers", "--yes")
+    try:
+        # It has read the link's topics before it rehearses the reverse link.
+        eventually(lambda: "link:late" in old.broker.read_log(), "the switch has begun")
+        old.fill("late-second", 1)
+        eventually(lambda: "late-second" in new.states("late"), "the topic is mirrored")
+        new.run("link", "alter", "late", "--throttle", "none")
+        _, errors = switch.communicate(timeout=SECONDS)
+    finally:
+        switch.kill()
+    assert switch.returncode == 0, errors
+    assert old.states("late") == {"late-first": "mirroring", "late-second": "mirroring"}
+
+
+def test_a_denial_without_the_mark_is_named_and_an_older_command_is_refused(sites):
+    old, new = sites
+    old.fill("hand", 1)
+    new.mirror("hand", old)
+    new.run("link", "pause", "hand")
+    assert [one["status"] for one in new.json("link", "verify", "hand")] == ["equal"]
+    new.run("link", "resume", "hand")
+    old.deny("hand")
+    status, body = Caller(new.broker.admin_address).request("POST", "/admin/links/hand/promote")
+    assert status == 400 and "acl:frozen" in body["error"]
+    report = new.json("link", "promote", "hand", "--yes")
+    assert "acl:frozen" in [one["id"] for one in report["differences"]]
+    assert new.denials("hand") == ["User:*"]
 
 
 def test_a_switch_after_a_failover_counts_what_it_sets_aside(sites):

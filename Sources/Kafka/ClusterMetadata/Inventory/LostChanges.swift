@@ -10,7 +10,10 @@ extension StateKind {
             case .topic:
                 (.loses, "changes of topics and their configurations \(time) are lost", "")
             case .positions:
-                (.repeats, "groups read records again that they committed \(time)", "")
+                (
+                    .repeats, "groups read records again that they committed \(time)",
+                    "repeat any rewind of that time; a group that began then starts by auto.offset.reset"
+                )
             case .groupConfiguration:
                 (.differs, "changes of groups' configurations \(time) are lost", "")
             case .deliveryState:

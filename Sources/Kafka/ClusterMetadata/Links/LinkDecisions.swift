@@ -332,6 +332,8 @@ extension MetadataController {
             try requireLevel4(for: "the record of a promotion")
         case .link(let link) where link.retention != nil:
             try requireLevel4(for: "a link's retention")
+        case .link(let link): try requireLevel(for: link)
+        case .copied(_, .removeCredential): try requireLevel4(for: "copying users")
         default: break
         }
         guard case .link(var link) = saved, link.state == .active else { return saved }

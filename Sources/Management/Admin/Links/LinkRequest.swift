@@ -47,6 +47,8 @@ package enum LinkRequest: Sendable, Equatable {
         package var isFenced: Bool
         /// How long the response waits for its end.
         package var waitMilliseconds: Int
+        /// The request has none of these options, as one of release 0.3.0.
+        package var isFromEarlierRelease = false
 
         package init(accepted: [String] = [], isFenced: Bool = false, waitMilliseconds: Int = 0) {
             self.accepted = accepted

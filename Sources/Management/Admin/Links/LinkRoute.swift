@@ -151,6 +151,7 @@ extension LinkRequest.PromotionOptions {
                 default: 0
             )
         )
+        isFromEarlierRelease = !["accept", "fenced", "wait_ms"].contains { given.has($0) }
     }
 }
 

@@ -71,6 +71,7 @@ struct PromotionPlan {
             let obstacles = sentences(findings.obstacles).joined(separator: "; ")
             throw ConsoleError(409, "nothing was promoted: \(obstacles)")
         }
+        if !isDryRun, options.isFromEarlierRelease { try refuseOldFence(among: findings) }
         // While writers wait, nothing comes before the beginning.
         var terms = isFenced ? try await begin(open, isWholeLink: isWholeLink) : nil
         let reports = await context.mirrors.ask(.status, of: link)
@@ -89,6 +90,20 @@ struct PromotionPlan {
             findings.compared.differences = findings.obstacles
         }
         return json(of: topics, findings, reports, outcome)
+    }
+
+    /// The fence of release 0.3.0 has no mark, so it would follow and shut the moved writers out.
+    private func refuseOldFence(among findings: Findings) throws {
+        let frozen = findings.compared.differences.filter {
+            $0.kind == .acl && $0.name == AclDifferences.frozenName
+        }
+        guard let sentence = frozen.shown(to: audience).first?.detail else { return }
+        throw ConsoleError(
+            400,
+            "nothing was promoted: \(sentence). If that is meant, accept acl:frozen. If it is the"
+                + " fence of an older `chronik`, lift it with that command's `link resume"
+                + " --allow-writers`, and use this release's"
+        )
     }
 
     private func validateAccepted() throws {

@@ -78,6 +78,13 @@ struct Differences: Printable {
         }
     }
 
+    /// Leaves out that these topics are paused, which says nothing about their records.
+    mutating func passPauses(of topics: Set<String>) {
+        all.removeAll {
+            $0.kind == .records && $0.resolution == .failover && topics.contains($0.name)
+        }
+    }
+
     /// `nil` without obstacles; the remedy has the options that accept them.
     func refusal(_ outcome: String) -> CommandError? {
         let obstacles = obstacles

@@ -20,7 +20,9 @@ enum LinkPromote: Command {
     static func run(_ context: CommandContext) async throws {
         let promotion = try await Promotion(.planned, LinkClient(context))
         guard try await promotion.confirm() else { return }
-        promotion.printReport(of: try await promotion.carryOut())
+        let topics = try await promotion.carryOut()
+        promotion.printReport(of: topics)
+        try promotion.requireNothingLost(in: topics)
     }
 }
 

@@ -40,6 +40,7 @@ enum LinkVerify: Command {
         if !client.patterns.isEmpty {
             differences.restrict(toTopics: NameFilter(include: client.patterns))
         }
+        differences.passPauses(of: Set(topics.filter { $0.state == "paused" }.map(\.name)))
         let policy = { ConfigValues.Key(resource: .topic, name: $0, key: "cleanup.policy") }
         let policies = try await ConfigValues(client: here).read(topics.map { policy($0.name) })
         var table = Table(["topic", "status", "records", "compacted", "unchecked", "difference"])
@@ -73,7 +74,8 @@ enum LinkVerify: Command {
             ])
         }
         let rows =
-            (table.json.arrayValue ?? []) + (differences.all.isEmpty ? [] : [row(of: differences)])
+            (table.json.arrayValue ?? [])
+            + (differences.obstacles.isEmpty ? [] : [row(of: differences)])
         context.output.print(differences.below(table.text, json: .array(rows)))
         differences.warn(context.output)
         guard differing.isEmpty else {
@@ -94,13 +96,12 @@ enum LinkVerify: Command {
         if let refusal = differences.refusal("a cut-over would stop") { throw refusal }
     }
 
-    /// The JSON is an array of topics, so the differences are in a last row, for the topic `*`.
+    /// The JSON is an array of topics, so differences that stop get a last row, for the topic `*`.
     private static func row(of differences: Differences) -> JSONValue {
-        let ids = differences.obstacles.map(\.id)
-        return .object([
-            "topic": .string("*"), "status": .string(ids.isEmpty ? "equal" : "different"),
+        .object([
+            "topic": .string("*"), "status": .string("different"),
             "records": .integer(0), "compacted": .integer(0), "unchecked": .integer(0),
-            "difference": .optional(ids.isEmpty ? nil : abridged(ids)),
+            "difference": .string(abridged(differences.obstacles.map(\.id))),
             "differences": differences.json,
         ])
     }

@@ -41,7 +41,8 @@ final class Promotion {
     private static let reviewMilliseconds = 2_000
 
     let link: LinkView
-    let selected: [LinkView.Topic]
+    /// Grows if the link gets a topic meanwhile, since the cluster promotes that too.
+    private(set) var selected: [LinkView.Topic]
     private let kind: Kind
     private let client: LinkClient
     private let source: BatchClient?
@@ -149,7 +150,10 @@ final class Promotion {
         do {
             isFenceRaised = fence != nil
             try await fence?.raise(on: pending)
-            let outcome = try await begin().json["outcome"]?.stringValue
+            let begun = try await begin()
+            let added = try await select(begun.list("topics").map { try $0.text("name") })
+            if !added.isEmpty { try await fence?.raise(on: added) }
+            let outcome = begun.json["outcome"]?.stringValue
             let topics = try await completion(hasBegun: kind == .planned && outcome != nil)
             if fence != nil, !link.hasComparison {
                 await WriteFence.deleteCopiedMarks(of: pending, context)
@@ -160,6 +164,14 @@ final class Promotion {
         }
     }
 
+    /// Adds those of these topics that are not selected yet, and returns their names.
+    private func select(_ names: [String]) async throws -> [String] {
+        let added = Set(names).subtracting(selected.map(\.name))
+        guard !added.isEmpty else { return [] }
+        selected += try await client.readWhole().topics.filter { added.contains($0.name) }
+        return added.sorted()
+    }
+
     /// Waits for all that can happen while the source's writers still run.
     private func catchUp(with source: ClusterClient) async throws {
         let rest: [String] = try await context.poll(milliseconds: milliseconds) {
@@ -168,6 +180,7 @@ final class Promotion {
                 differences.print(refusing: nil, context)
                 throw refusal
             }
+            _ = try await select(review.topics)
             var rest = review.preconditions
             if rest.isEmpty { rest = try await lagAfterASecond(behind: source) }
             if let first = rest.first { context.output.progress(first, done: 0, of: 1) }
@@ -368,6 +381,19 @@ final class Promotion {
     func printReport(of topics: [LinkView.Topic]) {
         let left = kind == .planned ? differences.lasting : differences
         context.output.print(left.added(to: Self.report(of: topics)))
+    }
+
+    /// A writer that no fence has stopped may have reached the source during the last step.
+    func requireNothingLost(in topics: [LinkView.Topic]) throws {
+        let promotedNow = Set(pending)
+        let names = topics.filter {
+            promotedNow.contains($0.name) && $0.promotion?["lost"]?.integerValue ?? 0 > 0
+        }
+        guard !names.isEmpty else { return }
+        throw CommandError(
+            "the topics are promoted, but the source has since taken records in \(abridged(names.map(\.name)))",
+            remedy: "stop its producers, and read those records there; they are not here"
+        )
     }
 
     private static func report(of topics: [LinkView.Topic]) -> Details {

@@ -14,12 +14,15 @@ struct PromotionReview {
     let differences: Differences
     let obstacles: [String]
     let warnings: [String]
+    /// Those that it would promote.
+    let topics: [String]
     let steps: Table
 
     init(_ response: AdminDocument, _ differences: Differences) throws {
         self.differences = differences
         obstacles = try response.texts("obstacles")
         warnings = try response.texts("warnings")
+        topics = try response.list("topics").map { try $0.text("name") }
         let rows: [[Cell]] = try response.list("topics").map {
             [
                 .text(try $0.text("name")), .integer(try $0.integer("partitions")),

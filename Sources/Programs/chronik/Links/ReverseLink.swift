@@ -205,7 +205,9 @@ struct ReverseLink {
     /// Returns once the source mirrors those of these topics that it has; it copies the others anew.
     func establish(for promoted: [LinkView.Topic]) async throws {
         if let creation { try await client.post("create", creation) }
-        let topics = promoted.filter { sourceTopics[$0.name] != nil }
+        // The source may have got topics since the plan.
+        let listed = Set(try await source.cluster.metadata(of: nil).topics.compactMap(\.name))
+        let topics = promoted.filter { listed.contains($0.name) }
         let mirrored = Set(
             try await client.readWhole().topics.filter { $0.state != "failed" }.map(\.name)
         )

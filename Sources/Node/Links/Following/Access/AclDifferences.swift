@@ -3,6 +3,8 @@ import Security
 
 /// Says in what the ACLs here differ from the source's, each difference under its principal.
 struct AclDifferences {
+    static let frozenName = "frozen"
+
     let rules: AclRules
     let source: SourceAcls
     /// The topics whose cut-over is in question.
@@ -17,6 +19,24 @@ struct AclDifferences {
             + named(missing.filter(\.isGrant), .differs, .waiting, "is not copied yet")
             + named(revoked.filter(\.isGrant), .opens, .waiting, revocation)
             + named(revoked.filter { !$0.isGrant }, .differs, .waiting, revocation)
+    }
+
+    /// An operator who has stopped the source's writers by hand may not expect the denial to follow.
+    var frozen: [Difference] {
+        let listed = Set(source.known)
+        let names = topics.filter { listed.contains(FenceAcls(topic: $0).denial) }.sorted()
+        guard !names.isEmpty else { return [] }
+        return [
+            Difference(
+                .acl,
+                Self.frozenName,
+                .differs,
+                .decision,
+                "the source denies everybody to write to \(names.abridged(to: 5).joined(separator: ", ")),"
+                    + " and so will this cluster",
+                remedy: "if that was only for the cut-over, revoke it here afterwards"
+            )
+        ]
     }
 
     /// The source's ACLs that have no effect here.
@@ -83,7 +103,7 @@ struct AclDifferences {
 
     /// The topics that `allow.everyone.if.no.acl.found` opens here, given the ACLs still to come.
     func unprotected(adding missing: [AclBinding]) -> [Difference] {
-        let (ours, theirs) = (Coverage(image.acls.all + missing), Coverage(source.known))
+        let (ours, theirs) = (AclCoverage(image.acls.all + missing), AclCoverage(source.known))
         let open = topics.filter { !ours.contains($0) }.sorted()
         return [true, false].compactMap { isClosedThere in
             let names = open.filter { theirs.contains($0) == isClosedThere }
@@ -197,7 +217,7 @@ struct AclDifferences {
 }
 
 /// The topics that any of some ACLs applies to.
-private struct Coverage {
+struct AclCoverage {
     private let names: Set<String>
     private let prefixes: Set<String>
 

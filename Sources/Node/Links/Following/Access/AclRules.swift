@@ -114,7 +114,12 @@ struct AclRules {
         }
     }
 
-    private func otherTopic(openedBy acl: AclBinding) -> String? {
+    var otherTopicWithoutAcl: String? {
+        let covered = AclCoverage(image.acls.all)
+        return others.filter { !covered.contains($0) }.min()
+    }
+
+    func otherTopic(openedBy acl: AclBinding) -> String? {
         guard acl.resourceType == .topic, acl.isGrant else { return nil }
         guard let prefix = acl.prefix else {
             return others.contains(acl.resourceName) ? acl.resourceName : nil

@@ -58,6 +58,7 @@ struct FollowedAcls: FollowedState {
         if authorizer.allowsEveryoneWithoutAcls {
             differences += found.unprotected(adding: missing)
         }
+        if scope.occasion == .cutOver { differences += found.frozen }
         if scope.topics.contains(where: \.mirror.wasPrimary) { differences += found.leftOver }
         guard scope.occasion != .check else {
             return (differences + found.wide(missing), Changes())
@@ -160,7 +161,7 @@ struct FollowedAcls: FollowedState {
 }
 
 extension Authorizer {
-    fileprivate var allowsEveryoneWithoutAcls: Bool {
+    var allowsEveryoneWithoutAcls: Bool {
         let nobody = ClientIdentity(principal: Principal(user: ""), host: "", listener: "")
         guard case .byAcls(_, _, let withoutAcls) = permissions(of: nobody) else { return false }
         return withoutAcls.contains(.read)

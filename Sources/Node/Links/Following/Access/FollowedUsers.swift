@@ -81,12 +81,21 @@ final class FollowedUsers: FollowedState {
         _ rules: UserRules,
         in scope: ComparisonScope
     ) async throws(ClientError) -> String? {
-        let here = scope.context.cluster.metadata.authorizer.userAdministrators
+        let authorizer = scope.context.cluster.metadata.authorizer
+        let here = authorizer.userAdministrators
         if let obstacle = here.obstacle(toUsersOf: keys.administrators) { return obstacle }
+        let acls = AclRules(link: scope.link, image: scope.context.image)
+        if authorizer.allowsEveryoneWithoutAcls, let topic = acls.otherTopicWithoutAcl {
+            return "every user may use topic \(topic) here, which has no ACL and is not the link's"
+        }
         let common = rules.commonGrants
         guard !common.isEmpty else { return nil }
         let theirs = Set(try await SourceRules(scope.source).acls()?.known ?? [])
-        return common.allSatisfy(theirs.contains) ? nil : "ACLs that were set here allow every user"
+        // The source's administrators can create any ACL there, so it must not open other topics.
+        let isShared = common.allSatisfy {
+            theirs.contains($0) && acls.otherTopic(openedBy: $0) == nil
+        }
+        return isShared ? nil : "ACLs that were set here allow every user"
     }
 
     private static func stale(_ reason: String) -> Difference {

@@ -74,7 +74,7 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
                 }
             }
         }
-        differences += unreadable(denied, shareGroups: shared, isListed: configured != nil)
+        differences += unreadable(denied, shareGroups: shared, source: configured, here: own)
         if scope.occasion == .cutOver {
             differences += own.subtracting(ids).sorted().map {
                 Difference(
@@ -100,20 +100,32 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
             .contains { $0.progress != nil }
     }
 
-    /// Only listed: a login with no more than Describe on groups has always been enough to cut over.
+    /// `source` and `here` are the groups that are known to have values on each side.
+    ///
+    /// Describe on groups is enough to cut over, unless a queue would certainly lose its rules.
     private func unreadable(
         _ groups: [String],
         shareGroups: Set<String>,
-        isListed: Bool
+        source: Set<String>?,
+        here: Set<String>
     ) -> [Difference] {
         let remedy = "grant the link DescribeConfigs on the groups, or set the values here"
-        let named = groups.filter { isListed || shareGroups.contains($0) }
+        let named = groups.filter { source != nil || shareGroups.contains($0) }
         var differences = named.map {
             let risk =
                 shareGroups.contains($0) ? ", such as its isolation level and delivery limit" : ""
             let detail =
                 "the source does not give the link the configuration of group \($0.quotedInput)\(risk)"
-            return Difference(kind, $0, .differs, .decision, detail, remedy: remedy)
+            let losesRules =
+                shareGroups.contains($0) && source?.contains($0) == true && !here.contains($0)
+            return Difference(
+                kind,
+                $0,
+                losesRules ? .opens : .differs,
+                .decision,
+                detail,
+                remedy: remedy
+            )
         }
         if named.count < groups.count {
             let detail =
