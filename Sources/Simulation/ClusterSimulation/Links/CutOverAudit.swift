@@ -163,7 +163,10 @@ struct CutOverAudit {
         let mayLoseAny = plan.mayOutrun || lostSource != nil
         return FailoverChecker.checkInputs(
             ending(history, with: old),
-            positions: movedPositions,
+            // A group cannot read below the mirror's start.
+            positions: movedPositions.map {
+                .init(group: $0.group, $0.place, offset: max($0.offset, target.start(of: $0.place)))
+            },
             logs: target.places.flatMap { target.replicas[$0] ?? [] }.map(\.log),
             ends: ends,
             lostInput: mayLoseAny ? Dictionary(uniqueKeysWithValues: starts) : blindDeletions

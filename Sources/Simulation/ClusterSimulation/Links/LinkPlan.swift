@@ -161,7 +161,6 @@ struct LinkPlan {
     func causes(_ difference: Difference) -> Bool {
         switch difference.kind {
         case .topic: hasNameConflict && difference.name == Self.takenTopic
-        case .positions: hasTrial && difference.name == Self.trialGroup
         // A grant that is revoked after a first promotion stays.
         case .acl: promotesEarly && difference.name != Difference.wholeKind
         default: false

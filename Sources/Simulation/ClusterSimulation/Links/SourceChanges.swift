@@ -126,21 +126,22 @@ final class SourceChanges: @unchecked Sendable {
     func deleteRecordsAtTimes() async {
         let reader = SiteReader("deleter", in: world)
         let limiter = plan.mayOutrun ? reader : SiteReader("deleter", in: link.site.world)
-        let purgesInput = reader.client.generator.chance(1, in: 2)
+        let inputs = (plan.transactions?.applications ?? []).filter(\.consumes).map(\.input)
+        let purged = deletablePlaces.filter(inputs.contains)
+        let purgesInput = !purged.isEmpty && reader.client.generator.chance(1, in: 2)
+        let places = purgesInput ? purged : deletablePlaces
         while !world.areProducersEnding {
             await reader.client.pause(upTo: .milliseconds(400))
             guard purgesInput || reader.client.generator.chance(1, in: 5),
                 link.released.isSubset(of: [LinkPlan.lateTopic]),
-                let place = deletablePlaces.randomElement(using: &reader.client.generator),
+                let place = places.randomElement(using: &reader.client.generator),
                 let end = await limiter.end(of: place)
             else { continue }
             var offset = Int64(reader.client.generator.below(Int(end) + 1))
             if purgesInput, let processed = await processedEnd(of: place, by: reader) {
                 offset = min(end, processed)
-            } else if !purgesInput || reader.client.generator.chance(1, in: 5) {
-                blindDeletions[place] = max(offset, blindDeletions[place] ?? 0)
             } else {
-                continue
+                blindDeletions[place] = max(offset, blindDeletions[place] ?? 0)
             }
             _ = await reader.deleteRecords(of: place, before: offset)
         }
