@@ -28,8 +28,6 @@ extension PlantedMistake {
     package static let rewindNotFollowed = Self()
     /// Positions are imported before the mirrors have the outputs of the work that they cover.
     package static let cutNotAwaited = Self()
-    /// A cut does not wait for the markers of a transaction whose offsets are visible.
-    package static let markersNotAwaited = Self()
     /// A share group's state is imported before the mirrors have its dead letters and outputs.
     package static let deliveriesOutrunOutputs = Self()
     /// Only the start offsets of share groups follow, and nothing says so.

@@ -128,7 +128,6 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case groupConfigsNotFollowed = "group-configs-not-followed"
     case denialTakenForFence = "denial-taken-for-fence"
     case lostSchemaIDsReused = "lost-schema-ids-reused"
-    case markersNotAwaited = "markers-not-awaited"
     case overlapNotCompared = "overlap-not-compared"
     case conflictNotReported = "conflict-not-reported"
     case startOutrunsPositions = "start-outruns-positions"
@@ -272,7 +271,6 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .groupConfigsNotFollowed: .groupConfigsNotFollowed
         case .denialTakenForFence: .denialTakenForFence
         case .lostSchemaIDsReused: .lostSchemaIDsReused
-        case .markersNotAwaited: .markersNotAwaited
         case .overlapNotCompared: .overlapNotCompared
         case .conflictNotReported: .conflictNotReported
         case .startOutrunsPositions: .startOutrunsPositions

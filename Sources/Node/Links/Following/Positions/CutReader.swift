@@ -26,9 +26,6 @@ struct CutReader {
         let committing = await mayBeCommitting(open)
         // Markers may have been written since the first reading.
         goals.merge(try await ends(of: known.filter { !committing.contains($0) })) { $1 }
-        #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .markersNotAwaited { return goals }
-        #endif
         for id in committing { goals[id] = bounds[id].map { .afterTransactions(below: $0) } }
         return goals
     }
