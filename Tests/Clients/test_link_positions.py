@@ -139,7 +139,8 @@ def test_a_position_waits_for_outputs_but_not_for_an_undecided_transaction(sites
     eventually(lambda: "'output' is paused" in str(difference(new, "copier")), "it is named")
     plan = new.post("failover", topics=["input", "output"], wait_ms=20_000)
     assert plan["outcome"] == "promoted"
-    assert {"positions:copier", "positions:late"} <= {one["id"] for one in plan["differences"]}
+    named = {one["id"] for one in plan["differences"]}
+    assert {"positions:copier", "positions:late", "positions:*/other-topics"} <= named
     assert [new.position(group, "input").offset for group in ("copier", "late")] == [4, 0]
 
 

@@ -105,12 +105,26 @@ struct LinkComparer {
         let here =
             rules.stopped + rules.gaps(reports.partitions) + rules.atFailover(reports.partitions)
         // With an error, a planned cut-over is refused, and nothing is left behind.
-        let behind = error == nil ? leftBehind(since) : []
+        var behind = error == nil ? leftBehind(since) : []
+        if error == nil,
+            all.contains(where: { others.contains($0.topic.name) && !$0.mirror.isCommitted })
+        {
+            behind.append(Self.partialFailover)
+        }
         let named = Set(remembered.map(\.id))
         let groups = await FollowedPositions.withoutSource(on: rules.topics, of: link, in: context)
             .filter { !named.contains($0.id) }
         return Result(differences: [unknown] + here + remembered + behind + groups)
     }
+
+    private static let partialFailover = Difference(
+        .positions,
+        "*/other-topics",
+        .skips,
+        .decision,
+        "positions on the topics that stay mirrors no longer wait for outputs in these",
+        remedy: "fail an application's inputs over with its outputs, or it skips input later"
+    )
 
     /// The inventory's other kinds that a failover does not carry, of those that the link copies.
     private func leftBehind(_ since: String) -> [Difference] {
