@@ -73,7 +73,8 @@ class Group:
         def has_type():
             described = self.describe()
             if described.exception(SECONDS):
-                # Its coordinator is moving.
+                # Its coordinator has moved, and librdkafka's admin client keeps the old one.
+                self.admin = AdminClient(self.connection)
                 return False
             found = described.result()
             return found.type == wanted and len(found.members) == len(self.ownership.owned)

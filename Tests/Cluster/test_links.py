@@ -221,7 +221,7 @@ def test_a_cut_over_is_cancelled_and_a_source_with_other_records_is_found(
     secured.chronik.run("topic", "delete", "orders", "--yes")
     secured.chronik.run("topic", "create", "orders")
     secured.write("orders", [b"x"] * 9)
-    found, _ = target.chronik.json("link", "verify", "move", *source, code=1)
+    [found] = target.chronik.json("link", "verify", "move", *source, code=1)
     assert found["difference"] == "partition 0: the records at offset 0 differ"
     assert "still mirrors" in target.chronik.run("link", "delete", "move", "-y", code=1).stderr
     target.chronik.run("topic", "delete", "orders", "--yes")
