@@ -131,7 +131,7 @@ struct CutOverAudit {
                 $0.place.topic == topic && source.start(of: $0.place) > $0.promotion.offset
             }
             let isReal =
-                reason.contains("has compacted")
+                reason.contains("has compacted") || reason.contains("dropped its tombstone")
                 ? plan.isCompacted(topic) : hasExpired && reason.contains("has deleted")
             guard !isReal || !plan.mayOutrun else { return nil }
             return HistoryViolation(.wrongAnswer, "\(topic) has failed without cause: \(reason)")
