@@ -108,7 +108,7 @@ CLIENT_PROPERTIES |= {
 # A setting of classic consumers.
 CLIENT_PROPERTIES |= {"session.timeout.ms"}
 # A setting of all clients.
-CLIENT_PROPERTIES |= {"metadata.recovery.strategy"}
+CLIENT_PROPERTIES |= {"metadata.recovery.strategy", "metadata.cluster.check.enable"}
 # Of client metrics: a setting of clients, and a key of subscriptions.
 CLIENT_PROPERTIES |= {"enable.metrics.push", "interval.ms"}
 # The reference names these to say that they are no settings here.

@@ -103,7 +103,7 @@ final class LinkRouter: @unchecked Sendable {
 
     func suspect(_ mirror: PartitionMirror, of failure: MirrorFailure) {
         guard members[mirror.id]?.mirror === mirror else { return }
-        mirror.source.suspect(failure, at: now)
+        mirror.source.suspect(failure, logEnd: mirror.end, at: now)
         guard mirror.source.failure == nil else { return fail(mirror, with: failure) }
         remove(mirror)
         add(mirror)

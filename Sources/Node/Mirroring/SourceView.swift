@@ -40,7 +40,7 @@ final class SourceView {
     /// By the monotonic clock.
     private(set) var retryAt: Int64 = .min
     private var backoff: Int64 = 0
-    private var suspected: MirrorFailure.Kind?
+    private var suspected: (kind: MirrorFailure.Kind, logEnd: Int64)?
     private(set) var failure: MirrorFailure?
 
     func learn(_ data: FetchResponse.PartitionData) {
@@ -72,7 +72,9 @@ final class SourceView {
     /// The log has taken what a fetch that was sent at `time` has brought.
     func heard(at time: Int64, now: Int64, logEnd: Int64) {
         sawEnd(at: time, now: now)
-        (delay, suspected, backoff) = (nil, nil, 0)
+        (delay, backoff) = (nil, 0)
+        // A response without new records, as after a comparison, refutes no finding.
+        if logEnd >= end || logEnd > suspected?.logEnd ?? .min { suspected = nil }
         if logEnd >= end {
             (completeAt, caughtUpAt, target) = (time, now, nil)
         } else if target.map({ logEnd >= $0.end }) ?? true {
@@ -98,9 +100,9 @@ final class SourceView {
     }
 
     /// Damage in transit and outdated metadata pass, so only what is found twice is a failure.
-    func suspect(_ found: MirrorFailure, at now: Int64) {
-        if suspected == found.kind { failure = found }
-        suspected = found.kind
+    func suspect(_ found: MirrorFailure, logEnd: Int64, at now: Int64) {
+        if suspected?.kind == found.kind { failure = found }
+        suspected = (found.kind, logEnd)
         postpone(found.description, at: now)
     }
 
