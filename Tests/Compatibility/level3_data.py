@@ -125,6 +125,9 @@ class Level3Nodes(SecuredNodes):
         link = self.cluster.node(1).ask_json(f"/admin/links/{LINK}")
         topics = [LETTERS, *(f"jobs-{name}" for name in ROUNDS)]
         topics += [row["name"] for row in link["topics"]]
+        # Later releases derive this from the stored figures, which are compared.
+        for topic in link["topics"]:
+            (topic["promotion"] or {}).pop("lost_at_least", None)
         return {
             "records": {
                 topic: self.run(f"consume {topic} --template {TEMPLATE}").splitlines()
