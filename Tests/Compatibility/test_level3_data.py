@@ -62,7 +62,11 @@ def assert_the_link_goes_on(nodes):
     # The link removes only the rules that it knows as its copies.
     nodes.source.run("acl revoke --principal alice --yes")
     eventually(lambda: nodes.json("acl list") == [], "the copied ACL is removed")
-    nodes.run(f"link promote {LINK} --yes")
+    # The cut-over would leave the records that were not copied on the source alone.
+    left = [f"records:{kind}-{name}" for kind in ("failed-over", "promoted") for name in ROUNDS]
+    accepted = " ".join(f"--accept {one}" for one in sorted(left))
+    assert accepted in nodes.chronik.run("link", "promote", LINK, "--yes", code=1).stderr
+    nodes.run(f"link promote {LINK} --yes {accepted}")
     nodes.run("produce mirrored", input="here\n")
     assert nodes.run("consume mirrored").endswith("plain logged\nnew\nhere\n")
     for name in ROUNDS:
