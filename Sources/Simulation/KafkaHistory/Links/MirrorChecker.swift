@@ -56,8 +56,23 @@ package struct MirrorChecker {
         let offset =
             mirror.isCompacted
             ? Self.firstDifference(ofThinned: theirs, ours) ?? firstMissingValue(in: from..<end)
-            : Self.firstDifference(theirs, ours)
+            : firstDifference(theirs, ours, from: from)
         return offset.map { violation(.mirrorDiffers, "offset \($0) is not the source's") } ?? []
+    }
+
+    /// A restore or a purge removes the deleted records from the batch in which a log starts.
+    private func firstDifference(
+        _ theirs: [RecordBatch],
+        _ ours: [RecordBatch],
+        from start: Int64
+    ) -> Int64? {
+        let cut = (theirs + ours).filter { $0.baseOffset.rawValue < start && !$0.isGap }
+        let next = cut.map(\.nextOffset.rawValue).max() ?? start
+        return (start..<next).first { source.records[$0] != mirror.records[$0] }
+            ?? Self.firstDifference(
+                theirs.filter { $0.nextOffset.rawValue > next },
+                ours.filter { $0.nextOffset.rawValue > next }
+            )
     }
 
     /// A source that went back to a backup has had two histories, and a mirror may hold either.
