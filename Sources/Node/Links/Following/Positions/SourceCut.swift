@@ -36,12 +36,6 @@ actor SourceCut: LoopActor {
         ends = goals.compactMapValues(\.end)
     }
 
-    /// Empty once the mirrors have reached the cut.
-    func holdUps(in scope: ComparisonScope) async -> [HoldUp] {
-        await resolve(at: scope.source)
-        return holdUps(by: await scope.reports(), of: scope.link, in: scope.context)
-    }
-
     /// Asks again about the partitions that had no leader, or a transaction about to commit.
     func resolve(at source: SourceCluster) async {
         let open = goals.filter { !$0.value.isFinal }
@@ -53,6 +47,7 @@ actor SourceCut: LoopActor {
         age = loop.clock.monotonicNanoseconds - readAt
     }
 
+    /// Empty once the mirrors have reached the cut.
     func holdUps(
         by reports: [TopicPartition: MirrorReport],
         of link: ClusterLink,

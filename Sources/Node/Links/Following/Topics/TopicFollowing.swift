@@ -127,16 +127,10 @@ struct TopicFollowing: FollowedState {
             scope.link.topics.matches(topic.name) ? releases[topic.name].map { (topic, $0) } : nil
         }
         let promoted = left.filter { if case .promoted = $1 { true } else { false } }
-        let ends = try await scope.source.ends(of: promoted.flatMap(\.0.partitions))
+        let ends = try await scope.source.ends(of: promoted.flatMap(\.0.partitionIDs))
         return left.map { topic, release in
-            let end = topic.partitions.compactMap { ends[$0]?.end }.saturatedSum
+            let end = topic.partitionIDs.compactMap { ends[$0]?.end }.saturatedSum
             return TopicDifferences.released(topic.name, release, sourceEnds: end)
         }
-    }
-}
-
-extension SourceTopic {
-    fileprivate var partitions: [TopicPartition] {
-        (0..<Int32(clamping: partitionCount)).map { TopicPartition(topic: name, partition: $0) }
     }
 }
