@@ -10,7 +10,8 @@ import Platform
 ///
 /// Uncompressed and small compressed batches are checked at once, on the loop. Others go to a
 /// ``CodecWorker``, and later batches of their partition queue behind them. A partition has one job
-/// at the worker at a time, so that partitions take turns. Confined to the loop of its shard.
+/// at the worker at a time, so that partitions take turns. The jobs that become due together, as
+/// those of one request, share one trip to the worker. Confined to the loop of its shard.
 final class BatchIntake: @unchecked Sendable {
     // Unchecked: confined to its loop; the worker gets copies of what it checks.
 
@@ -46,6 +47,8 @@ final class BatchIntake: @unchecked Sendable {
     private let decoder = RecordDecoder(limit: inlineRecordBytes)
     /// By Raft group; a partition has one exactly while it waits for the worker or the registry.
     private var backlogs: [UInt64: Backlog] = [:]
+    /// Those that go to the worker with the next trip, which is scheduled exactly while there are any.
+    private var due: [Backlog] = []
     private weak var shard: PartitionShard?
 
     init(
@@ -144,14 +147,27 @@ final class BatchIntake: @unchecked Sendable {
     }
 
     private func startJob(for backlog: Backlog) {
+        if due.isEmpty { loop.execute { self.sendJobs() } }
+        due.append(backlog)
+    }
+
+    private func sendJobs() {
         CoverageMark.batchCheckedOnWorker.hit()
-        let groupID = backlog.partition.groupID
-        worker.check(
-            backlog.entries.prefix(Self.batchesPerJob).map { ($0.item.batch, $0.wait.allowance) },
-            against: rules(of: backlog.partition),
-            schemas: schemaCheck(of: backlog.partition)
-        ) { [self] results in
-            loop.execute { self.finishJob(of: groupID, results) }
+        let jobs = due.map { backlog in
+            CodecWorker.Job(
+                groupID: backlog.partition.groupID,
+                batches: backlog.entries.prefix(Self.batchesPerJob).map {
+                    ($0.item.batch, $0.wait.allowance)
+                },
+                rules: rules(of: backlog.partition),
+                schemas: schemaCheck(of: backlog.partition)
+            )
+        }
+        due.removeAll(keepingCapacity: true)
+        worker.check(jobs) { [self] results in
+            loop.execute {
+                for (groupID, outcomes) in results { self.finishJob(of: groupID, outcomes) }
+            }
         }
     }
 

@@ -24,6 +24,17 @@ package final class CodecWorker: @unchecked Sendable {
 
     typealias Outcome = Result<RecordBatch, Failure>
 
+    /// The waiting batches of one partition, in their order.
+    struct Job: Sendable {
+        let groupID: UInt64
+        let batches: [(batch: RecordBatch, allowance: Allowance)]
+        let rules: RecordRules
+        let schemas: SchemaCheck?
+    }
+
+    /// The outcomes of the first of a job's batches, at least one.
+    typealias JobResult = (groupID: UInt64, outcomes: [Outcome])
+
     /// Uncompressed bytes after which a job ends, so that other partitions get their turn.
     package static let bytesPerJob = 4 << 20
 
@@ -45,37 +56,49 @@ package final class CodecWorker: @unchecked Sendable {
         await worker.run { [self] in body(decoder) }
     }
 
-    /// Checks the first of the batches, at least one, and calls `done` on the worker's thread.
-    func check(
-        _ batches: [(batch: RecordBatch, allowance: Allowance)],
-        against rules: RecordRules,
-        schemas: SchemaCheck?,
-        done: @escaping @Sendable ([Outcome]) -> Void
-    ) {
+    /// Does the jobs in their order, and calls `done` on the worker's thread.
+    ///
+    /// Their results share one call, unless that would make them wait for more than ``bytesPerJob``.
+    func check(_ jobs: [Job], done: @escaping @Sendable ([JobResult]) -> Void) {
         worker.execute { [self] in
-            var outcomes: [Outcome] = []
-            var total = 0
-            for (batch, allowance) in batches where total < Self.bytesPerJob {
-                guard allowance.bytes > 0 else {
-                    outcomes.append(.failure(.allowanceSpent))
-                    continue
-                }
-                // What a bad batch has cost is not known, and counts as the most.
-                var bytes = RecordDecoder.maxRecordBytes
-                do throws(InvalidBatch) {
-                    let checked = try rules.check(batch, with: decoder)
-                    let violation = schemas?.violation(in: checked)
-                    outcomes.append(
-                        violation.map { .failure(.unknownSchema($0)) } ?? .success(checked.batch)
-                    )
-                    bytes = checked.records.count
-                } catch {
-                    outcomes.append(.failure(.invalid(error)))
-                }
-                allowance.bytes -= bytes
-                total += bytes
+            var results: [JobResult] = []
+            results.reserveCapacity(jobs.count)
+            var unreported = 0
+            for job in jobs {
+                let (outcomes, bytes) = check(job)
+                results.append((job.groupID, outcomes))
+                unreported += bytes
+                guard unreported >= Self.bytesPerJob else { continue }
+                done(results)
+                (results, unreported) = ([], 0)
             }
-            done(outcomes)
+            if !results.isEmpty { done(results) }
         }
+    }
+
+    private func check(_ job: Job) -> (outcomes: [Outcome], bytes: Int) {
+        var outcomes: [Outcome] = []
+        var total = 0
+        for (batch, allowance) in job.batches where total < Self.bytesPerJob {
+            guard allowance.bytes > 0 else {
+                outcomes.append(.failure(.allowanceSpent))
+                continue
+            }
+            // What a bad batch has cost is not known, and counts as the most.
+            var bytes = RecordDecoder.maxRecordBytes
+            do throws(InvalidBatch) {
+                let checked = try job.rules.check(batch, with: decoder)
+                let violation = job.schemas?.violation(in: checked)
+                outcomes.append(
+                    violation.map { .failure(.unknownSchema($0)) } ?? .success(checked.batch)
+                )
+                bytes = checked.records.count
+            } catch {
+                outcomes.append(.failure(.invalid(error)))
+            }
+            allowance.bytes -= bytes
+            total += bytes
+        }
+        return (outcomes, total)
     }
 }
