@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import Coordinators
 import KafkaClient
 import KafkaMessages
@@ -36,9 +37,9 @@ final class BrokerFetcher: @unchecked Sendable {
     private let shard: PartitionShard
     /// `nil` once it has stopped.
     private var router: LinkRouter?
-    private var mirrors: [TopicPartition: PartitionMirror] = [:]
-    /// The mirrors by partition; `nil` after a change.
-    private var order: [PartitionMirror]?
+    private var mirrors = FetchedMirrors()
+    /// As of the last fetch; a mirror saves more from level 4 on.
+    private var featureLevel = FeatureLevel.initial
     private var connection: BrokerConnection?
     private var session: SourceSession?
     private var uncommittedBytes = 0
@@ -60,7 +61,7 @@ final class BrokerFetcher: @unchecked Sendable {
 
     func add(_ mirror: PartitionMirror) {
         beginAnew(mirror)
-        (mirrors[mirror.id], order) = (mirror, nil)
+        mirrors.add(mirror)
     }
 
     private func beginAnew(_ mirror: PartitionMirror) {
@@ -68,7 +69,9 @@ final class BrokerFetcher: @unchecked Sendable {
         mirror.lineage.reconnected()
     }
 
-    func remove(_ id: TopicPartition) { (mirrors[id], order) = (nil, nil) }
+    func remove(_ id: TopicPartition) { mirrors.remove(id) }
+
+    func activate(_ id: TopicPartition) { mirrors.activate(id) }
 
     func stop() {
         router = nil
@@ -77,12 +80,6 @@ final class BrokerFetcher: @unchecked Sendable {
 
     private var clock: any Clock { shard.loop.clock }
     private var budget: MemoryBudget { shard.environment.budget }
-
-    private var ordered: [PartitionMirror] {
-        let sorted = order ?? mirrors.sorted { $0.key < $1.key }.map(\.value)
-        order = sorted
-        return sorted
-    }
 
     // MARK: Fetching
 
@@ -94,7 +91,8 @@ final class BrokerFetcher: @unchecked Sendable {
                 if router != nil { try await fetch(maxBytes, from: connection) }
             }
         } catch {
-            for mirror in ordered { router?.postpone(mirror, because: "\(error)") }
+            mirrors.activateAll()
+            for mirror in mirrors.active { router?.postpone(mirror, because: "\(error)") }
         }
     }
 
@@ -112,7 +110,8 @@ final class BrokerFetcher: @unchecked Sendable {
         connection = opened
         let newest = try opened.version(of: FetchRequest.self, in: SourceSession.versions)
         session = session ?? SourceSession(newestVersion: newest)
-        ordered.forEach(beginAnew)
+        mirrors.activateAll()
+        mirrors.active.forEach(beginAnew)
         return opened
     }
 
@@ -143,9 +142,11 @@ final class BrokerFetcher: @unchecked Sendable {
 
     private func fetch(_ maxBytes: Int, from connection: BrokerConnection) async throws(ClientError)
     {
-        let asked = ordered
+        let level = shard.environment.published.read { $0.featureLevel }
+        if exchange(&featureLevel, with: level) != level { mirrors.activateAll() }
+        let (positions, removed) = mirrors.takeChanges()
         guard
-            var request = session?.request(asked.compactMap(\.position), maxBytes: Int32(maxBytes)),
+            var request = session?.request(positions, removing: removed, maxBytes: Int32(maxBytes)),
             let version = session?.version
         else { return }
         (request.minBytes, request.maxWaitMs) = (1, Self.maxWaitMilliseconds)
@@ -157,29 +158,41 @@ final class BrokerFetcher: @unchecked Sendable {
             if isIncremental { return }
             throw .errorCode(response.errorCode, "Fetch from \(address)")
         }
+        for answer in answers { mirrors.activate(answer.position.partition) }
         let (hasAdvanced, bytes) = await take(answers, fetchedAt: time)
+        finishFetch(sentAt: time, throttle: response.throttleTimeMs, hadSpace: bytes < maxBytes / 2)
+        // A source that does not wait for records must not keep the loop busy.
+        if !hasAdvanced { await shard.loop.sleep(nanoseconds: Self.idlePause) }
+    }
+
+    /// Acts on what the response has left out.
+    private func finishFetch(sentAt time: Int64, throttle milliseconds: Int32, hadSpace: Bool) {
+        guard let session else { return }
         let now = clock.monotonicNanoseconds
-        for mirror in asked where has(mirror) {
+        if session.reportsChanges { (mirrors.contact.time, mirrors.contact.arrival) = (time, now) }
+        mirrors.contact.throttleMilliseconds = milliseconds
+        var settled: [PartitionMirror] = []
+        // One that was added meanwhile waits for the next response.
+        for mirror in mirrors.active where has(mirror) && !session.awaitsRequest(mirror.id) {
             let uncompared = mirror.uncompared
-            if session?.isUnchanged(mirror.id) == true {
+            if mirror.position.map(session.isUnchanged) == true {
                 if uncompared == nil {
                     mirror.heard(at: time)
+                    if mirror.isSettled { settled.append(mirror) }
                 } else {
                     mirror.awaitsComparison(at: time)
                 }
             }
-            if response.throttleTimeMs > 0 {
-                mirror.source.throttled(for: response.throttleTimeMs)
-            } else if bytes < maxBytes / 2,
-                let offset = uncompared?.lowerBound ?? mirror.nextOffset,
+            if milliseconds > 0 {
+                mirror.source.throttled(for: milliseconds)
+            } else if hadSpace, let offset = uncompared?.lowerBound ?? mirror.nextOffset,
                 mirror.source.sentNothing(from: offset, at: now)
             {
                 mirror.lineage.skipLastRecord()
             }
             if uncompared == nil, mirror.needsAudit { router?.audit(mirror) }
         }
-        // A source that does not wait for records must not keep the loop busy.
-        if !hasAdvanced { await shard.loop.sleep(nanoseconds: Self.idlePause) }
+        mirrors.makeIdle(settled)
     }
 
     private func has(_ mirror: PartitionMirror) -> Bool {

@@ -73,6 +73,11 @@ final class LinkRouter: @unchecked Sendable {
         if fetchers[address]?.isEmpty == true { fetchers.removeValue(forKey: address)?.stop() }
     }
 
+    /// Has the next fetch look at the mirror, although the source may have nothing new for it.
+    func activate(_ mirror: PartitionMirror) {
+        members[mirror.id]?.address.flatMap { fetchers[$0] }?.activate(mirror.id)
+    }
+
     /// Whether this node, not the source, delays the mirror's next fetch.
     func holdsBack(_ mirror: PartitionMirror) -> Bool {
         members[mirror.id]?.address.flatMap { fetchers[$0] }?.isWaitingForTurn == true

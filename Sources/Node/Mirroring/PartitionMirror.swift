@@ -21,6 +21,7 @@ final class PartitionMirror: @unchecked Sendable {
     private(set) var topic: MirrorConfiguration
     private(set) var source = SourceView()
     private let clock: any Clock
+    private let retentionCheckMilliseconds: Int64
     private var meter: CopyMeter
 
     init(_ partition: Partition, topic: MirrorConfiguration, epoch: Int32, on shard: PartitionShard)
@@ -28,6 +29,7 @@ final class PartitionMirror: @unchecked Sendable {
         id = partition.id
         self.topic = topic
         clock = shard.loop.clock
+        retentionCheckMilliseconds = shard.environment.retentionNanoseconds / 1_000_000
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
         lineage = SourceLineage(writer, published: shard.environment.published)
         start = StartFollower(writer, lineage, on: shard)
@@ -94,6 +96,20 @@ final class PartitionMirror: @unchecked Sendable {
     private var hasRecords: Bool { max(writer.start, checkpoint?.start ?? end) < end }
 
     var needsAudit: Bool { lineage.history.doubtBefore > 0 && end >= source.end }
+
+    /// After ``heard(at:)``: whether further calls would do nothing but note their time, as long as
+    /// nothing changes at the source or here.
+    var isSettled: Bool {
+        hasBegun && end >= source.end && uncompared == nil && !lineage.history.mustCompare
+            && lineage.history.doubtBefore == 0 && lineage.isSaved && start.isSettled
+            // Each retention check activates the mirror, which then saves that time.
+            && completenessInterval ?? .max >= retentionCheckMilliseconds
+    }
+
+    /// Milliseconds after which a compacted partition saves again when it last had everything.
+    private var completenessInterval: Int64? {
+        partition.configuration.compaction.map { max($0.deleteRetentionMilliseconds / 8, 1_000) }
+    }
 
     func status(isHeldBack: Bool) -> MirrorStatus {
         let phase: MirrorStatus.Phase =
@@ -293,9 +309,8 @@ final class PartitionMirror: @unchecked Sendable {
     func heard(at time: Int64) {
         source.heard(at: time, now: clock.monotonicNanoseconds, logEnd: end)
         followStart()
-        guard var current = checkpoint,
-            let limit = partition.configuration.compaction?.deleteRetentionMilliseconds,
-            source.completeAt - current.completeAt > max(limit / 8, 1_000)
+        guard var current = checkpoint, let interval = completenessInterval,
+            source.completeAt - current.completeAt > interval
         else { return }
         current.completeAt = source.completeAt
         // What is refused is proposed again after the next fetch.

@@ -51,6 +51,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
             ?? PartitionMirror(partition, topic: topic, epoch: epoch, on: shard)
         (mirrors[partition.groupID], named[mirror.id]) = (mirror, mirror)
         if topic.linkID != mirror.topic.linkID { unroute(mirror) }
+        activate(mirror)
         mirror.configure(topic)
         route(mirror)
         promoteIfLeftBehind(mirror)
@@ -67,7 +68,16 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
         else {
             return
         }
+        activate(mirror)
         promoteIfLeftBehind(mirror)
+    }
+
+    package func hidingChanged(in partition: Partition) {
+        mirrors[partition.groupID].map(activate)
+    }
+
+    private func activate(_ mirror: PartitionMirror) {
+        routers[mirror.topic.linkID]?.activate(mirror)
     }
 
     /// A recovery point may have a partition from before its promotion and metadata from after it.

@@ -51,6 +51,9 @@ final class SourceLineage {
         try? writer.save(checkpoint)
     }
 
+    /// Whether ``save()`` has nothing to propose.
+    var isSaved: Bool { writer.checkpoint?.history == history || !isStored }
+
     func forgetSource() { history = MirrorHistory() }
 
     private func rise(to leaderEpoch: Int32) -> Int64? {

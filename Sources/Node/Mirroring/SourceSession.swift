@@ -43,10 +43,14 @@ package struct SourceSession {
     package private(set) var version: Int16
     private var id: Int32 = 0
     private var epoch: Int32 = 0
-    private var sent: [TopicPartition: (position: SourcePosition, maxBytes: Int32)] = [:]
+    private var sent: [TopicPartition: SourcePosition] = [:]
+    private var sentMaxBytes: Int32 = 0
+    /// Those of `sent` that have no topic ID.
+    private var namedOnly: Set<TopicPartition> = []
     private var names: [KafkaUUID: String] = [:]
     private var fullRequests = 0
-    private var mustRestart = false
+    /// Since the last request.
+    private var refreshed: Set<TopicPartition> = []
     /// The partitions of the last response; `nil` if it says nothing about the others.
     private var answered: Set<TopicPartition>?
 
@@ -57,37 +61,59 @@ package struct SourceSession {
 
     /// Makes sure that the next response has the partition, although nothing may have changed.
     package mutating func refresh(_ partition: TopicPartition) {
-        if sent[partition] != nil { mustRestart = true }
+        if sent[partition] != nil { refreshed.insert(partition) }
     }
 
-    /// `positions` are in the same order from call to call.
-    package mutating func request(_ positions: [SourcePosition], maxBytes: Int32) -> FetchRequest {
-        let byName = positions.contains { $0.topicID == .zero }
-        let wanted = byName ? min(newestVersion, Self.firstWithTopicIDs - 1) : newestVersion
-        if wanted != version || mustRestart { (version, epoch, mustRestart) = (wanted, 0, false) }
-        var order = positions[...]
-        if epoch == 0 {
-            (sent, names) = ([:], [:])
-            // They take turns at the front, so that full responses starve none.
-            let first = fullRequests % max(1, positions.count)
-            order = positions[first...] + positions[..<first]
-            fullRequests += 1
+    /// Whether the partition was added or refreshed after the last request.
+    package func awaitsRequest(_ partition: TopicPartition) -> Bool {
+        sent[partition] == nil || refreshed.contains(partition)
+    }
+
+    /// The session keeps every other partition at its last position.
+    package mutating func request(
+        _ positions: [SourcePosition],
+        removing removed: [TopicPartition] = [],
+        maxBytes: Int32
+    ) -> FetchRequest {
+        let forgotten = removed.compactMap { forget($0) }
+        var listed = positions.filter { update($0) }
+        let wanted =
+            namedOnly.isEmpty ? newestVersion : min(newestVersion, Self.firstWithTopicIDs - 1)
+        if wanted != version || !refreshed.isEmpty { (version, epoch, refreshed) = (wanted, 0, []) }
+        if epoch == 0 || maxBytes != sentMaxBytes {
+            listed = sent.values.sorted { $0.partition < $1.partition }
         }
+        sentMaxBytes = maxBytes
         var request = FetchRequest()
         (request.sessionId, request.sessionEpoch, request.maxBytes) = (id, epoch, maxBytes)
-        for position in order {
-            if let known = sent[position.partition], known == (position, maxBytes) { continue }
-            sent[position.partition] = (position, maxBytes)
+        if epoch == 0 {
+            names = [:]
+            // They take turns at the front, so that full responses starve none.
+            let first = fullRequests % max(1, listed.count)
+            listed = Array(listed[first...] + listed[..<first])
+            fullRequests += 1
+        } else {
+            request.forgottenTopicsData = forgotten
+        }
+        for position in listed {
             names[position.topicID] = position.partition.topic
             add(position, maxBytes: maxBytes, to: &request)
         }
-        if sent.count > positions.count { forgetAll(but: positions, in: &request) }
-        precondition(
-            sent.count == positions.count,
-            "a session of \(sent.count) partitions for \(positions.count)"
-        )
         if version < 7 { (request.sessionId, request.sessionEpoch) = (0, -1) }
         return request
+    }
+
+    /// Returns whether the position is new.
+    private mutating func update(_ position: SourcePosition) -> Bool {
+        guard sent.updateValue(position, forKey: position.partition) != position else {
+            return false
+        }
+        if position.topicID == .zero {
+            namedOnly.insert(position.partition)
+        } else {
+            namedOnly.remove(position.partition)
+        }
+        return true
     }
 
     private func add(
@@ -109,14 +135,14 @@ package struct SourceSession {
         request.topics[request.topics.count - 1].partitions.append(partition)
     }
 
-    private mutating func forgetAll(but kept: [SourcePosition], in request: inout FetchRequest) {
-        for id in Set(sent.keys).subtracting(kept.lazy.map(\.partition)).sorted() {
-            var topic = FetchRequest.ForgottenTopic()
-            topic.topic = id.topic
-            topic.topicId = sent.removeValue(forKey: id)?.position.topicID ?? .zero
-            topic.partitions = [id.partition]
-            request.forgottenTopicsData.append(topic)
-        }
+    private mutating func forget(_ id: TopicPartition) -> FetchRequest.ForgottenTopic? {
+        guard let position = sent.removeValue(forKey: id) else { return nil }
+        namedOnly.remove(id)
+        var topic = FetchRequest.ForgottenTopic()
+        (topic.topic, topic.topicId, topic.partitions) = (
+            id.topic, position.topicID, [id.partition]
+        )
+        return topic
     }
 
     /// The response's partitions in its order, each once, with what the request said of them.
@@ -144,13 +170,16 @@ package struct SourceSession {
             return topic.partitions.compactMap { data in
                 let id = TopicPartition(topic: name ?? "", partition: data.partitionIndex)
                 guard let known = sent[id], seen.insert(id).inserted else { return nil }
-                return (known.position, data)
+                return (known, data)
             }
         }
     }
 
-    /// Whether the last response, by leaving the partition out, has said that it has not changed.
-    package func isUnchanged(_ partition: TopicPartition) -> Bool {
-        sent[partition] != nil && answered?.contains(partition) == false
+    /// Whether the last response has said that the partitions which it left out have not changed.
+    package var reportsChanges: Bool { answered != nil }
+
+    /// Whether the last response has said that nothing has changed at this position.
+    package func isUnchanged(_ position: SourcePosition) -> Bool {
+        sent[position.partition] == position && answered?.contains(position.partition) == false
     }
 }

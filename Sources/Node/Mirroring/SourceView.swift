@@ -1,6 +1,16 @@
 import KafkaMessages
 import Platform
 
+/// The last response of a fetch session, for the partitions that it has left out as unchanged.
+final class SessionContact {
+    /// Milliseconds since 1970 at which its request was sent.
+    var time: Int64 = 0
+    /// By the monotonic clock, when it came.
+    var arrival = Int64.min
+    /// Of a later response, which a quota has emptied.
+    var throttleMilliseconds: Int32 = 0
+}
+
 /// What a leader has learned of one partition at the source; confined to the partition's loop.
 final class SourceView {
     private static let backoffLimits = Int64.milliseconds(100)...Int64.seconds(3)
@@ -42,6 +52,25 @@ final class SourceView {
     private var backoff: Int64 = 0
     private var suspected: (kind: MirrorFailure.Kind, logEnd: Int64)?
     private(set) var failure: MirrorFailure?
+
+    /// While the partition is idle: stands for a call of ``heard(at:now:logEnd:)`` per response.
+    private var contact: SessionContact?
+
+    var isIdle: Bool { contact != nil }
+
+    /// The log has all that the source has.
+    func becomeIdle(sharing contact: SessionContact) { (self.contact, emptiness) = (contact, nil) }
+
+    func leaveIdle() {
+        readContact()
+        contact = nil
+    }
+
+    private func readContact() {
+        guard let contact else { return }
+        heard(at: contact.time, now: contact.arrival, logEnd: end)
+        if contact.throttleMilliseconds > 0 { throttled(for: contact.throttleMilliseconds) }
+    }
 
     func learn(_ data: FetchResponse.PartitionData) {
         (fetchedStart, end) = (data.logStartOffset, data.highWatermark)
@@ -117,6 +146,7 @@ final class SourceView {
 
     /// `isHeldBack` says that this node, not the source, delays the next fetch.
     func report(to status: inout MirrorStatus, isHeldBack: Bool, at now: Int64) {
+        readContact()
         (status.sourceStart, status.sourceEnd, status.sourceLastStable) = (start, end, lastStable)
         let isFetched = status.phase == .starting || status.phase == .copying
         let isBehind = isHeldBack && endSeenAt > .min && status.lastKnownLag ?? 0 > 0

@@ -80,6 +80,11 @@ final class StartFollower: @unchecked Sendable {
         }
     }
 
+    /// Whether the log starts no earlier than the source's, and than the copy.
+    var isSettled: Bool {
+        moving == nil && writer.start >= max(seen.start, writer.checkpoint?.start ?? 0)
+    }
+
     func finishMove() async { await moving?.value }
 
     /// Lets the start follow a deletion at the source up to `offset`, and returns once it has.

@@ -36,7 +36,7 @@ package struct ShardEnvironment: Sendable {
     package let clusterClock: ClusterClock
     package let deletionActs: DeletionActs
     /// Between two looks at retention.
-    let retentionNanoseconds: Int64
+    package let retentionNanoseconds: Int64
     /// How long an idle idempotent producer is remembered.
     let producerMilliseconds: Int64
     package let log: Logger
