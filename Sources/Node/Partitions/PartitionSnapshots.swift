@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import KafkaProtocol
 import LogStorage
 import Platform
@@ -16,6 +17,14 @@ struct SnapshotPlace: Sendable {
     let log: Logger
     let groupID: UInt64
     weak var shard: PartitionShard?
+}
+
+extension PartitionStateMachine: LogStateMachine {
+    var appendedBytes: Int { log.appendedBytes }
+
+    var pipelinesSnapshots: Bool {
+        (place.shard?.environment.featureLevel() ?? .initial) >= .level4
+    }
 }
 
 /// A partition's segments on their way to a follower.

@@ -33,7 +33,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     /// Whether a leader with ``TrimmedRecords`` may send snapshots; ``TrimmedLeaders`` decides.
     var mayShareTrimmedLog = false
     private let clock: any Clock
-    private let place: SnapshotPlace
+    let place: SnapshotPlace
 
     init(log: PartitionLog, states: [any PartitionState.Type], place: SnapshotPlace) {
         self.log = log

@@ -1,28 +1,37 @@
+import Bytes
 import KafkaProtocol
 import Platform
 
 /// The segments that a log may keep when a snapshot takes its place.
 ///
 /// Segments hold committed batches. So whole segments stay as they are, up to where both logs have
-/// the same leader epoch: entries of the same index and term follow the same entries. Nothing stays
-/// once either log is compacted: an old value might be kept here whose tombstone is gone there.
+/// the same leader epoch: entries of the same index and term follow the same entries.
 package struct LogPrefix: Sendable {
     private let segments: [Segment]
     private let epochs: LeaderEpochs
+    /// The ``CompactionState`` of these segments, if the log was ever compacted.
+    private let compaction: ByteSlice?
 
     /// Nothing is kept.
-    package static let none = LogPrefix([], epochs: LeaderEpochs())
+    package static let none = LogPrefix([], epochs: LeaderEpochs(), compaction: nil)
 
-    init(_ segments: [Segment], epochs: LeaderEpochs) {
+    init(_ segments: [Segment], epochs: LeaderEpochs, compaction: ByteSlice?) {
         self.segments = segments.filter { $0.size > 0 }
         self.epochs = epochs
+        self.compaction = compaction
     }
 
-    static func isPossible(with sections: CheckpointSections) -> Bool {
+    /// Whether the other log's compaction state is true of segments that are kept up to `end`.
+    ///
+    /// Otherwise an old value might be kept here whose tombstone is gone there. It is true if the
+    /// states are equal and nothing that arrives was cleaned, as for a snapshot that follows another.
+    private func fitsCompaction(of other: Checkpoint, upTo end: Offset) -> Bool {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .compactedPrefixKept { return true }
         #endif
-        return sections[.compaction] == nil
+        guard compaction == other.sections[.compaction] else { return false }
+        return compaction == nil
+            || end > CompactionState(other.sections).upTo && !other.remote.isTiered
     }
 
     /// What a log keeps that is to become the other one.
@@ -31,7 +40,8 @@ package struct LogPrefix: Sendable {
         let kept = segments.filter {
             $0.nextOffset <= common && $0.nextOffset > other.logStartOffset
         }
-        guard Self.isPossible(with: other.sections), let first = kept.first, let last = kept.last,
+        guard let first = kept.first, let last = kept.last,
+            fitsCompaction(of: other, upTo: last.nextOffset),
             let start = other.segments.first?.baseOffset, last.nextOffset >= start,
             first.baseOffset <= max(other.logStartOffset, start)
         else { return [] }

@@ -78,9 +78,12 @@ extension PartitionLog {
 
     /// What of the log may stay when a snapshot takes its place.
     package var prefix: LogPrefix {
-        guard LogPrefix.isPossible(with: sections) else { return .none }
         let end = damage.first?.offsets.lowerBound ?? flushedOffset
-        return LogPrefix(segments.prefix { $0.nextOffset <= end }, epochs: checkpoint.epochs)
+        return LogPrefix(
+            segments.prefix { $0.nextOffset <= end },
+            epochs: checkpoint.epochs,
+            compaction: sections[.compaction]
+        )
     }
 
     /// Who belonged to the group as of the last flush or the snapshot that the log came as; empty

@@ -325,10 +325,19 @@ import WriteAheadLog
         var config = RaftConfig()
         config.snapshotBytesPerSecond = 1_000_000
         let limits = SnapshotLimits(config)
-        #expect(limits.delay(500_000, now: 0) == 0)
-        #expect(limits.delay(500_000, now: 0) == .milliseconds(500))
-        #expect(limits.delay(1, now: .milliseconds(400)) == .milliseconds(600))
-        #expect(limits.delay(1, now: .seconds(5)) == 0)
+        func delay(_ bytes: Int, now: Int64) -> Int64 {
+            limits.delay(of: limits.reserve(bytes, now: now), now: now)
+        }
+        #expect(delay(500_000, now: 0) == 0)
+        #expect(delay(500_000, now: 0) == .milliseconds(500))
+        #expect(delay(1, now: .milliseconds(400)) == .milliseconds(600))
+        #expect(delay(3_000_000, now: .seconds(5)) == 0)
+        // What the logs grow by goes on top of the rate, but is not saved up.
+        limits.logsGrew(by: 2_000_000, now: .seconds(5))
+        #expect(delay(0, now: .seconds(5)) == .seconds(1))
+        limits.logsGrew(by: 50_000_000, now: .seconds(6))
+        #expect(delay(1_000_000, now: .seconds(8)) == 0)
+        #expect(delay(0, now: .seconds(8)) == .seconds(1))
         #expect(limits.takeSending() && limits.takeSending() && !limits.takeSending())
         limits.giveSending()
         #expect(limits.takeSending())

@@ -5,10 +5,13 @@ import RaftRuntime
 /// Truncates the Raft logs of one loop's partitions behind their flushes.
 ///
 /// The last few flushes' entries are retained while a follower lacks them: sending those costs less
-/// than a snapshot.
+/// than a snapshot. A follower that is catching up may have more retained. Otherwise the entries after
+/// its snapshot would be gone by the time it has installed that, again and again.
 struct RetainedEntries {
-    /// Bytes of one partition's entries that are retained at most.
+    /// Bytes of one partition's entries that are retained for a follower that is not catching up.
     private static let partitionLimit = 16 << 20
+    /// All entries may take so many times the limit, while followers that are catching up need them.
+    private static let catchUpFactor = 4
 
     private struct Flush {
         let index: UInt64
@@ -24,38 +27,71 @@ struct RetainedEntries {
 
     private let limit: Int
     private var partitions: [UInt64: Retained] = [:]
+    /// Those that were left with more than the limits, for a follower that was catching up.
+    private var catchingUp: [UInt64: Partition] = [:]
     private var bytes = 0
 
     init(limit: Int) { self.limit = limit }
 
     /// Drops the entries that are in segments; all of them if the WAL wants its files back.
     mutating func truncate(_ partition: Partition, releasingAll: Bool) {
-        let (log, replica) = (partition.log, partition.replica)
-        let flushed = log.flushedRaftIndex
+        recordFlush(of: partition)
+        let ceiling = Self.catchUpFactor * limit
+        if bytes > ceiling {
+            // Their followers may have caught up, and their next flushes be far off.
+            for (_, other) in catchingUp.sorted(by: { $0.key < $1.key }) {
+                drop(from: other, through: other.replica.lowestMatch, ceiling: .max)
+            }
+        }
+        let replica = partition.replica
+        let unneeded = replica.isAlone || releasingAll ? LogIndex(.max) : replica.lowestMatch
+        drop(from: partition, through: unneeded, ceiling: ceiling)
+    }
+
+    private mutating func recordFlush(of partition: Partition) {
+        let log = partition.log
         var retained = partitions.removeValue(forKey: partition.groupID) ?? Retained()
-        if retained.flushes.last?.index ?? 0 < flushed {
+        if retained.flushes.last?.index ?? 0 < log.flushedRaftIndex {
             let added = log.flushedBytes - retained.flushedBytes
-            retained.flushes.append(Flush(index: flushed, bytes: added))
+            retained.flushes.append(Flush(index: log.flushedRaftIndex, bytes: added))
             retained.flushedBytes = log.flushedBytes
             retained.bytes += added
             bytes += added
         }
-        let needed = replica.isAlone || releasingAll ? .max : replica.lowestMatch.rawValue
+        partitions[partition.groupID] = retained
+    }
+
+    private mutating func drop(from partition: Partition, through unneeded: LogIndex, ceiling: Int)
+    {
+        guard var retained = partitions.removeValue(forKey: partition.groupID) else { return }
+        catchingUp[partition.groupID] = nil
+        var isGivenUp = false
         var dropped: UInt64?
-        while let oldest = retained.flushes.first,
-            oldest.index <= needed || retained.bytes > Self.partitionLimit || bytes > limit
-        {
+        while let oldest = retained.flushes.first {
+            if oldest.index > unneeded.rawValue {
+                guard retained.bytes > Self.partitionLimit || bytes > limit else { break }
+                if !isGivenUp, oldest.index > partition.replica.catchUpStart?.rawValue ?? .max {
+                    // Without the oldest entries that it needs, the others do not help it.
+                    isGivenUp = bytes > ceiling
+                    guard isGivenUp else {
+                        catchingUp[partition.groupID] = partition
+                        break
+                    }
+                }
+            }
             retained.flushes.removeFirst()
             retained.bytes -= oldest.bytes
             bytes -= oldest.bytes
             dropped = oldest.index
         }
         partitions[partition.groupID] = retained
-        if needed >= flushed { dropped = flushed }
-        if let dropped { replica.truncatePrefix(through: LogIndex(dropped)) }
+        let flushed = partition.log.flushedRaftIndex
+        if unneeded.rawValue >= flushed { dropped = flushed }
+        if let dropped { partition.replica.truncatePrefix(through: LogIndex(dropped)) }
     }
 
     mutating func forget(_ partition: Partition) {
+        catchingUp[partition.groupID] = nil
         bytes -= partitions.removeValue(forKey: partition.groupID)?.bytes ?? 0
     }
 }

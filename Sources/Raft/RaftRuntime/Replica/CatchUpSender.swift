@@ -38,6 +38,7 @@ final class CatchUpSender {
 
     /// Takes a response that the replica's core has seen.
     func received(_ response: Message.AppendResponse, by replica: PartitionReplica) {
+        manager.sending.received(response, from: peer, by: replica)
         // The stream is ordered, so what other groups sent earlier has left it too.
         let place = appends.lastIndex { $0.group == replica.group && $0.last <= response.index }
         if let place {

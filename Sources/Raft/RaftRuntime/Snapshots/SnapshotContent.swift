@@ -53,6 +53,15 @@ public protocol SnapshotSink: AnyObject {
     func discard()
 }
 
+/// A state machine whose snapshot is its log, and so grows while it is sent.
+package protocol LogStateMachine: StateMachine {
+    /// Bytes that were appended since it was opened.
+    var appendedBytes: Int { get }
+    /// Whether every replica queues a chunk that arrives while it writes another; those of release
+    /// 0.3.0 drop it.
+    var pipelinesSnapshots: Bool { get }
+}
+
 extension StateMachine {
     public func openSnapshot(
         lastIndex: LogIndex,

@@ -14,6 +14,8 @@ final class SnapshotReceiver: @unchecked Sendable {
         let content: UInt64
         let sink: any SnapshotSink
         var isWriting = false
+        /// Chunks that arrived during a write, oldest first.
+        var queued: [SnapshotChunk] = []
         var lastActivity: UInt64
     }
 
@@ -127,14 +129,24 @@ final class SnapshotReceiver: @unchecked Sendable {
             current.content == chunk.content
         else { return refuse(chunk, of: peer, to: replica) }
         transfer?.lastActivity = replica.manager.ticks
-        // With a slow disk the sender is not to give up.
-        guard !current.isWriting, chunk.offset == current.sink.received else {
-            return answer(replica)
-        }
+        if !current.isWriting { return write(chunk, for: replica) }
+        // A probe is answered at once: with a slow disk the sender is not to give up.
+        guard chunk.isLast || !chunk.bytes.isEmpty, current.queued.count < SnapshotWindow.maxChunks
+        else { return answer(replica) }
+        transfer?.queued.append(chunk)
+    }
+
+    /// Writes the part of a chunk that is wanted: the sink may have passed over its beginning.
+    private func write(_ chunk: SnapshotChunk, for replica: PartitionReplica) {
+        guard let current = transfer else { return }
+        let (received, count) = (current.sink.received, UInt64(chunk.bytes.count))
+        guard chunk.offset <= received,
+            received - chunk.offset < count || chunk.isLast && received - chunk.offset == count
+        else { return answer(replica) }
         transfer?.isWriting = true
-        let end = chunk.offset + UInt64(chunk.bytes.count)
-        let isLast = chunk.isLast
-        current.sink.write(chunk.bytes, isLast: isLast) { [self, weak replica] result in
+        let (end, isLast) = (chunk.offset + count, chunk.isLast)
+        let bytes = chunk.bytes.dropFirst(Int(received - chunk.offset))
+        current.sink.write(bytes, isLast: isLast) { [self, weak replica] result in
             guard let replica else { return }
             precondition(replica.manager.loop.isCurrent, "a snapshot written outside the loop")
             transfer?.isWriting = false
@@ -170,11 +182,18 @@ final class SnapshotReceiver: @unchecked Sendable {
             return refuse(current.metadata, current.content, of: current.message.from, to: replica)
         }
         answer(replica)
-        guard isLast else { return }
+        guard isLast else { return writeQueued(for: replica) }
         transfer = nil
         arrived = (current.metadata, current.sink)
         replica.manager.metrics.snapshotsReceived.increment()
         replica.snapshotArrived(current.message, current.metadata)
+    }
+
+    private func writeQueued(for replica: PartitionReplica) {
+        while transfer?.isWriting == false, let chunk = transfer?.queued.first {
+            transfer?.queued.removeFirst()
+            write(chunk, for: replica)
+        }
     }
 
     /// The content, for the core that wants it.

@@ -1,26 +1,26 @@
 import Bytes
 import Platform
-import Raft
+package import Raft
 
 /// The snapshots that one loop brings to followers.
 ///
 /// | step | the leader | the follower |
 /// |---|---|---|
 /// | offer | sends the core's message, its metadata made that of the content | answers how much it has |
-/// | content | sends the piece that begins there | answers how much it has now |
-/// | end | reports the snapshot to the core | takes the offered message |
+/// | content | sends the chunks from there on, within a ``SnapshotWindow`` | answers each with how much it has now |
+/// | end | learns of it from the append response | installs it, and acknowledges its index |
 ///
-/// The follower's answers alone say what comes next, so a break in between costs one piece, and what
-/// it has in another way is passed over. What it has of a content goes with no other content. A
-/// piece that is not answered is sent again once a probe has come through behind it. A follower that
-/// has no room, cannot take it or knows of no offer refuses.
+/// The follower's answers say what it lacks, so a break in between costs one window, and what it has
+/// in another way is passed over. What it has of a content goes with no other content. Chunks that
+/// are not answered are sent again once a probe has come through behind them. A follower that has no
+/// free slot, cannot take it or knows of no offer refuses.
 final class SnapshotSenders: @unchecked Sendable {
     // Unchecked: confined to the manager's loop.
-    /// What is known of the piece that was sent last.
+    /// What is known of the chunk that was sent last.
     private enum Delivery {
         case sent
         case probed
-        /// The probe was answered, so the piece is lost or being written.
+        /// The probe was answered, so the chunk is lost or being written.
         case leftStream
     }
 
@@ -33,13 +33,17 @@ final class SnapshotSenders: @unchecked Sendable {
         var content: (metadata: SnapshotMetadata, source: any SnapshotSource)?
         /// Where its slot was taken, while it has content.
         var slots: SnapshotLimits?
-        /// The throttle allows no piece yet; every tick asks again.
+        /// The throttle allows no chunk yet; every tick asks again.
         var awaitsThrottle = false
-        /// A piece is being read, or waits for its time.
+        /// A chunk is being read, or waits for its time.
         var isBusy = false
-        /// What the follower said it has; `nil` before its first answer.
-        var received: UInt64?
-        var hasSentLast = false
+        /// `nil` until the follower has taken the offer.
+        var window: SnapshotWindow?
+        /// The next tick offers it again.
+        var wasRefused = false
+        let log: (any LogStateMachine)?
+        /// How much of the log's growth the limits know of.
+        var reportedBytes: Int
         var delivery = Delivery.sent
         var lastActivity: UInt64
         var tries = 0
@@ -49,17 +53,27 @@ final class SnapshotSenders: @unchecked Sendable {
             self.replica = replica
             self.message = message
             lastActivity = now
+            log = replica.stateMachine as? any LogStateMachine
+            reportedBytes = log?.appendedBytes ?? 0
+        }
+
+        /// The follower has all of it, and installs it.
+        var isDelivered: Bool {
+            window?.hasSentLast == true && window?.received == content?.source.byteCount
         }
 
         var isStarted: Bool { content != nil }
 
         var peer: ReplicaID { message.to }
         var manager: RaftReplicaManager { replica.manager }
+        var now: Int64 { manager.loop.clock.monotonicNanoseconds }
     }
 
     private static let maxTries = 20
 
     private var transfers: [Transfer] = []
+    /// Those that have a slot.
+    private var started: [Transfer] = []
 
     var isEmpty: Bool { transfers.isEmpty }
 
@@ -88,6 +102,7 @@ final class SnapshotSenders: @unchecked Sendable {
             }
             transfer.content = content
             transfer.slots = slots
+            started.append(transfer)
             transfer.lastActivity = manager.ticks
             sendOffer(of: transfer)
         }
@@ -128,7 +143,9 @@ final class SnapshotSenders: @unchecked Sendable {
         guard !transfer.isEnded else { return }
         transfer.isEnded = true
         transfers.removeAll { $0 === transfer }
+        reportGrowth(of: transfer)
         if transfer.isStarted {
+            started.removeAll { $0 === transfer }
             transfer.content = nil
             transfer.slots?.giveSending()
         }
@@ -139,64 +156,102 @@ final class SnapshotSenders: @unchecked Sendable {
         for transfer in transfers where transfer.replica.group == group { end(transfer) }
     }
 
-    // MARK: Content
+    private func started(to peer: ReplicaID, of replica: PartitionReplica) -> Transfer? {
+        started.first { $0.replica === replica && $0.peer == peer }
+    }
+
+    /// The last entry in the snapshot that is on its way to a follower.
+    fileprivate func indexSent(to peer: ReplicaID, of replica: PartitionReplica) -> LogIndex? {
+        started(to: peer, of: replica)?.content?.metadata.index
+    }
+
+    // MARK: Responses
 
     func received(_ answer: SnapshotAnswer, from peer: ReplicaID) {
         guard
-            let transfer = transfers.first(where: {
+            let transfer = started.first(where: {
                 $0.peer == peer && $0.replica.group == answer.group
                     && $0.content?.metadata.index == answer.index
                     && $0.content?.metadata.term == answer.term
                     && $0.content?.source.contentID == answer.content
             }), let byteCount = transfer.content?.source.byteCount
         else { return }
-        let manager = transfer.manager
-        transfer.lastActivity = manager.ticks
-        transfer.tries = 0
-        if answer.isRefused || answer.received > byteCount {
-            fail(transfer)
-            return
-        }
+        transfer.lastActivity = transfer.manager.ticks
+        guard !answer.isRefused else { return refused(transfer) }
+        guard answer.received <= byteCount else { return fail(transfer) }
+        (transfer.tries, transfer.wasRefused) = (0, false)
         transfer.replica.snapshotAdvances(peer)
-        let isNews = transfer.received != answer.received
-        transfer.received = answer.received
-        if transfer.hasSentLast && answer.received == byteCount {
-            end(transfer)
-            manager.metrics.snapshotsSent.increment()
-            transfer.replica.snapshotEnded(peer, success: true)
-        } else if isNews {
-            sendPiece(of: transfer, at: answer.received)
+        if transfer.window == nil {
+            transfer.window = SnapshotWindow(from: answer.received)
+        } else if transfer.window?.received != answer.received {
+            transfer.window?.acknowledged(answer.received, now: transfer.now)
+            transfer.delivery = .sent
         } else if transfer.delivery == .probed {
             transfer.delivery = .leftStream
         }
+        sendChunk(of: transfer)
+    }
+
+    /// Takes a response that the replica's core has seen, and has gone on from.
+    func received(
+        _ response: Message.AppendResponse,
+        from peer: ReplicaID,
+        by replica: PartitionReplica
+    ) {
+        guard let transfer = started(to: peer, of: replica), response.rejection == nil,
+            let index = transfer.content?.metadata.index, response.index >= index,
+            !replica.wantsSnapshot(peer, in: transfer.message.term)
+        else { return }
+        end(transfer)
+        CoverageMark.snapshotSent.hit()
+        replica.manager.metrics.snapshotsSent.increment()
+    }
+
+    /// All leaders share a follower's slots, and after a failure the core would wait for seconds.
+    private func refused(_ transfer: Transfer) {
+        let blocksOthers = transfers.contains { !$0.isStarted && $0.peer != transfer.peer }
+        guard transfer.window == nil, !blocksOthers else { return fail(transfer) }
+        transfer.wasRefused = true
     }
 
     private func fail(_ transfer: Transfer) {
         CoverageMark.snapshotNotTaken.hit()
         end(transfer)
-        transfer.replica.snapshotEnded(transfer.peer, success: false)
+        transfer.replica.snapshotFailed(transfer.peer)
     }
 
-    private func sendPiece(of transfer: Transfer, at offset: UInt64) {
-        guard let content = transfer.content, !transfer.isBusy else { return }
+    // MARK: Content
+
+    private func sendChunk(of transfer: Transfer) {
+        guard let content = transfer.content, let window = transfer.window, !transfer.isBusy,
+            window.takesChunk(isPipelined: transfer.log?.pipelinesSnapshots ?? false)
+        else { return }
         let allowance = transfer.replica.allowance(for: transfer.peer)
         transfer.awaitsThrottle = allowance == 0
         guard !transfer.awaitsThrottle else { return }
         transfer.isBusy = true
-        transfer.delivery = .sent
         let manager = transfer.manager
-        let left = Int(content.source.byteCount - offset)
+        let left = Int(content.source.byteCount - window.next)
         let count = min(left, manager.config.snapshotChunkBytes, allowance ?? .max)
         if allowance != nil { transfer.replica.charge(count, for: transfer.peer) }
-        let now = manager.loop.clock.monotonicNanoseconds
-        let delay = manager.snapshotLimits.delay(count, now: now)
-        guard delay > 0 else {
-            read(transfer, at: offset, count: count)
-            return
-        }
-        _ = manager.loop.schedule(after: delay) { [weak self] in
+        let place = manager.snapshotLimits.reserve(count, now: transfer.now)
+        read(transfer, at: window.next, count: count, whenAllowed: place)
+    }
+
+    private func read(
+        _ transfer: Transfer,
+        at offset: UInt64,
+        count: Int,
+        whenAllowed place: Double
+    ) {
+        let manager = transfer.manager
+        let delay = manager.snapshotLimits.delay(of: place, now: transfer.now)
+        guard delay > 0 else { return read(transfer, at: offset, count: count) }
+        // The growth that each tick reports shortens the wait.
+        let tick = Int64.milliseconds(Int64(manager.config.tickMilliseconds))
+        _ = manager.loop.schedule(after: min(delay, tick)) { [weak self] in
             guard let self, !transfer.isEnded else { return }
-            read(transfer, at: offset, count: count)
+            read(transfer, at: offset, count: count, whenAllowed: place)
         }
     }
 
@@ -207,27 +262,28 @@ final class SnapshotSenders: @unchecked Sendable {
             guard let self, !transfer.isEnded else { return }
             transfer.isBusy = false
             guard case .success(let bytes) = result, bytes.count == count else {
-                fail(transfer)
-                return
+                return fail(transfer)
             }
-            let manager = transfer.manager
-            transfer.lastActivity = manager.ticks
-            let isLast = offset + UInt64(count) == byteCount
-            if isLast { transfer.hasSentLast = true }
-            let chunk = SnapshotChunk(
-                group: transfer.replica.group,
-                index: metadata.index,
-                term: metadata.term,
-                content: contentID,
-                offset: offset,
-                bytes: bytes,
-                isLast: isLast
-            )
-            manager.send(.snapshotChunk(chunk), to: transfer.peer)
+            // The follower may have asked for another place meanwhile.
+            if transfer.window?.next == offset {
+                let chunk = SnapshotChunk(
+                    group: transfer.replica.group,
+                    index: metadata.index,
+                    term: metadata.term,
+                    content: contentID,
+                    offset: offset,
+                    bytes: bytes,
+                    isLast: offset + UInt64(count) == byteCount
+                )
+                transfer.window?.sent(count, isLast: chunk.isLast, now: transfer.now)
+                (transfer.delivery, transfer.lastActivity) = (.sent, transfer.manager.ticks)
+                transfer.manager.send(.snapshotChunk(chunk), to: transfer.peer)
+            }
+            sendChunk(of: transfer)
         }
     }
 
-    /// An empty piece beyond the content's end, which the follower only answers.
+    /// An empty chunk beyond the content's end, which the follower only answers.
     private func sendProbe(of transfer: Transfer) {
         guard let (metadata, source) = transfer.content else { return }
         transfer.delivery = .probed
@@ -252,38 +308,61 @@ final class SnapshotSenders: @unchecked Sendable {
                 end(transfer)
                 continue
             }
-            if transfer.awaitsThrottle, let received = transfer.received {
+            reportGrowth(of: transfer)
+            if transfer.awaitsThrottle {
                 transfer.replica.snapshotAdvances(transfer.peer)
-                sendPiece(of: transfer, at: received)
+                sendChunk(of: transfer)
             }
             guard transfer.isStarted, !transfer.isBusy else {
                 // It waits its turn, and is not lost.
                 transfer.replica.snapshotAdvances(transfer.peer)
                 continue
             }
-            let patience = UInt64(manager.config.snapshotRetryTicks)
-            guard now >= transfer.lastActivity + patience else { continue }
-            transfer.lastActivity = now
-            transfer.tries += 1
-            if transfer.tries > Self.maxTries {
-                fail(transfer)
-            } else if let received = transfer.received, !transfer.awaitsThrottle {
-                if transfer.delivery == .leftStream {
-                    sendPiece(of: transfer, at: received)
-                } else {
-                    sendProbe(of: transfer)
-                }
-            } else {
-                // Repeating the offer also keeps a throttled transfer from timing out.
-                sendOffer(of: transfer)
-            }
+            let timeout = transfer.wasRefused ? 1 : UInt64(manager.config.snapshotRetryTicks)
+            if now >= transfer.lastActivity + timeout { retry(transfer) }
         }
         // Another loop may have given back the place that these wait for.
         startNext(manager)
     }
+
+    private func retry(_ transfer: Transfer) {
+        (transfer.lastActivity, transfer.wasRefused) = (transfer.manager.ticks, false)
+        transfer.tries += 1
+        guard transfer.tries <= Self.maxTries else { return fail(transfer) }
+        // A follower ignores the offer while it installs, and acknowledges it afterwards.
+        if transfer.isDelivered { transfer.window = nil }
+        guard let window = transfer.window, !transfer.awaitsThrottle else {
+            // Repeating the offer also keeps a throttled transfer from timing out.
+            return sendOffer(of: transfer)
+        }
+        guard transfer.delivery == .leftStream else { return sendProbe(of: transfer) }
+        transfer.window = SnapshotWindow(from: window.received)
+        sendChunk(of: transfer)
+    }
+
+    private func reportGrowth(of transfer: Transfer) {
+        guard let bytes = transfer.log?.appendedBytes else { return }
+        defer { transfer.reportedBytes = bytes }
+        guard bytes > transfer.reportedBytes else { return }
+        transfer.manager.snapshotLimits.logsGrew(
+            by: bytes - transfer.reportedBytes,
+            now: transfer.now
+        )
+    }
 }
 
 extension PartitionReplica {
+    /// The index after which a follower that is catching up needs the entries; the lowest of several.
+    ///
+    /// Followers that are down, or still wait for their snapshot to begin, do not count.
+    package var catchUpStart: LogIndex? {
+        node.status.peers.compactMap { peer -> LogIndex? in
+            if peer.isSentSnapshot { return manager.sending.indexSent(to: peer.id, of: self) }
+            let isConnected = peer.state == .replicate || peer.match >= storage.base.index
+            return peer.id != id && peer.isHeard && isConnected ? peer.match : nil
+        }.min()
+    }
+
     /// Whether the core still waits for a follower to get a snapshot.
     fileprivate func wantsSnapshot(_ peer: ReplicaID, in term: Term) -> Bool {
         guard node.role == .leader, node.term == term, !isStopped, !hasFailed else { return false }
@@ -292,10 +371,9 @@ extension PartitionReplica {
 
     fileprivate func snapshotAdvances(_ peer: ReplicaID) { node.reportSnapshotProgress(peer) }
 
-    fileprivate func snapshotEnded(_ peer: ReplicaID, success: Bool) {
-        if success { CoverageMark.snapshotSent.hit() }
+    fileprivate func snapshotFailed(_ peer: ReplicaID) {
         guard !isStopped && !hasFailed else { return }
-        node.reportSnapshot(peer, success: success)
+        node.reportSnapshot(peer, success: false)
         manager.markDirty(self)
     }
 }

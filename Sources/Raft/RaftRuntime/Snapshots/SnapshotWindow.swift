@@ -1,0 +1,52 @@
+/// The chunks of one snapshot that were sent and are not acknowledged.
+///
+/// A follower acknowledges a chunk once it has written it, so a slow disk shrinks the window as a
+/// slow link does.
+struct SnapshotWindow {
+    /// Chunks in flight at most, and so what a follower queues.
+    static let maxChunks = 8
+
+    private struct Chunk {
+        let end: UInt64
+        /// All bytes in flight once it was sent.
+        let inFlight: Int
+        let sentAt: Int64
+    }
+
+    /// What the follower has.
+    private(set) var received: UInt64
+    /// Where the next chunk begins.
+    private(set) var next: UInt64
+    private(set) var hasSentLast = false
+    /// Oldest first.
+    private var chunks: [Chunk] = []
+    private var limit = CatchUpWindow()
+
+    init(from offset: UInt64) { (received, next) = (offset, offset) }
+
+    func takesChunk(isPipelined: Bool) -> Bool {
+        guard !hasSentLast else { return false }
+        return chunks.isEmpty
+            || isPipelined && chunks.count < Self.maxChunks && next - received < limit.bytes
+    }
+
+    mutating func sent(_ count: Int, isLast: Bool, now: Int64) {
+        next += UInt64(count)
+        hasSentLast = isLast
+        chunks.append(Chunk(end: next, inFlight: Int(next - received), sentAt: now))
+    }
+
+    /// The follower may pass over what it has in another way, or have lost what it had.
+    mutating func acknowledged(_ offset: UInt64, now: Int64) {
+        guard offset >= received else { return self = Self(from: offset) }
+        if let chunk = chunks.first(where: { $0.end == offset }) {
+            limit.acknowledged(
+                Int(offset - received),
+                of: chunk.inFlight,
+                after: now - chunk.sentAt
+            )
+        }
+        chunks.removeAll { $0.end <= offset }
+        (received, next) = (offset, max(next, offset))
+    }
+}
