@@ -28,6 +28,7 @@ extension MetadataController {
         }
         try checkCompactionLags(topic: overrides, broker: decided.brokerConfigs)
         try checkTiering(of: topic, from: nil, to: overrides)
+        try TopicWriteCaching.check(overrides, of: topic)
         return overrides
     }
 
@@ -61,6 +62,7 @@ extension MetadataController {
         }
         try checkCompactionLags(topic: configs, broker: decided.brokerConfigs)
         try checkTiering(of: name, from: topic.configs, to: configs)
+        try TopicWriteCaching.check(configs, of: name)
         return validateOnly ? Decision(records: [], answer: ()) : decide(records, ())
     }
 

@@ -49,6 +49,7 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var compaction: TopicCompaction?
     package var tiering: TopicTiering
     package var acceptsDeadLetters: Bool
+    package var writeCaching: TopicWriteCaching
     package var schemaValidation: SchemaValidation?
     /// Only the schema registry appends.
     package var holdsSchemas = false
@@ -56,6 +57,9 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var mirror: MirrorConfiguration?
     /// No key sets it.
     package var undo = UndoConfiguration()
+
+    /// Whether records are acknowledged from memory.
+    package var cachesWrites: Bool { writeCaching == .on }
 
     package init(_ lookup: (TopicConfigurationKey) -> String) {
         func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }
@@ -86,6 +90,7 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
         tiering = TopicTiering(lookup)
         schemaValidation = SchemaValidation(lookup)
         acceptsDeadLetters = lookup(Keys.acceptsDeadLetters) == "true"
+        writeCaching = TopicWriteCaching { lookup(.known($0)) }
         compression =
             switch lookup(Keys.compressionType) {
             case "uncompressed": .uncompressed

@@ -68,7 +68,8 @@ package struct ConfigurationKey: Sendable {
     package static func listed(for overrides: [String: String]) -> [TopicConfigurationKey] {
         all.filter {
             !($0.name.hasPrefix("internal.") || $0.name.hasPrefix("confluent.")
-                || $0.name == acceptsDeadLetters || $0.name == SchemasTopic.key)
+                || $0.name == acceptsDeadLetters || $0.name == SchemasTopic.key
+                || $0.name == TopicWriteCaching.key)
                 || overrides[$0.name] != nil
         }
     }
@@ -191,14 +192,14 @@ extension ConfigurationKey {
             .long(1...Int64.max),
             "9223372036854775807",
             broker: "log.flush.interval.messages",
-            "Met by any value: every acknowledged record is synced already."
+            "Below 1000000 it turns write.caching off, so that every acknowledged record is synced."
         ),
         .init(
             "flush.ms",
             positiveLong,
             "9223372036854775807",
             broker: "log.flush.interval.ms",
-            "Met by any value: every acknowledged record is synced already."
+            "Below 5000 it turns write.caching off, so that every acknowledged record is synced."
         ),
         .init(
             "follower.replication.throttled.replicas",
@@ -402,6 +403,14 @@ extension ConfigurationKey {
                 remedy: "a replica that may lack acknowledged records never leads; set it to false"
             ),
             "Always false: a replica that may lack acknowledged records never leads."
+        ),
+        .init(
+            TopicWriteCaching.key,
+            .boolean,
+            "false",
+            support: .since(.level4),
+            "Whether records are acknowledged before they are synced. A crash or power cut of a"
+                + " majority of the replicas then loses those of the last 5 seconds."
         ),
     ]
 }
