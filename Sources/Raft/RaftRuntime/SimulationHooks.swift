@@ -7,6 +7,8 @@ extension CoverageMark {
     package static let entriesMoved = Self("entries-moved")
     package static let logEndLost = Self("log-end-lost")
     package static let abstentionEnded = Self("abstention-ended")
+    package static let entriesCached = Self("entries-cached")
+    package static let cacheAbstention = Self("cache-abstention")
     package static let snapshotSent = Self("snapshot-sent")
     package static let snapshotNotTaken = Self("snapshot-not-taken")
     package static let snapshotInstalled = Self("snapshot-installed")
@@ -17,7 +19,7 @@ extension CoverageMark {
     package static let raftRuntimeMarks: [Self] = [
         voteGranted, electionWon, logTruncated, entriesMoved, logEndLost, abstentionEnded,
         snapshotSent, snapshotNotTaken, snapshotInstalled, snapshotNotWanted, snapshotWaitsForRoom,
-        leadershipHandedOver,
+        leadershipHandedOver, entriesCached, cacheAbstention,
     ]
 }
 
@@ -29,5 +31,9 @@ extension PlantedMistake {
     package static let voteForgotten = Self()
     /// A direct write overwrites replaced entries before their replacement is durable.
     package static let overwriteBeforeReplacement = Self()
+    /// Entries are acknowledged from memory without a mark in the WAL.
+    package static let cacheUnmarked = Self()
+    /// A replica that lost its cached entries votes like any other.
+    package static let cachedReplicaVotes = Self()
 }
 #endif

@@ -23,6 +23,8 @@ public struct Message: Sendable, Equatable {
         /// A candidate asks for a vote (thesis, 3.4).
         case vote(VoteRequest)
         /// A refusal says what is committed, see `CommitPoint`.
+        ///
+        /// So does the vote of a replica that abstains, which counts only if all voters grant theirs.
         case voteResponse(granted: Bool, commit: CommitPoint? = nil)
         /// Would you vote for me? Changes nobody's term (thesis, 9.6).
         case preVote(VoteRequest)

@@ -35,7 +35,7 @@ public struct RaftNode: ~Copyable {
     /// The election timeout drawn for now.
     var electionTimeout = 0
     var tickCount: UInt64 = 0
-    var votes: [(id: ReplicaID, granted: Bool)] = []
+    var ballots = Ballots()
 
     /// The tick until which it keeps what it may have promised to a leader's lease before a restart.
     var promisedUntil: UInt64 = 0
@@ -43,8 +43,10 @@ public struct RaftNode: ~Copyable {
     /// See `init(…, abstainUntil:)`.
     var abstainUntil: LogIndex?
     var abstainUntilTerm: Term?
-    /// See `init(…, votingFor:)`.
-    var onlyChoice: ReplicaID?
+    /// See `init(…, votingFor:)` and `voteForLongestLog()`.
+    var abstainersChoice: AbstainersChoice
+    /// The first entry of a term that is won while committed entries may be lost.
+    package var lossNotice = RaftPayload.empty
     let earlierEnd: LogPosition
     /// The term in which the group began; a replica that has lost its log may be far below it.
     package var firstTerm = Term.zero
@@ -153,7 +155,7 @@ public struct RaftNode: ~Copyable {
         self.membership = membership
         self.abstainUntil = abstainUntil
         self.abstainUntilTerm = abstainUntilTerm
-        onlyChoice = other
+        abstainersChoice = AbstainersChoice(other: other)
         self.earlierEnd = earlierEnd
         if configuration.readMode == .lease && hardState.term > .zero {
             promisedUntil = UInt64(configuration.electionTicks)
@@ -185,9 +187,18 @@ public struct RaftNode: ~Copyable {
     public var isCatchingUp: Bool { log.end < earlierEnd }
 
     /// Whether a majority counts on it and it has what it takes to lead.
-    var isPromotable: Bool {
-        membership.isVoter(id) && log.pendingSnapshot == nil && !isAbstaining && !isCatchingUp
+    var isPromotable: Bool { mayLead && log.pendingSnapshot == nil }
+
+    /// Whether it is a voter whose log allows it to campaign.
+    package var mayLead: Bool {
+        membership.isVoter(id) && (!isAbstaining || abstainersChoice == .longestLog)
+            && !isCatchingUp
     }
+
+    /// Lets a replica that abstains take part in elections that all voters agree on.
+    ///
+    /// Only for a log that has lost nothing but entries which it never synced.
+    package mutating func voteForLongestLog() { abstainersChoice = .longestLog }
 
     // MARK: - Sending
 
@@ -227,7 +238,7 @@ public struct RaftNode: ~Copyable {
         precondition(role != .leader, "a leader of term \(term) became a pre-candidate")
         role = .preCandidate
         leader = nil
-        votes.removeAll(keepingCapacity: true)
+        ballots.removeAll()
     }
 
     mutating func becomeCandidate() {
@@ -240,6 +251,7 @@ public struct RaftNode: ~Copyable {
     mutating func becomeLeader() {
         precondition(role == .candidate, "a \(role) of term \(term) became the leader")
         precondition(durableTerm == term && durableVote == id, "its vote in \(term) is not durable")
+        let firstEntry = ballots.mayMissCommittedEntries(in: membership) ? lossNotice : .empty
         reset(to: term)
         role = .leader
         leader = id
@@ -250,7 +262,7 @@ public struct RaftNode: ~Copyable {
         // A change it has in its log may or may not be committed: none is added before it knows.
         pendingChangeIndex = log.lastIndex
         termStart = log.lastIndex + 1
-        log.append(RaftEntry(index: termStart, term: term, payload: .empty))
+        log.append(RaftEntry(index: termStart, term: term, payload: firstEntry))
         broadcastAppends()
     }
 
@@ -265,7 +277,7 @@ public struct RaftNode: ~Copyable {
         electionElapsed = 0
         heartbeatElapsed = 0
         drawElectionTimeout()
-        votes.removeAll(keepingCapacity: true)
+        ballots.removeAll()
         transferee = nil
         uncommittedBytes = 0
         termStart = .zero

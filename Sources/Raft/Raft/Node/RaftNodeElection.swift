@@ -48,7 +48,7 @@ extension RaftNode {
         }
         // A pre-vote promises nothing, so the own one counts at once. The own vote counts in
         // onPersisted.
-        if isPreVote { record(vote: true, of: id) }
+        if isPreVote { record(ownVote, of: id) }
     }
 
     /// Whether it would count the right majority.
@@ -69,14 +69,15 @@ extension RaftNode {
         return false
     }
 
-    func hasVoted(_ id: ReplicaID) -> Bool { votes.contains { $0.id == id } }
+    func hasVoted(_ id: ReplicaID) -> Bool { ballots[id] != nil }
+
+    var ownVote: Ballots.Vote { isAbstaining ? .conditional : .granted }
 
     /// Counts a vote, the first of each replica, and acts on the outcome.
-    mutating func record(vote granted: Bool, of voter: ReplicaID) {
-        if !hasVoted(voter) { votes.append((voter, granted)) }
+    mutating func record(_ vote: Ballots.Vote, of voter: ReplicaID) {
+        ballots.record(vote, of: voter)
         if isForcingLeadership { return becomeLeader() }
-        let result = membership.voteResult { id in votes.first { $0.id == id }?.granted }
-        switch (result, role) {
+        switch (ballots.result(in: membership), role) {
         case (.pending, _): break
         // It has heard of a change since it began, or is no voter any more.
         case (.won, .preCandidate) where !mayCampaign, (.won, .candidate) where !mayCampaign:
@@ -102,7 +103,7 @@ extension RaftNode {
             electionElapsed = 0
             vote = message.from
         }
-        let commit = grants ? nil : commitPoint
+        let commit = grants && !isAbstaining ? nil : commitPoint
         send(
             isPreVote
                 ? .preVoteResponse(granted: grants, commit: commit)
@@ -119,8 +120,15 @@ extension RaftNode {
     private func hasEnough(_ request: Message.VoteRequest, of candidate: ReplicaID) -> Bool {
         let end = LogPosition(term: request.lastTerm, index: request.lastIndex)
         guard isAbstaining else { return end >= max(log.end, earlierEnd) }
-        guard candidate == onlyChoice, end >= earlierEnd, let commitPoint else { return false }
-        return end >= LogPosition(term: commitPoint.term, index: commitPoint.index)
+        // The commit point is what marks its vote as conditional.
+        guard end >= earlierEnd, let commitPoint else { return false }
+        switch abstainersChoice {
+        case .nobody: return false
+        case .longestLog: return end >= log.end
+        case .only(let other):
+            return candidate == other
+                && end >= LogPosition(term: commitPoint.term, index: commitPoint.index)
+        }
     }
 
     var commitPoint: Message.CommitPoint? {

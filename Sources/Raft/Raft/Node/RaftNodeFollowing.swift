@@ -150,11 +150,11 @@ extension RaftNode {
         precondition(term > self.term, "term \(term) is not above \(self.term)")
         becomeFollower(term: term, leader: nil)
         abstainUntilTerm = max(term, abstainUntilTerm ?? .zero)
-        onlyChoice = other
+        abstainersChoice = AbstainersChoice(other: other)
     }
 
     /// What it may have promised is committed again, and here.
-    private mutating func liftAbstention() {
+    mutating func liftAbstention() {
         if let abstainUntil, log.commit >= abstainUntil { self.abstainUntil = nil }
         if let abstainUntilTerm, let term = try? log.term(at: log.commit), term >= abstainUntilTerm
         {

@@ -95,7 +95,7 @@ extension RaftNode {
         switch role {
         case .leader: acknowledgeOwnEntries()
         case .candidate where durableTerm == term && durableVote == id && !hasVoted(id):
-            record(vote: true, of: id)
+            record(ownVote, of: id)
         default: break
         }
     }

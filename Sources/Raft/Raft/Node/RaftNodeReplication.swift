@@ -104,6 +104,7 @@ extension RaftNode {
             isForcingLeadership ? log.stable : membership.committedIndex { progress.match(of: $0) }
         guard index >= firstCountable, index > log.commit else { return false }
         log.commit(through: index)
+        if isAbstaining { liftAbstention() }
         releasePostponedReads()
         return true
     }

@@ -25,10 +25,12 @@ extension RaftNode {
         switch message.body {
         case .vote(let request): answer(request, of: message, isPreVote: false)
         case .preVote(let request): answer(request, of: message, isPreVote: true)
-        case .voteResponse(let granted, _):
-            if role == .candidate { record(vote: granted, of: message.from) }
-        case .preVoteResponse(let granted, _):
-            if role == .preCandidate { record(vote: granted, of: message.from) }
+        case .voteResponse(let granted, let commit):
+            guard role == .candidate else { break }
+            record(Ballots.Vote(granted: granted, commit: commit), of: message.from)
+        case .preVoteResponse(let granted, let commit):
+            guard role == .preCandidate else { break }
+            record(Ballots.Vote(granted: granted, commit: commit), of: message.from)
         case .append(let append):
             try follow(message.from)
             try accept(append, from: message.from)

@@ -11,7 +11,7 @@ extension RaftNode {
         precondition(membership.contains(id), "replica \(id) is not in \(membership)")
         wake()
         becomeFollower(term: max(self.term, term), leader: nil)
-        (abstainUntil, abstainUntilTerm, onlyChoice) = (nil, nil, nil)
+        (abstainUntil, abstainUntilTerm) = (nil, nil)
         isForcingLeadership = true
         becomeCandidate()
     }

@@ -91,6 +91,8 @@ extension PartitionReplica {
         storage.append(ready.entries)
         if let hardState = ready.hardState { storage.setHardState(hardState) }
         expect(ready)
+        // The snapshot may have changed the policy or the membership.
+        entryCache?.barrier = node.lastIndex + 1
         for later in held { stage(later) }
         memberships = [(metadata.index, metadata.membership)]
         followMembership()

@@ -38,6 +38,9 @@ public final class PartitionReplica: @unchecked Sendable {
     /// Where large entries are written instead of the WAL; ignored unless the log is in the WAL.
     package weak var entryStore: (any EntryStore)?
 
+    /// Set while entries may be acknowledged from memory.
+    var entryCache: EntryCache?
+
     /// Messages this replica refused; see `RaftStepError`.
     package internal(set) var refusedMessages = 0
     /// Entries and changes of the membership that were appended here.
@@ -136,7 +139,7 @@ public final class PartitionReplica: @unchecked Sendable {
         /// What may be said once it is durable.
         var messages: [Message]
         /// The last entry it wrote.
-        let last: LogIndex?
+        var last: LogIndex?
     }
 
     init(
@@ -436,18 +439,26 @@ public final class PartitionReplica: @unchecked Sendable {
 
     /// Puts what must be written into the turn's batch.
     func stage(_ ready: Ready) {
-        if ready.mustSync || !ready.entries.isEmpty {
-            if supersedesEarlierWrites(ready) { raiseStoreBarrier(ready) }
-            storage.append(ready.entries)
-            if let hardState = ready.hardState { storage.setHardState(hardState) }
-            expect(ready)
-            if !isAlone { idleTicks = 0 }
-        } else if inFlight.isEmpty {
+        guard ready.mustSync || !ready.entries.isEmpty else { return skipWrite(of: ready) }
+        if !isAlone { idleTicks = 0 }
+        if entryCache != nil, cache(ready) { return }
+        if supersedesEarlierWrites(ready) { raiseStoreBarrier(ready) }
+        storage.append(ready.entries)
+        if let hardState = ready.hardState { storage.setHardState(hardState) }
+        expect(ready)
+    }
+
+    /// Counts a Ready as written once those before it are.
+    func skipWrite(of ready: Ready) {
+        let lastEntry = ready.entries.last?.index
+        if inFlight.isEmpty {
             node.onPersisted(ready.number)
             if !ready.persistedMessages.isEmpty { send(ready.persistedMessages) }
+            if let lastEntry, !isAlone { delegate?.replica(self, persistedThrough: lastEntry) }
         } else {
             let last = inFlight.count - 1
             inFlight[last].covers = ready.number
+            if let lastEntry { inFlight[last].last = lastEntry }
             if !ready.persistedMessages.isEmpty {
                 inFlight[last].messages.add(ready.persistedMessages)
             }
@@ -586,7 +597,7 @@ public final class PartitionReplica: @unchecked Sendable {
     }
 
     /// Whether it replaces entries, or changes the term or the vote.
-    private func supersedesEarlierWrites(_ ready: Ready) -> Bool {
+    func supersedesEarlierWrites(_ ready: Ready) -> Bool {
         if let first = ready.entries.first, first.index <= storage.lastIndex { return true }
         guard let state = ready.hardState else { return false }
         return state.term != storage.hardState.term || state.vote != storage.hardState.vote
@@ -609,6 +620,7 @@ public final class PartitionReplica: @unchecked Sendable {
     package func fail(_ error: RaftError, because reason: (any Error)? = nil) {
         guard !hasFailed && !isStopped else { return }
         hasFailed = true
+        clearCacheMark()
         if node.role == .leader && !isAlone { manager.resign(self) }
         if let leader = node.leader, leader != id { manager.post(wakeUp(leader), of: group) }
         if election != .outside { manager.electionEnded(self) }

@@ -128,7 +128,8 @@ package final class RaftReplicaManager: @unchecked Sendable {
         priority: Int = 1
     ) throws(RaftConfigurationError) -> PartitionReplica {
         precondition(replicas[group] == nil, "group \(group) started twice")
-        let node = try RaftNode(
+        (storage as? WALRaftStorage)?.settleCacheMark()
+        var node = try RaftNode(
             configuration: configuration(priority: priority),
             log: storage,
             hardState: storage.hardState,
@@ -138,6 +139,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
             votingFor: storage.abstention?.votesFor,
             earlierEnd: storage.earlierEnd
         )
+        if storage.abstention?.reason == .cachedEntries { node.voteForLongestLog() }
         let replica = PartitionReplica(
             group: group,
             node: node,

@@ -87,7 +87,7 @@ extension PartitionReplica {
             node.setElectionTimeout(ticks: 4 * config.electionTicks + stagger)
         }
         // The core's timeouts are not shorter: before that it needs nobody's leave.
-        if silentTicks >= config.electionTicks && mayCampaign {
+        if silentTicks >= config.electionTicks && node.mayLead {
             guard manager.mayHoldElection(self) else { return }
             if isFirstInLine && node.role == .preCandidate && silentTicks % 3 == 0 {
                 // Those that were asked may not have known yet that the leader is gone.
@@ -104,15 +104,11 @@ extension PartitionReplica {
         if let leader = node.leader {
             asked = [leader]
         } else {
-            asked = mayCampaign ? [] : node.membership.voters
+            asked = node.mayLead ? [] : node.membership.voters
         }
         for peer in asked where peer != id && manager.peers.isHeard(peer) {
             manager.post(wakeUp(peer), of: group)
         }
-    }
-
-    private var mayCampaign: Bool {
-        node.membership.isVoter(id) && !node.isAbstaining && !node.isCatchingUp
     }
 
     /// Asks a replica to speak if it leads; promises nothing, in no term.
@@ -149,7 +145,7 @@ extension PartitionReplica {
             && candidates[Int(group % UInt64(candidates.count))] == id
         let config = manager.config
         silentTicks = isFirstInLine ? config.electionTicks : config.electionTicks / 2
-        if isFirstInLine && mayCampaign && manager.mayHoldElection(self) { node.campaign() }
+        if isFirstInLine && node.mayLead && manager.mayHoldElection(self) { node.campaign() }
         manager.markDirty(self)
     }
 

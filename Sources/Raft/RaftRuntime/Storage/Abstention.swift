@@ -15,6 +15,8 @@ package struct Abstention: Equatable, Sendable {
         case missingLog = 2
         /// What the state machine had of the group is gone, though the WAL is not.
         case lostState = 3
+        /// It stopped uncleanly while it acknowledged entries from memory; what it synced is intact.
+        case cachedEntries = 4
     }
 
     package let until: Term
@@ -29,6 +31,9 @@ package struct Abstention: Equatable, Sendable {
         self.reason = reason
         self.votesFor = votesFor
     }
+
+    /// Whether entries that were synced may be gone.
+    package var mayLackSyncedEntries: Bool { reason != .cachedEntries }
 
     /// Nothing is known of the terms it voted in: it must come back under another id.
     package var isForGood: Bool { until == .unreachable }

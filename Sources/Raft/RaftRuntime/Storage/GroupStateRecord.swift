@@ -5,7 +5,7 @@ import Raft
 ///
 /// Layout, integers most significant byte first:
 ///
-///     version u8 (3)
+///     version u8 (3, or from feature level 4 on 4, which is the cache mark)
 ///     vote u64 (0: none) | commit u64
 ///     base index u64 | base term u64
 ///     last index u64 | last term u64: where the log ended when the record was written
@@ -17,6 +17,7 @@ import Raft
 /// The term is the record header's. The last such record of a group counts.
 struct GroupStateRecord: Equatable {
     private static let version: UInt8 = 3
+    private static let markedVersion: UInt8 = 4
     /// Without the ids: three u8, ten u64 and four u16.
     private static let fixedBytes = 3 + 10 * 8 + 4 * 2
 
@@ -26,6 +27,8 @@ struct GroupStateRecord: Equatable {
     var lastTerm: Term
     var abstention: Abstention?
     var earlierEnd: LogPosition
+    /// Entries after `last` may have been acknowledged from memory.
+    var hasCacheMark = false
 
     func encoded() -> ByteSlice {
         var block: ByteStorage?
@@ -54,7 +57,7 @@ struct GroupStateRecord: Equatable {
             write(UInt16(ids.count))
             for id in ids { write(id.rawValue) }
         }
-        write(Self.version)
+        write(hasCacheMark ? Self.markedVersion : Self.version)
         write(hardState.vote?.rawValue ?? 0)
         write(hardState.commit.rawValue)
         write(base.index.rawValue)
@@ -80,7 +83,8 @@ struct GroupStateRecord: Equatable {
         last: LogIndex,
         lastTerm: Term,
         abstention: Abstention? = nil,
-        earlierEnd: LogPosition = .zero
+        earlierEnd: LogPosition = .zero,
+        hasCacheMark: Bool = false
     ) {
         self.hardState = hardState
         self.base = base
@@ -88,14 +92,16 @@ struct GroupStateRecord: Equatable {
         self.lastTerm = lastTerm
         self.abstention = abstention
         self.earlierEnd = earlierEnd
+        self.hasCacheMark = hasCacheMark
     }
 
     init(decoding slice: ByteSlice, term: UInt64) throws(MalformedBytes) {
         var reader = ByteReader(slice)
         let version: UInt8 = try reader.read()
-        guard (2...Self.version).contains(version) else {
+        guard (2...Self.markedVersion).contains(version) else {
             throw .unsupportedVersion(Int16(version))
         }
+        hasCacheMark = version == Self.markedVersion
         let vote: UInt64 = try reader.read()
         let commit = try LogIndex(stored: reader.read())
         let baseIndex = try LogIndex(stored: reader.read())

@@ -8,8 +8,10 @@ package struct RecordedLogRange: Sendable {
     package let last: UInt64
     package let lastTerm: UInt64
     package let members: [ReplicaID]
-    /// Whether the log may lack entries that the replica has acknowledged.
+    /// Whether the log may lack entries that the replica has synced and acknowledged.
     package let abstains: Bool
+    /// Whether it may lack entries that the replica acknowledged from memory.
+    package let mayLackCachedEntries: Bool
 
     package init(decoding payload: ByteSlice, term: UInt64) throws(MalformedBytes) {
         let record = try GroupStateRecord(decoding: payload, term: term)
@@ -17,6 +19,7 @@ package struct RecordedLogRange: Sendable {
         last = record.last.rawValue
         lastTerm = record.lastTerm.rawValue
         members = record.base.membership.members
-        abstains = record.abstention != nil
+        abstains = record.abstention?.mayLackSyncedEntries == true
+        mayLackCachedEntries = record.hasCacheMark || record.abstention?.reason == .cachedEntries
     }
 }

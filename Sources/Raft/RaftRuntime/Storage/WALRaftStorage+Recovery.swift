@@ -80,6 +80,7 @@ extension WALRaftStorage {
         hardState = record.hardState
         abstention = record.abstention
         earlierEnd = record.earlierEnd
+        hasCacheMark = record.hasCacheMark
         stateFile = position.file
     }
 
@@ -295,7 +296,24 @@ extension WALRaftStorage {
     /// It has no entry, but knows of some that were committed: only the state machine had them, and
     /// the files of the log they had been in are freed.
     package var leavesAllToStateMachine: Bool {
-        lastIndex == window.base && hardState.commit > lastIndex && !isInDoubt && abstention == nil
+        lastIndex == window.base && hardState.commit > lastIndex && !isInDoubt
+            && abstention?.mayLackSyncedEntries != true
+    }
+
+    /// Goes on after an unclean stop that may have taken entries which were acknowledged from memory.
+    ///
+    /// As after damage it goes to the fence and abstains; a graver reason for that stays.
+    func settleCacheMark() {
+        guard hasCacheMark else { return }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .cachedReplicaVotes { return clearCacheMark() }
+        #endif
+        CoverageMark.cacheAbstention.hit(group)
+        let fence = max(hardState.term, lastTerm).fence
+        let other = otherOfTwo(than: replica, from: hardState.commit)
+        abstain(until: fence, abstention?.reason ?? .cachedEntries, votingFor: other)
+        hardState = HardState(term: fence, vote: nil, commit: hardState.commit)
+        clearCacheMark()
     }
 
     /// What the state machine had is gone: the replica starts over with an empty log, to be filled
@@ -412,7 +430,9 @@ extension WALRaftStorage {
         base.term = term
         if let membership { base.membership = membership }
         settleDoubt()
-        if abstention != nil { hardState.commit = min(hardState.commit, lastIndex) }
+        if abstention?.mayLackSyncedEntries == true {
+            hardState.commit = min(hardState.commit, lastIndex)
+        }
         guard hardState.commit <= lastIndex else { throw .beyondLastIndex }
         hardState.commit = max(hardState.commit, window.base)
         if hardState.term < term { hardState.term = term }

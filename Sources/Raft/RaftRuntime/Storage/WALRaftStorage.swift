@@ -52,6 +52,10 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// Where the log ended when the replica left this node, for one that came back and has not come
     /// as far yet; for `RaftNode.init(…, earlierEnd:)`.
     package internal(set) var earlierEnd = LogPosition.zero
+    /// The first entry that counts as written without the WAL; so do all after it.
+    package private(set) var firstCached: LogIndex?
+    /// The state record says that entries may be cached: a start that finds this abstains.
+    package internal(set) var hasCacheMark = false
     var window: LogWindow<Slot>
     /// Changes of membership in the log, by rising index.
     var changes: [LogIndex] = []
@@ -166,22 +170,65 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
             CoverageMark.logTruncated.hit()
             truncateSuffix(from: first.index)
         }
+        if firstCached != nil { stageEntries(from: firstCached) }
         for entry in entries {
-            precondition(
-                entry.index == lastIndex + 1,
-                "group \(group): entry \(entry.index) after \(lastIndex)"
-            )
-            window.append(
-                Slot(
-                    term: entry.term,
-                    kind: entry.kind,
-                    residence: .memory,
-                    payload: entry.payload,
-                    position: nil
-                )
-            )
-            if entry.kind == .configuration { changes.append(entry.index) }
+            extend(by: entry)
             stage(entry)
+        }
+        guard hasCacheMark else { return }
+        // The next mark then records that the change is committed, before anything is cached.
+        if entries.contains(where: { $0.kind == .configuration }) { hasCacheMark = false }
+        // An entry behind damage can end the doubt about the log, and must not hide a lost mark.
+        stageState()
+    }
+
+    private func extend(by entry: RaftEntry) {
+        precondition(
+            entry.index == lastIndex + 1,
+            "group \(group): entry \(entry.index) after \(lastIndex)"
+        )
+        window.append(
+            Slot(
+                term: entry.term,
+                kind: entry.kind,
+                residence: .memory,
+                payload: entry.payload,
+                position: nil
+            )
+        )
+        if entry.kind == .configuration { changes.append(entry.index) }
+    }
+
+    /// Appends entries that the WAL gets only if a later one needs it; stages the mark if it is missing.
+    func cache(_ entries: [RaftEntry], commit: LogIndex) {
+        firstCached = firstCached ?? entries.first?.index
+        for entry in entries { extend(by: entry) }
+        hardState.commit = max(hardState.commit, commit)
+        guard !hasCacheMark else { return }
+        hasCacheMark = true
+        stageState()
+    }
+
+    func stageCachedEntries() {
+        guard firstCached != nil else { return }
+        stageEntries(from: firstCached)
+        stageState()
+    }
+
+    func clearCacheMark() {
+        guard hasCacheMark else { return }
+        stageEntries(from: firstCached)
+        hasCacheMark = false
+        stageState()
+    }
+
+    /// Stages the rest of the log, so that nothing is cached any more.
+    private func stageEntries(from first: LogIndex?) {
+        firstCached = nil
+        guard var index = first else { return }
+        while index <= lastIndex {
+            stage(entry(at: index))
+            index = index + 1
         }
     }
 
@@ -227,7 +274,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         room -= bytes
         isMoving = true
         staged.expectMovedEntries()
-        for index in window.indices { stage(entry(at: index)) }
+        stageEntries(from: firstIndex)
         return true
     }
 
@@ -247,14 +294,24 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     package func stageState() { stage(isRemoved ? .groupRemoved : .hardState) }
 
     func stage(_ kind: WALRecord.Kind) {
-        let record = GroupStateRecord(
+        var record = GroupStateRecord(
             hardState: hardState,
             base: base,
             last: lastIndex,
             lastTerm: lastTerm,
             abstention: abstention,
-            earlierEnd: earlierEnd
+            earlierEnd: earlierEnd,
+            hasCacheMark: hasCacheMark
         )
+        // The record names only what a crash leaves.
+        if let firstCached {
+            record.last = firstCached - 1
+            record.lastTerm = firstCached == firstIndex ? window.baseTerm : window[record.last].term
+            record.hardState.commit = min(hardState.commit, record.last)
+        }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .cacheUnmarked { record.hasCacheMark = false }
+        #endif
         staged.append(
             WALRecord(
                 group: group,
@@ -276,13 +333,17 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
             isMoving = false
         }
         window.truncateSuffix(from: index)
+        if let first = firstCached, first >= index { firstCached = nil }
         while let last = changes.last, last >= index { changes.removeLast() }
     }
 
     package func truncatePrefix(through index: LogIndex) {
         guard index > window.base else { return }
         let file = oldestFile
-        guard dropPrefix(through: index) else { return }
+        // Of cached entries only a state record shows that the state machine has to have them.
+        let dropsCached = firstCached.map { $0 <= index } ?? false
+        if dropsCached { firstCached = index < lastIndex ? index + 1 : nil }
+        guard dropPrefix(through: index) || dropsCached else { return }
         // Nothing but a state record knows the membership at the new base.
         hold(file)
         stageState()
@@ -324,6 +385,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         base = snapshot
         window.reset(base: snapshot.index, term: snapshot.term)
         changes = []
+        firstCached = nil
     }
 
     /// The replica leaves this node: log and membership go; term, vote and where the log ended stay,
@@ -336,6 +398,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
         startOver(at: SnapshotMetadata(index: .zero, term: .zero, membership: Membership()))
         hardState.commit = .zero
         isRemoved = true
+        hasCacheMark = false
         // Nothing that waits to be written counts behind the record of this.
         staged = StagedRecords()
         stageState()
