@@ -60,7 +60,7 @@ package struct Checkpoint: Sendable, Equatable {
         var whole = self
         whole.extentFiles = nil
         try whole.stage(in: directory, format: format, reusingFile: false, .file)
-        try Self.publish(in: directory, .file)
+        try Self.publish(in: directory, on: nil, .file)
     }
 
     /// Writes the checkpoint under its temporary name.
@@ -79,19 +79,22 @@ package struct Checkpoint: Sendable, Equatable {
         let bytes = encoded(format)
         try file.write(bytes, at: 0)
         if try file.size() > bytes.count { try file.truncate(to: bytes.count) }
-        try scope.sync(file)
+        try scope.syncLater(file)
     }
 
     /// Gives the staged checkpoint, which must be synced, its name.
     ///
-    /// In a round of many partitions the old file stays for the next flush: freeing it and
-    /// allocating another would take longer than writing a small partition's batches.
-    static func publish(in directory: PartitionDirectory, _ scope: SyncScope) throws(FileError) {
+    /// With a volume the old file stays for the next flush: freeing it and allocating another would
+    /// take longer than writing a small partition's batches.
+    static func publish(
+        in directory: PartitionDirectory,
+        on volume: (any Volume)?,
+        _ scope: SyncScope
+    ) throws(FileError) {
         let (path, files) = (directory.path, directory.files)
         let (staged, current) = (path + "/" + temporaryName, path + "/" + fileName)
-        if case .volume(let volume) = scope, try volume.exchange(staged, current) { return }
-        try files.rename(staged, to: current)
-        try scope.syncDirectory(path, files)
+        if try volume?.exchange(staged, current) != true { try files.rename(staged, to: current) }
+        try scope.syncDirectoryLater(path, files)
     }
 
     /// `nil` when the partition has never been flushed.
@@ -197,8 +200,13 @@ package struct Checkpoint: Sendable, Equatable {
                 segment.baseOffset.rawValue, segment.nextOffset.rawValue, Int64(segment.size),
                 segment.maxTimestamp, segment.maxTimestampOffset.rawValue, segment.created,
             ] { out.write(number) }
-            out.write(UInt32(segment.indexEntries))
-            out.write(UInt32(segment.timeIndexEntries))
+            // A snapshot has all entries, and a start only those that were written.
+            let (offsets, timestamps) =
+                isSelfContained
+                ? (segment.indexEntries, segment.timeIndexEntries)
+                : (segment.indexTail(.offsets).written, segment.indexTail(.timestamps).written)
+            out.write(UInt32(offsets))
+            out.write(UInt32(timestamps))
         }
         out.write(UInt32(producers.count))
         for (id, producer) in producers {

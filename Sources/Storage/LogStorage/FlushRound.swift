@@ -9,19 +9,40 @@ import Platform
 /// | rename the checkpoints; sync | either checkpoint of each partition, then the new ones |
 /// | remove retired segments | files that the next start removes |
 ///
-/// A round of few partitions syncs file by file: the volume's sync also waits for the unsynced
-/// writes of other programs (docs/decisions/0036-flushes-share-their-syncs.md).
+/// A round of few partitions syncs file by file at each step: the volume's sync also waits for the
+/// unsynced writes of other programs (docs/decisions/0036-flushes-share-their-syncs.md).
 package struct FlushRound: Sendable {
     /// The most partitions that are synced file by file.
     private static let mostSyncedAlone = 8
+
+    /// What the partitions that take the steps together have in common.
+    private enum Sharing {
+        case alone
+        case few(any Volume)
+        case many(any Volume)
+
+        var volume: (any Volume)? {
+            switch self {
+            case .alone: nil
+            case .few(let volume), .many(let volume): volume
+            }
+        }
+
+        func makeScope() -> SyncScope {
+            switch self {
+            case .alone: .file
+            case .few: .deferred(DeferredSyncs())
+            case .many(let volume): .volume(volume)
+            }
+        }
+    }
 
     private let work: [FlushWork]
     private let isPaced: Bool
 
     /// The partitions' directories have the same parent.
     ///
-    /// A paced round takes longer, and keeps the syncs of the write-ahead log short: it writes in
-    /// small pieces and syncs between them. Partitions that share their syncs are not paced.
+    /// A paced round takes longer, and keeps the syncs of the write-ahead log short (``FlushPacer``).
     package init(_ work: [FlushWork], isPaced: Bool = false) {
         self.work = work
         self.isPaced = isPaced
@@ -30,21 +51,26 @@ package struct FlushRound: Sendable {
     /// Blocks; returns a result per partition, in their order.
     package func perform() -> [FlushResult] {
         var results = work.map { FlushResult(retired: $0.retired) }
+        let pacer = isPaced ? FlushPacer(for: work.map(\.directory.place)) : nil
         let volume = openVolume()
-        var shared: [Int] = []
+        var (shared, others): ([Int], [Int]) = ([], [])
         for (place, flush) in work.enumerated() {
             if let volume, !flush.syncsAlone, volume.contains(flush.directory.path) {
                 shared.append(place)
             } else {
-                perform([place], .file, into: &results)
+                others.append(place)
             }
         }
-        if let volume { perform(shared, .volume(volume), into: &results) }
+        for place in others { perform([place], .alone, pacer, into: &results) }
+        if let volume {
+            let isMany = shared.count > Self.mostSyncedAlone
+            perform(shared, isMany ? .many(volume) : .few(volume), pacer, into: &results)
+        }
         return results
     }
 
     private func openVolume() -> (any Volume)? {
-        guard work.count(where: { !$0.syncsAlone }) > Self.mostSyncedAlone else { return nil }
+        guard work.count(where: { !$0.syncsAlone }) > 1 else { return nil }
         let directory = work[0].directory
         let parent = FileSystem.parent(of: directory.path)
         // If that fails, so does each partition's own attempt, which reports it.
@@ -52,7 +78,13 @@ package struct FlushRound: Sendable {
         return directory.files.openVolume(of: parent)
     }
 
-    private func perform(_ places: [Int], _ scope: SyncScope, into results: inout [FlushResult]) {
+    private func perform(
+        _ places: [Int],
+        _ sharing: Sharing,
+        _ pacer: FlushPacer?,
+        into results: inout [FlushResult]
+    ) {
+        let scopes = Dictionary(uniqueKeysWithValues: places.map { ($0, sharing.makeScope()) })
         var staged: [Int: FlushWork.Staged] = [:]
         var live = places
         func each(_ step: (Int) throws(FileError) -> Void) {
@@ -66,27 +98,34 @@ package struct FlushRound: Sendable {
                 }
             }
         }
-        func syncVolume() {
-            guard case .volume(let volume) = scope, !live.isEmpty else { return }
+        func sync() {
+            guard case .many(let volume) = sharing, !live.isEmpty else {
+                return each { (place) throws(FileError) in
+                    guard case .deferred(let syncs) = scopes[place] else { return }
+                    try syncs.perform(on: work[place].directory.files)
+                }
+            }
             do throws(FileError) { try volume.sync() } catch {
                 for place in live { results[place].error = error }
                 live = []
             }
         }
-        var pace = SegmentWriter.Pace.full
-        if isPaced, case .file = scope { pace = .yielding }
         each { (place) throws(FileError) in
             try work[place].prepare(&results[place])
-            staged[place] = try work[place].stage(scope, pace: pace, lost: results[place].lost)
+            staged[place] = try work[place].stage(
+                scopes[place] ?? .file,
+                pacer: pacer,
+                lost: results[place].lost
+            )
         }
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce != .sharedSyncSkipped { syncVolume() }
+        if PlantedMistake.inForce != .sharedSyncSkipped { sync() }
         #else
-        syncVolume()
+        sync()
         #endif
         if live.contains(where: { work[$0].directory.isStaged }) {
             each { (place) throws(FileError) in try work[place].directory.publish() }
-            syncVolume()
+            sync()
             for place in live { work[place].directory.published() }
         }
         for place in live { results[place].written = staged[place] }
@@ -94,10 +133,11 @@ package struct FlushRound: Sendable {
             for files in staged[place]?.begun ?? [] { try? files.remove() }
         }
         each { (place) throws(FileError) in
-            try Checkpoint.publish(in: work[place].directory.place, scope)
+            let directory = work[place].directory.place
+            try Checkpoint.publish(in: directory, on: sharing.volume, scopes[place] ?? .file)
         }
-        syncVolume()
-        if case .volume = scope, !live.isEmpty { CoverageMark.flushSyncShared.hit() }
+        sync()
+        if case .many = sharing, !live.isEmpty { CoverageMark.flushSyncShared.hit() }
         for place in live {
             guard let checkpoint = staged[place]?.checkpoint else { continue }
             let removal = work[place].removeRetired(beside: checkpoint)

@@ -89,7 +89,7 @@ package struct FlushWork: Sendable {
     /// they were at the last checkpoint, and what is written ahead is intact.
     func stage(
         _ scope: SyncScope,
-        pace: SegmentWriter.Pace,
+        pacer: FlushPacer?,
         lost: [SegmentFiles]
     ) throws(FileError) -> Staged {
         try directory.stage(scope)
@@ -102,7 +102,7 @@ package struct FlushWork: Sendable {
             in: home,
             configuration: configuration,
             scope: scope,
-            pace: pace,
+            pacer: pacer,
             spares: directory.spares,
             created: now
         )

@@ -43,6 +43,7 @@ package final class IndexRebuild: @unchecked Sendable {
             files.timeIndexPath,
             with: ByteSlice(builder.timeIndex)
         )
+        files.setUnwrittenIndexes(UnwrittenIndexes())
         files.close()
         return rebuilt
     }

@@ -64,10 +64,13 @@ package final class LogSnapshot: @unchecked Sendable {
             preconditionFailure("byte \(position) lies in no part of the snapshot")
         }
         let range = layout.indexes[place]
-        let count = min(limit, Int(range.upperBound - position))
+        let (segment, start) = (checkpoint.segments[place], Int(position - range.lowerBound))
+        let tail = segment.indexTail(.offsets)
+        let inFile = tail.written * SegmentIndex.entryBytes
+        guard start < inFile else { return tail.bytes.dropFirst(start - inFile) }
+        let count = min(limit, inFile - start)
         // The receiver checks the one entry it uses, and can do without.
-        let entries = try? checkpoint.segments[place].files.index()
-            .read(count, at: Int(position - range.lowerBound))
+        let entries = try? segment.files.index(.offsets).read(count, at: start)
         return entries ?? ByteSlice([UInt8](repeating: 0xff, count: count))
     }
 

@@ -12,6 +12,7 @@ package struct Segment: Sendable, Equatable {
     package var maxTimestamp = RecordBatch.noTimestamp
     /// The last offset of the batch with the largest timestamp.
     package var maxTimestampOffset = Offset(-1)
+    /// The newest entries may be in memory only (``UnwrittenIndexes``).
     package var indexEntries = 0
     package var timeIndexEntries = 0
     /// Milliseconds since 1970 at which it was begun.

@@ -31,6 +31,7 @@ package final class SegmentFiles: Sendable {
         var pins = 0
         var isRemovalDue = false
         var isIndexDamaged = false
+        var unwrittenIndexes = UnwrittenIndexes()
         var resumePoints: [SegmentIndex.Location] = []
         weak var lease: File?
         /// After `sendfile`, a socket refers to the log's cached pages for an unknown time.
@@ -64,6 +65,8 @@ package final class SegmentFiles: Sendable {
     package var timeIndexPath: String { stem + ".timeindex" }
     var reusedSizePath: String { stem + ReusedSize.suffix }
 
+    func path(of kind: IndexKind) -> String { kind == .offsets ? indexPath : timeIndexPath }
+
     // MARK: Reading
 
     func log() throws(FileError) -> File { try open(.log, logPath) }
@@ -71,9 +74,9 @@ package final class SegmentFiles: Sendable {
     /// The log past the page cache, for reads that are aligned.
     func directLog() throws(FileError) -> File { try open(.directLog, logPath) }
 
-    func index() throws(FileError) -> File { try open(.index, indexPath) }
-
-    func timeIndex() throws(FileError) -> File { try open(.timeIndex, timeIndexPath) }
+    func index(_ kind: IndexKind) throws(FileError) -> File {
+        try open(kind == .offsets ? .index : .timeIndex, path(of: kind))
+    }
 
     /// The log for a response, which may hold it for long; `nil` while too many files are held so.
     func leaseLog() throws(FileError) -> File? {
@@ -145,6 +148,25 @@ package final class SegmentFiles: Sendable {
         directory.openFiles.close(ObjectIdentifier(self), kinds: [.append, .directAppend])
     }
 
+    var unwrittenIndexes: UnwrittenIndexes { state.withLock { $0.unwrittenIndexes } }
+
+    /// For the worker that writes the indexes; the loop may have asked for a stop meanwhile.
+    func setUnwrittenIndexes(_ new: UnwrittenIndexes) {
+        state.withLock { state in
+            let writesAtOnce = state.unwrittenIndexes.writesAtOnce
+            state.unwrittenIndexes = new
+            state.unwrittenIndexes.writesAtOnce = writesAtOnce
+        }
+    }
+
+    /// - Returns: Whether entries are waiting.
+    func writeIndexesAtOnce() -> Bool {
+        state.withLock { state in
+            state.unwrittenIndexes.writesAtOnce = true
+            return state.unwrittenIndexes.byteCount > 0
+        }
+    }
+
     /// Set while the log may go on with the bytes of a dropped segment (``SpareSegments``).
     var oldBytes: SpareBudget.Reservation? {
         get { state.withLock { $0.oldBytes } }
@@ -200,6 +222,7 @@ package final class SegmentFiles: Sendable {
         let there = other.segment(at: baseOffset, generation: generation)
         // It may still be sent under its first name.
         there.state.withLock { $0.wasSent = true }
+        there.setUnwrittenIndexes(unwrittenIndexes)
         try directory.files.link(logPath, to: there.logPath)
         try directory.files.link(indexPath, to: there.indexPath)
         try directory.files.link(timeIndexPath, to: there.timeIndexPath)

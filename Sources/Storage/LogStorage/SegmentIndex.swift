@@ -2,7 +2,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// Looks places up in a segment's index files, without keeping them in memory; blocks.
+/// Looks places up in a segment's index files and its ``UnwrittenIndexes``; blocks.
 ///
 /// The files have no checksums, so an entry counts only if the batch it names confirms it. A bad
 /// entry costs time, never a record: the search begins earlier, and the index is marked as damaged.
@@ -43,26 +43,16 @@ struct SegmentIndex {
 
     /// The last entry of the time index below a timestamp, which its batch has yet to confirm.
     func entry(before timestamp: Int64) throws(FileError) -> (timestamp: Int64, offset: Offset)? {
-        let entry = try lastEntries(
-            1,
-            of: segment.timeIndexEntries,
-            bytes: Self.timeEntryBytes,
-            open: { () throws(FileError) in try segment.files.timeIndex() }
-        ) { $0.loadBigEndian(at: 0, as: Int64.self) < timestamp }.first
+        let entry = try lastEntries(1, of: .timestamps) {
+            $0.loadBigEndian(at: 0, as: Int64.self) < timestamp
+        }.first
         guard let entry else { return nil }
         let relative = Int64(entry.loadBigEndian(at: 8, as: UInt32.self))
         return (entry.loadBigEndian(at: 0), Offset(segment.baseOffset.rawValue &+ relative))
     }
 
     private func location(where holds: (ByteSlice) -> Bool) throws(FileError) -> Location? {
-        let entries = try lastEntries(
-            Self.attempts,
-            of: segment.indexEntries,
-            bytes: Self.entryBytes,
-            open: { () throws(FileError) in try segment.files.index() },
-            where: holds
-        )
-        for entry in entries {
+        for entry in try lastEntries(Self.attempts, of: .offsets, where: holds) {
             do {
                 let header = try segment.files.log().read(
                     RecordBatch.headerBytes,
@@ -101,14 +91,19 @@ struct SegmentIndex {
     /// The last `wanted` entries for which `holds`, last first; it holds for a first part of them.
     private func lastEntries(
         _ wanted: Int,
-        of count: Int,
-        bytes: Int,
-        open: () throws(FileError) -> File,
+        of kind: IndexKind,
         where holds: (ByteSlice) -> Bool
     ) throws(FileError) -> [ByteSlice] {
+        let (tail, bytes) = (segment.indexTail(kind), kind.entryBytes)
+        func unwritten(_ place: Int) -> ByteSlice {
+            tail.bytes[place * bytes..<(place + 1) * bytes]
+        }
+        let held = (0..<tail.bytes.count / bytes).firstPlace { !holds(unwritten($0)) }
+        if held > 0 { return (0..<held).suffix(wanted).reversed().map(unwritten) }
+        let count = tail.written
         guard count > 0 else { return [] }
         do {
-            let file = try open()
+            let file = try segment.files.index(kind)
             var (low, high) = (0, min(count, try file.size() / bytes))
             if high < count { segment.files.isIndexDamaged = true }
             while low < high {

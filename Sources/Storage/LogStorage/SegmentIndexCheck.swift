@@ -2,13 +2,8 @@ import Bytes
 import KafkaProtocol
 import Platform
 
-/// The entries of one index file as they are on disk, unchecked.
+/// The entries of one index file as they are on disk, unchecked, and those that are yet to be written.
 struct StoredIndex {
-    enum Kind {
-        case offsets
-        case timestamps
-    }
-
     struct Entry {
         /// The last offset of a batch.
         let offset: Offset
@@ -20,23 +15,21 @@ struct StoredIndex {
     let isComplete: Bool
     let count: Int
     let bytesRead: Int
-    private let kind: Kind
+    private let kind: IndexKind
     private let baseOffset: Offset
     private let bytes: ByteSlice
 
-    init(_ kind: Kind, of segment: Segment) throws(FileError) {
-        let (path, entries, width) =
-            kind == .offsets
-            ? (segment.files.indexPath, segment.indexEntries, SegmentIndex.entryBytes)
-            : (segment.files.timeIndexPath, segment.timeIndexEntries, SegmentIndex.timeEntryBytes)
+    init(_ kind: IndexKind, of segment: Segment) throws(FileError) {
+        let (tail, width) = (segment.indexTail(kind), kind.entryBytes)
         var file = try UncachedFile(
-            path,
-            expectedSize: entries * width,
+            segment.files.path(of: kind),
+            expectedSize: tail.written * width,
             segment.files.directory.files
         )
-        bytes = try file.bytes(at: 0, count: file.size) ?? ByteSlice()
+        let written = try file.bytes(at: 0, count: file.size / width * width) ?? ByteSlice()
+        bytes = tail.bytes.isEmpty ? written : ByteSlice(written.array + tail.bytes.array)
         count = bytes.count / width
-        isComplete = file.exists && count == entries
+        isComplete = file.exists && written.count == tail.written * width
         bytesRead = file.bytesRead
         baseOffset = segment.baseOffset
         self.kind = kind

@@ -4,7 +4,7 @@ import Platform
 
 /// Writes batches into segments, for a flush, a direct write, a rewrite or a snapshot; blocks.
 ///
-/// Indexes can be rebuilt, so they are synced only when their segment is sealed.
+/// Indexes can be rebuilt, so they are complete and synced only when their segment is sealed.
 final class SegmentWriter {
     /// What a later writer needs to continue a segment without reading it.
     struct SegmentEnd: Sendable {
@@ -20,18 +20,6 @@ final class SegmentWriter {
         case complete
         /// Leaves the indexes to the flush that adopts, and the file open for the next write.
         case directWrite(isBuffered: Bool)
-    }
-
-    /// How much goes to the disk at once.
-    struct Pace {
-        let writeBytes: Int
-        /// Bytes after which the file is synced, before its end.
-        let syncBytes: Int
-
-        static let full = Pace(writeBytes: bufferBytes, syncBytes: .max)
-        /// A sync of the write-ahead log waits for all that the disk has queued or cached, so
-        /// this leaves little there.
-        static let yielding = Pace(writeBytes: 256 << 10, syncBytes: 512 << 10)
     }
 
     /// As much as the write-ahead log writes at once: on a busy disk the two take turns.
@@ -52,7 +40,7 @@ final class SegmentWriter {
     private let generation: UInt32
     private let configuration: LogConfiguration
     private let scope: SyncScope
-    private let pace: Pace
+    private let pacer: FlushPacer?
     private let role: Role
     private let spares: SpareSegments?
     private var open: OpenSegment?
@@ -62,7 +50,7 @@ final class SegmentWriter {
         generation: UInt32 = 0,
         configuration: LogConfiguration,
         scope: SyncScope = .file,
-        pace: Pace = .full,
+        pacer: FlushPacer? = nil,
         role: Role = .complete,
         spares: SpareSegments? = nil,
         created: Int64
@@ -71,7 +59,7 @@ final class SegmentWriter {
         self.generation = generation
         self.configuration = configuration
         self.scope = scope
-        self.pace = pace
+        self.pacer = pacer
         self.role = role
         self.spares = spares
         self.created = created
@@ -156,7 +144,7 @@ final class SegmentWriter {
                 return nil
             }
         }
-        return AlignedOutput(log, ofSize: size, at: segment.size, partialBlock: block, pace: pace)
+        return AlignedOutput(log, ofSize: size, at: segment.size, partialBlock: block, pacer: pacer)
     }
 
     private func output(beginning segment: SegmentFiles) throws(FileError) -> any SegmentOutput {
@@ -168,7 +156,7 @@ final class SegmentWriter {
         }
         if isBuffered, !isReused { return BufferedOutput(try files.open(path, .replace), at: 0) }
         let log = try files.open(path, isReused ? .readWrite : .replace, direct: true)
-        return AlignedOutput(log, ofSize: try log.size(), at: 0, partialBlock: [], pace: pace)
+        return AlignedOutput(log, ofSize: try log.size(), at: 0, partialBlock: [], pacer: pacer)
     }
 
     /// Appends a batch, to a new segment where the current one cannot take it.
@@ -237,14 +225,18 @@ final class SegmentWriter {
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .checkpointBeforeSync { return end }
             #endif
-            try current.output.sync(scope)
+            if role == .complete {
+                try scope.syncLater(current.output.file)
+            } else {
+                try current.output.sync(scope)
+            }
         }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .reusedNameNotSynced, begun.last?.oldBytes != nil {
             return end
         }
         #endif
-        if !begun.isEmpty { try scope.syncDirectory(directory.path, directory.files) }
+        if !begun.isEmpty { try scope.syncDirectoryLater(directory.path, directory.files) }
         return end
     }
 
@@ -292,22 +284,7 @@ private final class OpenSegment {
     }
 
     func writeIndexes(syncing scope: SyncScope?) throws(FileError) {
-        try indexes.write(after: before, syncing: scope)
-    }
-}
-
-extension SegmentIndexBuilder {
-    /// Writes the entries behind those that the segment had before; blocks.
-    func write(after before: Segment, syncing scope: SyncScope?) throws(FileError) {
-        let files = before.files
-        for (path, entries, position) in [
-            (files.indexPath, index, before.indexEntries * SegmentIndex.entryBytes),
-            (files.timeIndexPath, timeIndex, before.timeIndexEntries * SegmentIndex.timeEntryBytes),
-        ] where !entries.isEmpty || before.size == 0 || scope != nil {
-            let file = try files.directory.files.open(path, before.size == 0 ? .replace : .create)
-            if !entries.isEmpty { try file.write(ByteSlice(entries), at: position) }
-            try scope?.sync(file)
-        }
+        try indexes.store(after: before, size: segment.size, syncing: scope)
     }
 }
 

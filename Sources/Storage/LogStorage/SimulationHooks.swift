@@ -4,6 +4,7 @@ extension CoverageMark {
     package static let coldRead = Self("cold-read")
     package static let segmentRolled = Self("segment-rolled")
     package static let segmentNotWritten = Self("segment-not-written")
+    package static let indexEntriesHeld = Self("index-entries-held")
     package static let flushSyncShared = Self("flush-sync-shared")
     package static let retentionDropped = Self("retention-dropped")
     package static let snapshotBehindLogStart = Self("snapshot-behind-log-start")
@@ -34,7 +35,7 @@ extension CoverageMark {
         tombstoneDropped, abortedRecordsDropped, markerDropped, localSegmentDropped,
         snapshotSkipsRemote, prefixDownloaded, writtenUnbuffered, writtenBuffered,
         writtenOverOldBytes, adoptedBesideWrite, segmentFileReused, spareExpired, oldBytesExpired,
-        segmentFreedInSteps, retentionHidden, hiddenRecordsDeleted,
+        segmentFreedInSteps, retentionHidden, hiddenRecordsDeleted, indexEntriesHeld,
     ]
 }
 

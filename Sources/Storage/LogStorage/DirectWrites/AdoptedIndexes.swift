@@ -22,10 +22,11 @@ struct AdoptedIndexes {
 
     /// Blocks; the indexes of a sealed segment are synced.
     func write(sealing: Bool, _ scope: SyncScope) throws(FileError) {
-        guard segment.size > before.size || sealing else { return }
+        let isStopping = segment.files.unwrittenIndexes.writesAtOnce
+        guard segment.size > before.size || sealing || isStopping else { return }
         let directory = segment.files.directory
         do {
-            try builder.write(after: before, syncing: sealing ? scope : nil)
+            try builder.store(after: before, size: segment.size, syncing: sealing ? scope : nil)
             if before.size == 0 { try scope.syncDirectory(directory.path, directory.files) }
         } catch {
             // A full disk must adopt before retention can free it, and an index can be rebuilt.

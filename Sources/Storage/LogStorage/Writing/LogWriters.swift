@@ -68,6 +68,6 @@ extension PartitionLog {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .flushOverlapsWrite { return true }
         #endif
-        return writtenAhead.holdsAll(of: tail.unflushed, term: appliedTerm)
+        return hasWrittenAhead && writtenAhead.holdsAll(of: tail.unflushed, term: appliedTerm)
     }
 }

@@ -48,7 +48,7 @@ final class BufferedOutput: SegmentOutput {
         if PlantedMistake.inForce == .bufferedNotSynced { return }
         #endif
         try scope.sync(file)
-        // Consumers read from memory or past the cache, so these pages would only displace others.
+        // Most consumers read these batches from memory, so the pages would only displace others.
         file.dropCache((start - start % Self.cacheUnit)..<(end - end % Self.cacheUnit))
     }
 }
@@ -65,9 +65,9 @@ final class AlignedOutput: SegmentOutput {
     private let start: Int
     private let fileSize: Int
     private let buffer = TransferBuffer()
-    private let pace: SegmentWriter.Pace
+    private let pacer: FlushPacer?
+    private let writeBytes: Int
     private var filled: Int
-    private var unsyncedBytes = 0
     /// Where the buffer's first byte belongs in the file; a multiple of the block.
     private var bufferPosition: Int
 
@@ -76,11 +76,12 @@ final class AlignedOutput: SegmentOutput {
         ofSize fileSize: Int,
         at position: Int,
         partialBlock: [UInt8],
-        pace: SegmentWriter.Pace
+        pacer: FlushPacer?
     ) {
         self.file = file
         self.fileSize = fileSize
-        self.pace = pace
+        self.pacer = pacer
+        writeBytes = pacer == nil ? SegmentWriter.bufferBytes : FlushPacer.writeBytes
         mode = fileSize > Self.padded(position) ? .reuse : .unbuffered
         start = position
         filled = partialBlock.count
@@ -94,11 +95,11 @@ final class AlignedOutput: SegmentOutput {
     func append(_ bytes: ByteSlice) throws(FileError) {
         var done = 0
         while done < bytes.count, let source = bytes.start {
-            let count = min(bytes.count - done, pace.writeBytes - filled)
+            let count = min(bytes.count - done, writeBytes - filled)
             (buffer.start + filled).copyMemory(from: source + done, byteCount: count)
             done += count
             filled += count
-            guard filled == pace.writeBytes else { continue }
+            guard filled == writeBytes else { continue }
             try write(filled)
             bufferPosition += filled
             filled = 0
@@ -122,11 +123,7 @@ final class AlignedOutput: SegmentOutput {
     func sync(_ scope: SyncScope) throws(FileError) { try scope.sync(file) }
 
     private func write(_ count: Int) throws(FileError) {
-        if unsyncedBytes >= pace.syncBytes {
-            try file.sync()
-            unsyncedBytes = 0
-        }
-        unsyncedBytes += count
+        try pacer?.willWrite(count, to: file)
         try file.write(
             UnsafeRawBufferPointer(start: buffer.start, count: count),
             at: bufferPosition
