@@ -31,7 +31,7 @@ enum BenchProgram {
             _ = Task(executorPreference: platform.loops[0]) {
                 await runMetadata(settings, platform)
             }
-        case .produce, .consume, .roundTrip, .share:
+        case .produce, .consume, .roundTrip, .keyed, .share:
             _ = Task(executorPreference: platform.loops[0]) { await runLoad(settings, platform) }
         }
         // The loops work and end the process; this thread has nothing to do.

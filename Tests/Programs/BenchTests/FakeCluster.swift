@@ -47,6 +47,10 @@ final class FakeCluster: @unchecked Sendable {
     /// Asked before each request, with the number of earlier requests of that API.
     var script: (APIKey, Int) -> Fault? = { _, _ in nil }
     private(set) var requests: [APIKey: Int] = [:]
+    /// The fetch offsets of each session.
+    var sessions: [Int32: [Int32: Int64]] = [:]
+    /// The partitions that each fetch named, and the batches of each produce.
+    private(set) var namedPartitions: [APIKey: [Int]] = [:]
     private var nodes: [SimulatedPlatform] = []
     private var lastID: UInt64 = 0
 
@@ -296,13 +300,26 @@ final class FakeCluster: @unchecked Sendable {
     /// At most five batches per partition, so that reading takes several fetches.
     private func fetch(_ request: FetchRequest, _ node: Int32, _ error: Int16?) -> FetchResponse {
         var response = FetchResponse()
+        guard var offsets = request.sessionEpoch > 0 ? sessions[request.sessionId] : [:] else {
+            response.errorCode = ErrorCode.fetchSessionIdNotFound.rawValue
+            return response
+        }
+        let named = request.topics.flatMap(\.partitions)
+        namedPartitions[.fetch, default: []].append(named.count)
+        for wanted in named { offsets[wanted.partition] = wanted.fetchOffset }
+        for index in request.forgottenTopicsData.flatMap(\.partitions) { offsets[index] = nil }
+        if request.sessionEpoch >= 0 {
+            let newID = Int32(requests[.fetch, default: 0])
+            response.sessionId = request.sessionEpoch == 0 ? newID : request.sessionId
+            sessions[response.sessionId] = offsets
+        }
         response.responses = [.init()]
-        for wanted in request.topics.flatMap(\.partitions) {
-            let (partition, code) = lookUp(wanted.partition, node, error)
+        for (index, offset) in offsets.sorted(by: <) {
+            let (partition, code) = lookUp(index, node, error)
             var result = FetchResponse.PartitionData()
-            (result.partitionIndex, result.errorCode) = (wanted.partition, code)
+            (result.partitionIndex, result.errorCode) = (index, code)
             var records = ByteRope()
-            let rest = partition?.batches.filter { $0.nextOffset.rawValue > wanted.fetchOffset }
+            let rest = partition?.batches.filter { $0.nextOffset.rawValue > offset }
             for batch in (rest ?? []).prefix(5) { records.append(batch.bytes) }
             result.records = records
             response.responses[0].partitions.append(result)
@@ -315,14 +332,18 @@ final class FakeCluster: @unchecked Sendable {
         _ node: Int32,
         _ error: Int16?
     ) throws -> ProduceResponse {
-        let data = try #require(request.topicData.first?.partitionData.first)
-        let batch = try RecordBatch.validated(try #require(data.records?.joined()))
-        let (partition, code) = lookUp(data.index, node, error)
-        var result = ProduceResponse.PartitionProduceResponse()
-        result.errorCode = partition.map { append(batch, to: $0).rawValue } ?? code
+        let batches = try #require(request.topicData.first).partitionData
+        namedPartitions[.produce, default: []].append(batches.count)
         var response = ProduceResponse()
         response.responses = [.init()]
-        response.responses[0].partitionResponses = [result]
+        response.responses[0].partitionResponses = try batches.reversed().map { data in
+            let batch = try RecordBatch.validated(try #require(data.records?.joined()))
+            let (partition, code) = lookUp(data.index, node, error)
+            var result = ProduceResponse.PartitionProduceResponse()
+            result.index = data.index
+            result.errorCode = partition.map { append(batch, to: $0).rawValue } ?? code
+            return result
+        }
         return response
     }
 

@@ -86,9 +86,11 @@ import Testing
             starts: [:],
             ends: [:],
             maxBytes: 1,
+            maxPartitionBytes: 1,
             durationNanoseconds: nil,
             retryTimeout: 0,
             measuresEndToEnd: false,
+            recordSpacing: nil,
             progress: ConsumeProgress(wanted: nil)
         )
         let shares = (0..<consumers).map(plan.partitions(of:))

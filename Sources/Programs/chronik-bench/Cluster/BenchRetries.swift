@@ -38,6 +38,20 @@ extension ClusterClient {
         return try await BrokerConnection.connect(to: address(of: .controller), settings, on: loop)
     }
 
+    /// The id and epoch of a new idempotent producer.
+    func newProducerIdentity() async throws(ClientError) -> (id: Int64, epoch: Int16) {
+        try await retrying(for: Self.setupTimeout) { () async throws(ClientError) in
+            let connection = try await connectToController()
+            defer { connection.close() }
+            var request = InitProducerIdRequest()
+            request.transactionalId = nil
+            request.transactionTimeoutMs = 60_000
+            let response = try await connection.call(request)
+            try ClientError.check(response.errorCode, "InitProducerId")
+            return (response.producerId, response.producerEpoch)
+        }
+    }
+
     /// Repeats `operation` while its error is retriable, for `timeout` from its first failure.
     func retrying<Value>(
         for timeout: Int64,

@@ -40,6 +40,7 @@ enum BenchCommandLine {
         var settings = BenchSettings()
         settings.mode = arguments.command.first.flatMap(BenchMode.init) ?? settings.mode
         for option in BenchOption.table { option.apply(arguments, &settings) }
+        if settings.mode == .keyed { settings.isIdempotent = true }
         if BenchOption.cleanup.allSatisfy({ arguments.contains($0.spec) }) {
             throw .usage("give only one of --delete-topics and --keep-topics")
         }
@@ -49,11 +50,14 @@ enum BenchCommandLine {
 
     private static func check(_ settings: BenchSettings) throws(BenchError) {
         let least = ProduceTemplate.markerBytes
-        if settings.mode == .roundTrip && settings.recordBytes < least {
+        if settings.measuresEndToEnd && settings.recordBytes < least {
             throw .usage(
-                "--record-bytes is \(settings.recordBytes); round-trip writes the time of departure "
-                    + "into the record, which takes at least \(least)"
+                "--record-bytes is \(settings.recordBytes); \(settings.mode.rawValue) writes the "
+                    + "time of departure into the record, which takes at least \(least)"
             )
+        }
+        if settings.mode == .consume && settings.consumerGroups == 0 {
+            throw .usage("consume needs --consumer-groups of at least 1")
         }
         if settings.isOrderedByKey && settings.keys == nil {
             throw .usage("--order-by-key needs --keys: records without a key have no order")
@@ -62,7 +66,8 @@ enum BenchCommandLine {
             throw .usage("--idempotent needs --acks all")
         }
         if settings.isIdempotent && settings.inFlight > 5 {
-            throw .usage("--idempotent allows at most --in-flight 5, as many as a broker remembers")
+            let subject = settings.mode == .keyed ? "keyed" : "--idempotent"
+            throw .usage("\(subject) allows at most --in-flight 5, as many as a broker remembers")
         }
         let batch = settings.effectiveRecordsPerRequest * (settings.recordBytes + 9)
         if settings.compression != .none && batch > RecordDecoder.maxRecordBytes {

@@ -10,11 +10,12 @@ struct BenchOption: Sendable {
 
     private static let all = Set(BenchMode.allCases)
     private static let network: Set<BenchMode> = [
-        .produce, .consume, .roundTrip, .share, .metadata,
+        .produce, .consume, .roundTrip, .keyed, .share, .metadata,
     ]
     private static let producing: Set<BenchMode> = [.produce, .roundTrip]
+    private static let paced = producing.union([.keyed])
     private static let writing = producing.union([.share])
-    private static let consuming: Set<BenchMode> = [.consume, .roundTrip]
+    private static let consuming: Set<BenchMode> = [.consume, .roundTrip, .keyed]
 
     private init<Value>(
         _ name: String,
@@ -120,7 +121,7 @@ struct BenchOption: Sendable {
             \.cleanup,
             .delete,
             network,
-            "Delete the topics that this run created [round-trip, share, metadata, an empty consume]."
+            "Delete the topics that this run created [but for produce, and a consume that read]."
         ),
         Self(
             flag: "--keep-topics",
@@ -157,22 +158,22 @@ struct BenchOption: Sendable {
             "--in-flight",
             \.inFlight,
             .integer(1...10_000),
-            producing,
-            "Requests of a producer not answered yet [5]."
+            paced,
+            "Requests of a producer not answered yet; keyed: per leader [5]."
         ),
         Self(
             "--record-bytes",
             \.recordBytes,
             .size(0...(64 << 20)),
-            writing,
+            writing.union([.keyed]),
             "Length of a record's value [100]."
         ),
         Self(
             "--batch-bytes",
             \.batchBytes,
             .size(1...(512 << 20)),
-            writing,
-            "Size of a request's batch, about; with --rate, at most [64KiB]."
+            writing.union([.keyed]),
+            "Size of a batch, about; with --rate, at most [64KiB]."
         ),
         Self(
             "--records-per-request",
@@ -185,14 +186,14 @@ struct BenchOption: Sendable {
             "--rate",
             optional: \.rate,
             rate,
-            producing,
+            paced,
             "Records a second over all producers, sent at even intervals however slow the answers."
         ),
         Self(
             "--linger",
             \.lingerMilliseconds,
             .duration(bare: .milliseconds, 0...3_600_000),
-            producing,
+            paced,
             "With --rate, a batch holds the records that a producer gets in this time [5ms]."
         ),
         Self("--acks", \.acks, acks, producing, "Who must have a record before it counts [all]."),
@@ -215,6 +216,13 @@ struct BenchOption: Sendable {
             "Consumers, each with a connection per leader that it needs [1]."
         ),
         Self(
+            "--consumer-groups",
+            \.consumerGroups,
+            .integer(0...1_000),
+            [.consume, .keyed],
+            "Sets of --consumers that each read everything; they commit no offsets [1]."
+        ),
+        Self(
             "--from",
             \.from,
             .choice(["earliest": .earliest, "latest": .latest]),
@@ -227,6 +235,13 @@ struct BenchOption: Sendable {
             .size(1024...(512 << 20)),
             consuming,
             "Largest answer to a fetch [16MiB]."
+        ),
+        Self(
+            "--max-partition-bytes",
+            optional: \.maxPartitionBytes,
+            .size(1024...(512 << 20)),
+            consuming,
+            "Most bytes of one partition in it [--max-bytes]."
         ),
     ]
 

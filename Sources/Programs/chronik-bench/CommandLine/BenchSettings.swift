@@ -6,6 +6,7 @@ enum BenchMode: String, CaseIterable, Sendable {
     case produce
     case consume
     case roundTrip = "round-trip"
+    case keyed
     case share
     case metadata
     case limits
@@ -18,6 +19,7 @@ enum BenchMode: String, CaseIterable, Sendable {
         case .produce: "Send records and measure how soon they are acknowledged."
         case .consume: "Read records and measure how many a second."
         case .roundTrip: "Do both at once and measure how soon a record reaches a consumer."
+        case .keyed: "A round trip with the requests of Kafka's Java clients for records with keys."
         case .share: "Fill a topic, and measure how many records a second a share group accepts."
         case .metadata: "Make topics and change configurations, and measure how soon that is done."
         case .limits: "Measure what this machine's disk and loopback can do at best."
@@ -63,12 +65,14 @@ struct BenchSettings: Sendable {
     var appendBytes = 256 << 10
     var totalBytes = 2 << 30
     var consumers = 1
+    var consumerGroups = 1
     var maxRecords: Int32 = 500
     var keys: Int?
     var isOrderedByKey = false
     var clients = 64
     var from = ConsumePlan.Place.earliest
     var maxBytes = 16 << 20
+    var maxPartitionBytes: Int?
     var entries = 1_000_000
     var groups: Int?
     var isCoreWanted = false
@@ -86,10 +90,12 @@ struct BenchSettings: Sendable {
     var effectiveRecordsPerRequest: Int {
         if let recordsPerRequest { return recordsPerRequest }
         let fitting = max(1, batchBytes / (recordBytes + Self.recordOverhead))
-        guard let rate else { return fitting }
+        guard let rate, mode != .keyed else { return fitting }
         let arriving = rate * Double(lingerMilliseconds) / 1e3 / Double(producers)
         return max(1, Int(min(Double(fitting), arriving)))
     }
+
+    var measuresEndToEnd: Bool { mode == .roundTrip || mode == .keyed }
 
     var retryTimeout: Int64 { .milliseconds(Int64(retryTimeoutMilliseconds)) }
 

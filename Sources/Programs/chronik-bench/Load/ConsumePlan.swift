@@ -9,15 +9,19 @@ struct ConsumePlan: Sendable {
     }
 
     let layout: TopicLayout
+    /// Of one group.
     let consumers: Int
     /// The first offset of each partition.
     let starts: [Int32: Int64]
     /// The offset at which each partition is read; empty if the run does not end there.
     let ends: [Int32: Int64]
     let maxBytes: Int
+    let maxPartitionBytes: Int
     let durationNanoseconds: Int64?
     let retryTimeout: Int64
     let measuresEndToEnd: Bool
+    /// Between the departures of a batch's records; `nil` if a batch counts as one.
+    let recordSpacing: Int64?
     let progress: ConsumeProgress
 
     /// The partitions of one consumer: an equal share, from as few leaders as that allows.

@@ -18,6 +18,8 @@ final class Consumer: @unchecked Sendable {
         var retry = RetryWindow()
         /// Why its last fetch failed.
         var failure: ClientError?
+        /// The fetcher that it belongs to.
+        var owner: ObjectIdentifier?
     }
 
     private final class Fetcher: @unchecked Sendable {
@@ -26,6 +28,7 @@ final class Consumer: @unchecked Sendable {
         var connection: BrokerConnection?
         /// Indexes into `positions`.
         var slots: [Int] = []
+        var session = FetchSession()
 
         init(_ address: SocketAddress) { self.address = address }
     }
@@ -52,11 +55,13 @@ final class Consumer: @unchecked Sendable {
         unassigned = Array(positions.indices)
     }
 
-    /// Connects to the leaders, so that the run's time does not include that.
+    /// Connects to the leaders, and opens the sessions of a round trip, before the run's time.
     func prepare() async throws(ClientError) {
         for fetcher in assign() {
             do {
-                _ = try await connection(of: fetcher)
+                let connection = try await connection(of: fetcher)
+                guard plan.measuresEndToEnd else { continue }
+                try await fetch(fetcher, through: connection, waitMilliseconds: 0)
             } catch {
                 // The fetcher connects again when it runs.
                 guard error.isRetriable else { throw error }
@@ -109,6 +114,9 @@ final class Consumer: @unchecked Sendable {
             let fetcher = existing ?? Fetcher(leader)
             if existing == nil { fetchers.append(fetcher) }
             fetcher.slots.append(slot)
+            fetcher.session.changed.append(slot)
+            fetcher.session.forgotten.removeAll { $0 == slot }
+            positions[slot].owner = ObjectIdentifier(fetcher)
         }
         return Array(fetchers[known...])
     }
@@ -149,7 +157,7 @@ final class Consumer: @unchecked Sendable {
         do throws(ClientError) {
             let connection = try await connection(of: fetcher)
             while !isStopped, !fetcher.slots.isEmpty, plan.progress.isUnfinished {
-                try await fetch(fetcher, through: connection)
+                try await fetch(fetcher, through: connection, waitMilliseconds: 500)
             }
         } catch {
             for slot in fetcher.slots { failed(slot, error) }
@@ -161,29 +169,40 @@ final class Consumer: @unchecked Sendable {
 
     private func fetch(
         _ fetcher: Fetcher,
-        through connection: BrokerConnection
+        through connection: BrokerConnection,
+        waitMilliseconds: Int32
     ) async throws(ClientError) {
         let sent = context.now
         // Topic ids would take the place of names from version 13 on.
-        let response = try await connection.call(request(for: fetcher), versions: 4...12)
+        let version = try connection.version(of: FetchRequest.self, in: 4...12)
+        var request = request(for: fetcher, version: version)
+        request.maxWaitMs = waitMilliseconds
+        let response = try await connection.call(request, version: version)
         let now = context.now
+        let hadSession = fetcher.session.isOpen
+        fetcher.session.advance(by: response)
+        if hadSession, FetchSession.isLost(response.errorCode) {
+            return context.tally.retried(ClientError.name(of: response.errorCode))
+        }
         try ClientError.check(response.errorCode, "Fetch")
         var records = 0
-        var released: Set<Int> = []
-        let owned = Set(fetcher.slots)
-        defer { if !released.isEmpty { fetcher.slots.removeAll(where: released.contains) } }
         for partition in response.responses.flatMap(\.partitions) {
-            guard let slot = slotOfPartition[partition.partitionIndex], owned.contains(slot),
-                !released.contains(slot)
+            guard let slot = slotOfPartition[partition.partitionIndex],
+                positions[slot].owner == ObjectIdentifier(fetcher)
             else {
                 throw .malformedResponse("partition \(partition.partitionIndex) was not fetched")
             }
-            if partition.errorCode == 0 {
-                records += try take(partition, into: &positions[slot], at: now)
-                if positions[slot].next >= positions[slot].end { released.insert(slot) }
-            } else {
-                released.insert(slot)
+            guard partition.errorCode == 0 else {
+                release(slot, from: fetcher)
                 failed(slot, .errorCode(partition.errorCode, "Fetch"))
+                continue
+            }
+            let before = positions[slot].next
+            records += try take(partition, into: &positions[slot], at: now)
+            if positions[slot].next >= positions[slot].end {
+                release(slot, from: fetcher)
+            } else if positions[slot].next != before {
+                fetcher.session.changed.append(slot)
             }
         }
         context.tally.requests += 1
@@ -191,6 +210,12 @@ final class Consumer: @unchecked Sendable {
         guard records > 0 else { return }
         context.tally.latency.record(now - sent)
         plan.progress.consumed(records)
+    }
+
+    private func release(_ slot: Int, from fetcher: Fetcher) {
+        positions[slot].owner = nil
+        fetcher.slots.removeAll { $0 == slot }
+        fetcher.session.forgotten.append(slot)
     }
 
     /// Counts a partition's records and returns their number.
@@ -208,7 +233,9 @@ final class Consumer: @unchecked Sendable {
             records += batch.records
             context.tally.valueBytes += batch.valueBytes
             if let departure = batch.departure, plan.measuresEndToEnd {
-                context.tally.endToEnd.record(now &- departure)
+                let times = plan.recordSpacing == nil ? 1 : batch.records
+                let spacing = plan.recordSpacing ?? 0
+                context.tally.endToEnd.record(now &- departure, times: times, fallingBy: spacing)
             }
         }
         context.tally.records += records
@@ -217,25 +244,35 @@ final class Consumer: @unchecked Sendable {
         return records
     }
 
-    private func request(for fetcher: Fetcher) -> FetchRequest {
+    private func request(for fetcher: Fetcher, version: Int16) -> FetchRequest {
+        let session = fetcher.session
+        (fetcher.session.changed, fetcher.session.forgotten) = ([], [])
         var topic = FetchRequest.FetchTopic()
         topic.topic = plan.layout.topic
-        topic.partitions = fetcher.slots.map {
+        topic.partitions = (session.isOpen ? session.changed : fetcher.slots).map {
             var partition = FetchRequest.FetchPartition()
             partition.partition = positions[$0].partition
             partition.fetchOffset = positions[$0].next
-            partition.partitionMaxBytes = Int32(plan.maxBytes)
+            partition.partitionMaxBytes = Int32(plan.maxPartitionBytes)
             return partition
         }
-        // The one that had its turn goes last, so that a full response starves none.
-        fetcher.slots.append(fetcher.slots.removeFirst())
         var request = FetchRequest()
         request.replicaId = -1
-        request.maxWaitMs = 500
         request.minBytes = 1
         request.maxBytes = Int32(plan.maxBytes)
         request.sessionEpoch = -1
-        request.topics = [topic]
+        request.topics = topic.partitions.isEmpty ? [] : [topic]
+        // A session for one partition would save nothing, and take a place in the broker's cache.
+        if version >= 7, positions.count > 1 { session.stamp(&request) }
+        if !session.isOpen {
+            // The one that had its turn goes last, so that a full response starves none.
+            fetcher.slots.append(fetcher.slots.removeFirst())
+        } else if !session.forgotten.isEmpty {
+            var forgotten = FetchRequest.ForgottenTopic()
+            forgotten.topic = plan.layout.topic
+            forgotten.partitions = session.forgotten.map { positions[$0].partition }
+            request.forgottenTopicsData = [forgotten]
+        }
         return request
     }
 }

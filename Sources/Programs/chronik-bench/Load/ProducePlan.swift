@@ -19,6 +19,8 @@ struct ProducePlan: Sendable {
     let durationNanoseconds: Int64?
     /// When each request leaves; `nil` as soon as it may.
     let schedule: SendSchedule?
+    /// Set if the one producer is a ``KeyedProducer``.
+    let keyed: KeyedPlan?
 
     init(_ settings: BenchSettings, _ layout: TopicLayout) {
         self.layout = layout
@@ -29,7 +31,8 @@ struct ProducePlan: Sendable {
         recordBytes = settings.recordBytes
         recordsPerRequest = settings.effectiveRecordsPerRequest
         codec = settings.compression
-        measuresEndToEnd = settings.mode == .roundTrip
+        measuresEndToEnd = settings.measuresEndToEnd
+        keyed = settings.keyedPlan(partitions: layout.partitionCount)
         retryTimeout = settings.retryTimeout
         records = settings.records
         durationNanoseconds = settings.effectiveDuration

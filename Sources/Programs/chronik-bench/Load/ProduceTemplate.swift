@@ -54,6 +54,15 @@ struct ProduceTemplate: @unchecked Sendable {
         var producerID: Int64 = -1
         var producerEpoch: Int16 = -1
         var baseSequence: Int32 = -1
+
+        /// Writes the timestamps and the producer into the header of the batch at `offset`.
+        func patch(_ bytes: ByteSlice, at offset: Int) {
+            bytes.patchBigEndian(wallMilliseconds, at: offset + 27)
+            bytes.patchBigEndian(wallMilliseconds, at: offset + 35)
+            bytes.patchBigEndian(producerID, at: offset + 43)
+            bytes.patchBigEndian(producerEpoch, at: offset + 51)
+            bytes.patchBigEndian(baseSequence, at: offset + 53)
+        }
     }
 
     init(
@@ -118,11 +127,7 @@ struct ProduceTemplate: @unchecked Sendable {
     func prepare(_ variables: Variables) {
         frame.patchBigEndian(variables.correlationID, at: Self.correlationOffset)
         frame.patchBigEndian(variables.partition, at: partitionOffset)
-        frame.patchBigEndian(variables.wallMilliseconds, at: batchOffset + 27)
-        frame.patchBigEndian(variables.wallMilliseconds, at: batchOffset + 35)
-        frame.patchBigEndian(variables.producerID, at: batchOffset + 43)
-        frame.patchBigEndian(variables.producerEpoch, at: batchOffset + 51)
-        frame.patchBigEndian(variables.baseSequence, at: batchOffset + 53)
+        variables.patch(frame, at: batchOffset)
         if let markerOffset { frame.patchBigEndian(variables.departure, at: markerOffset) }
         let variable = frame[batchOffset + 21..<variableEnd]
         let checksum = variable.withUnsafeBytes { CRC32C.checksum($0) }
@@ -166,7 +171,7 @@ struct ProduceTemplate: @unchecked Sendable {
 
     /// Where the value of a record without a key begins: after its length, three single bytes
     /// (attributes and two deltas of 0), the key's length in one, and the value's length.
-    private static func valueOffset(in bytes: ByteSlice, at record: Int) -> Int {
+    static func valueOffset(in bytes: ByteSlice, at record: Int) -> Int {
         var offset = record
         let skipVarint = {
             while offset < bytes.count && bytes[offset] & 0x80 != 0 { offset += 1 }
@@ -182,7 +187,7 @@ struct ProduceTemplate: @unchecked Sendable {
         max(1, (Int.bitWidth - value.leadingZeroBitCount + 6) / 7)
     }
 
-    private static func batch(
+    static func batch(
         _ records: Int,
         of recordBytes: Int,
         seed: UInt64,

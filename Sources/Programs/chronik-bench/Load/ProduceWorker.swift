@@ -9,6 +9,7 @@ actor ProduceWorker: LoopActor {
     private let context: LoadContext
     private let pacer: Pacer
     private var producers: [Producer] = []
+    private var keyed: KeyedProducer?
 
     init(_ plan: ProducePlan, _ context: LoadContext, pacingWorker: Worker) {
         self.plan = plan
@@ -21,6 +22,11 @@ actor ProduceWorker: LoopActor {
 
     /// Connects the producer with this number and makes its request.
     func add(_ number: Int) async throws(ClientError) {
+        if let load = plan.keyed {
+            keyed = KeyedProducer(plan, load, context, pacer: pacer)
+            try await keyed?.prepare()
+            return
+        }
         let producer = Producer(number: number, plan, context)
         try await producer.prepare()
         producers.append(producer)
@@ -28,6 +34,7 @@ actor ProduceWorker: LoopActor {
 
     /// Runs all producers from `start` on until their requests or the time are used up.
     func run(from start: Int64) async {
+        await keyed?.run(from: start)
         await withDiscardingTaskGroup { group in
             for producer in producers {
                 group.addTask(executorPreference: loop) { await self.run(producer, from: start) }

@@ -74,18 +74,7 @@ final class Producer: @unchecked Sendable {
             for route in routes { _ = try route.get() }
         }
         guard plan.isIdempotent else { return }
-        let cluster = context.leaders.cluster
-        identity = try await cluster.retrying(for: ClusterClient.setupTimeout) {
-            () async throws(ClientError) in
-            let connection = try await cluster.connectToController()
-            defer { connection.close() }
-            var request = InitProducerIdRequest()
-            request.transactionalId = nil
-            request.transactionTimeoutMs = 60_000
-            let response = try await connection.call(request)
-            try ClientError.check(response.errorCode, "InitProducerId")
-            return (response.producerId, response.producerEpoch)
-        }
+        identity = try await context.leaders.cluster.newProducerIdentity()
     }
 
     // MARK: Sending

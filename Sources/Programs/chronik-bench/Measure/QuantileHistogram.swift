@@ -26,6 +26,12 @@ struct QuantileHistogram: Sendable {
         sum += Double(value) * Double(times)
     }
 
+    /// Records durations that end together and began `step` apart, the longest first.
+    mutating func record(_ longest: Int64, times: Int, fallingBy step: Int64) {
+        guard step > 0 else { return record(longest, times: UInt64(times)) }
+        for index in 0..<Int64(times) { record(longest &- index &* step) }
+    }
+
     mutating func merge(_ other: QuantileHistogram) {
         for index in counts.indices { counts[index] += other.counts[index] }
         count += other.count

@@ -19,8 +19,9 @@ struct RunReport: Sendable {
 
     /// Every record arrived where it should, if need be after retries.
     var isComplete: Bool {
+        let expected = acknowledged * settings.consumerGroups
         let arrived =
-            consumed.map { $0.distinctRecords >= acknowledged && $0.errors.isEmpty } ?? true
+            consumed.map { $0.distinctRecords >= expected && $0.errors.isEmpty } ?? true
         return sent == acknowledged && tally.errors.isEmpty && arrived
     }
 
@@ -64,12 +65,13 @@ struct RunReport: Sendable {
                 ("order_by_key", .bool(settings.isOrderedByKey)),
             ]
         } else if settings.mode != .consume {
+            let batchRecords = settings.mode == .keyed ? "max_batch_records" : "records_per_request"
             members += [
                 ("sent_records", .integer(sent)),
                 ("unacknowledged_records", .integer(sent - acknowledged)),
                 ("producers", .integer(settings.producers)),
                 ("in_flight", .integer(settings.inFlight)),
-                ("records_per_request", .integer(settings.effectiveRecordsPerRequest)),
+                (batchRecords, .integer(settings.effectiveRecordsPerRequest)),
                 ("record_bytes", .integer(settings.recordBytes)),
                 ("acks", .string(settings.acks == -1 ? "all" : "\(settings.acks)")),
                 ("idempotent", .bool(settings.isIdempotent)),

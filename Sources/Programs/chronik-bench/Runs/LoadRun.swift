@@ -52,15 +52,19 @@ struct LoadRun {
         async let reading: Void = runConsumers(consumers ?? [], from: start)
         if let producers {
             await runProducers(producers, from: start)
-            let seconds = Double(now() - start) / 1e9
+            var end = now()
             let made = await Self.sum(producers)
-            if let consumers { await drain(consumers, until: made.records) }
+            if let consumers {
+                await drain(consumers, until: made.records * settings.consumerGroups)
+            }
+            // The rate of a keyed load is that of delivery.
+            if settings.mode == .keyed { end = now() }
             await reading
             let read = await Self.sum(consumers ?? [])
             return RunReport(
                 settings: settings,
                 partitions: layout.partitionCount,
-                seconds: seconds,
+                seconds: Double(end - start) / 1e9,
                 sent: made.sentRecords,
                 acknowledged: made.records,
                 tally: made,
@@ -153,23 +157,25 @@ struct LoadRun {
         from starts: [Int32: Int64],
         to ends: [Int32: Int64]
     ) async throws(ClientError) -> [ConsumeWorker] {
-        let isRoundTrip = settings.mode == .roundTrip
+        let isRoundTrip = settings.measuresEndToEnd
         let plan = ConsumePlan(
             layout: layout,
             consumers: settings.consumers,
             starts: starts,
             ends: ends,
             maxBytes: settings.maxBytes,
+            maxPartitionBytes: settings.maxPartitionBytes ?? settings.maxBytes,
             durationNanoseconds: isRoundTrip ? nil : settings.effectiveDuration,
             retryTimeout: settings.retryTimeout,
             measuresEndToEnd: isRoundTrip,
+            recordSpacing: settings.keyedPlan(partitions: layout.partitionCount)?.spacing,
             progress: ConsumeProgress(wanted: isRoundTrip ? nil : settings.records)
         )
         let workers = platform.loops.map {
             ConsumeWorker(plan, LoadContext(layout, brokers: brokers, on: $0))
         }
-        for number in 0..<settings.consumers {
-            try await workers[number % workers.count].add(number)
+        for number in 0..<settings.consumers * settings.consumerGroups {
+            try await workers[number % workers.count].add(number % settings.consumers)
         }
         return workers
     }

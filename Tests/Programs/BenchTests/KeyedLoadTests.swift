@@ -1,0 +1,69 @@
+import KafkaMessages
+import KafkaProtocol
+import Platform
+import Simulator
+import Testing
+
+@testable import chronik_bench
+
+@Suite struct `The keyed load` {
+    @Test func `a request has a batch for every partition with a record`() throws {
+        let cluster = FakeCluster()
+        let line = "keyed --partitions 30 --rate 3000 --linger 30ms --duration 300ms --keep-topics"
+        let report = try cluster.load(line)
+        #expect(report.isComplete, "\(report.table)")
+        #expect(cluster.partitions.allSatisfy { $0.end == 30 })
+        #expect(cluster.namedPartitions[.produce]?.first == 10)
+        #expect(report.tally.latency.count == 900 && report.consumed?.endToEnd.count == 900)
+        // From the due time of each record: the oldest of a request has lingered, the newest not.
+        #expect(report.tally.latency.maximum >= .milliseconds(30))
+        #expect(report.tally.latency.quantile(0.1) < .milliseconds(30))
+    }
+
+    @Test(arguments: ["--rate 600", "--batch-bytes 250"], 1...3)
+    func `each record is stored and read once through every fault`(pace: String, seed: Int) throws {
+        let cluster = FakeCluster(seed: UInt64(seed))
+        cluster.script = { api, count in
+            switch (api, count) {
+            case (.produce, seed - 1), (.produce, 12): return .error(.notEnoughReplicas)
+            case (.produce, 30): return .loseResponse
+            case (.produce, 20): cluster.moveLeaders()
+            case (.produce, 50): cluster.kill(0)
+            case (.fetch, 8): cluster.sessions = [:]
+            default: break
+            }
+            return nil
+        }
+        let line = "keyed --partitions 7 --records 600 --consumer-groups 2 --keep-topics \(pace)"
+        let report = try cluster.load(line)
+        #expect(report.isComplete, "\(report.table)")
+        #expect(cluster.storedRecords == 600 && report.consumed?.records == 1_200)
+        #expect(report.tally.latency.maximum >= .milliseconds(900))
+        #expect(report.consumed?.retries["FETCH_SESSION_ID_NOT_FOUND"] != nil)
+    }
+
+    @Test func `a fetch names only the partitions that changed`() throws {
+        let cluster = FakeCluster()
+        #expect(try cluster.load("keyed --partitions 300 --rate 10 --records 6").isComplete)
+        let named = cluster.namedPartitions[.fetch] ?? []
+        #expect(named.prefix(3) == [100, 100, 100])
+        #expect((5...6).contains(named.dropFirst(3).reduce(0, +)))
+    }
+
+    @Test func `every lagging group reads everything`() throws {
+        let cluster = FakeCluster()
+        let shape = "--partitions 9 --records 200 --batch-bytes 250"
+        #expect(try cluster.load("keyed \(shape) --consumer-groups 0 --keep-topics").isComplete)
+        let report = try cluster.load("consume --consumer-groups 4")
+        #expect(report.isComplete && report.tally.records == 800)
+    }
+
+    @Test(arguments: [ErrorCode.kafkaStorageError, .messageTooLarge, .outOfOrderSequenceNumber])
+    func `an error that lasts ends the run`(code: ErrorCode) throws {
+        let cluster = FakeCluster()
+        cluster.script = { api, _ in api == .produce ? .error(code) : nil }
+        let report = try cluster.load("keyed --partitions 6 --retry-timeout 500ms")
+        #expect(!report.isComplete)
+        #expect(Array(report.tally.errors.keys) == [code.name])
+    }
+}
