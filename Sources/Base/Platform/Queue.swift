@@ -1,35 +1,40 @@
-/// First in, first out: an array that loses its front cheaply.
-///
-/// What was taken keeps its place, empty, until there are many such places or nothing else; then
-/// they go in one move.
+/// First in, first out, in a ring that doubles when it is full.
 @usableFromInline
 package struct Queue<Element> {
     // Without the type's attribute, other modules would not specialize the inlinable members.
+    /// Their number is 0 or a power of two.
     @usableFromInline var places: [Element?] = []
-    @usableFromInline var taken = 0
+    @usableFromInline var head = 0
+    @usableFromInline var used = 0
 
     @inlinable package init() {}
 
-    @inlinable package var count: Int { places.count - taken }
+    @inlinable package var count: Int { used }
 
-    @inlinable package var isEmpty: Bool { count == 0 }
+    @inlinable package var isEmpty: Bool { used == 0 }
 
-    @inlinable package var first: Element? { isEmpty ? nil : places[taken] }
+    @inlinable package var first: Element? { isEmpty ? nil : places[head] }
 
-    @inlinable package mutating func append(_ element: Element) { places.append(element) }
+    @inlinable package mutating func append(_ element: consuming Element) {
+        if used == places.count { resize(to: max(1, 2 * used)) }
+        places[(head + used) & (places.count - 1)] = element
+        used += 1
+    }
 
     /// Takes the first, if there is one.
     @inlinable @discardableResult package mutating func popFirst() -> Element? {
         guard !isEmpty else { return nil }
-        let element = places[taken].take()
-        taken += 1
-        if taken == places.count {
-            places.removeAll(keepingCapacity: taken <= 256)
-            taken = 0
-        } else if taken >= 256 && taken > places.count / 2 {
-            places.removeFirst(taken)
-            taken = 0
-        }
-        return element
+        // The memory of a burst is given back.
+        if places.count > 256, used <= places.count / 4 { resize(to: places.count / 2) }
+        let place = head
+        head = (head + 1) & (places.count - 1)
+        used -= 1
+        return places[place].take()
+    }
+
+    @inlinable mutating func resize(to capacity: Int) {
+        var resized = [Element?](repeating: nil, count: capacity)
+        for place in 0..<used { resized[place] = places[(head + place) & (places.count - 1)] }
+        (places, head) = (resized, 0)
     }
 }

@@ -36,27 +36,31 @@ struct LogTail {
 
     var hasPending: Bool { !pending.isEmpty }
 
-    mutating func append(_ entry: RaftEntry) {
-        precondition(entry.index == end, "entry \(entry.index) after \(end)")
-        if pending.isEmpty { pending.reserveCapacity(lastBatch) }
+    mutating func append(_ entry: consuming RaftEntry) {
+        let index = entry.index
+        precondition(index == end, "entry \(index) after \(end)")
+        if pending.capacity < lastBatch { pending.reserveCapacity(lastBatch) }
         pending.append(entry)
         end = end + 1
     }
 
-    /// Gathers the next entries in the storage of a short array that has served its purpose.
+    /// Empties an array that has served its purpose; a short one gathers the next entries.
     mutating func recycle(_ entries: inout [RaftEntry]) {
-        guard pending.capacity == 0, entries.capacity <= Self.recycledCapacity else { return }
+        guard pending.capacity == 0, entries.capacity <= Self.recycledCapacity else {
+            entries = []
+            return
+        }
         swap(&pending, &entries)
-        pending.removeAll(keepingCapacity: true)
+        pending.removeOldest(pending.count)
     }
 
     /// Hands out what gathered; it belongs to a chunk from now on.
     mutating func takePending() -> [RaftEntry] {
         guard !pending.isEmpty else { return [] }
-        let taken = pending
+        var taken: [RaftEntry] = []
+        swap(&taken, &pending)
         lastBatch = min(taken.count, 1024)
         chunks.append(Chunk(first: pendingFirst, entries: taken))
-        pending = []
         pendingFirst = end
         return taken
     }
@@ -77,11 +81,15 @@ struct LogTail {
             "\(range) outside \(first)..<\(end)"
         )
         guard !range.isEmpty else { return [] }
-        let upper = limit(range, maxBytes: maxBytes)
         if range.lowerBound < pendingFirst {
             let chunk = chunks[position(of: range.lowerBound)]
-            if chunk.first == range.lowerBound && chunk.end == upper { return chunk.entries }
+            if chunk.first == range.lowerBound, chunk.end == range.upperBound,
+                chunk.entries.count == 1 || chunk.entries.byteCount <= maxBytes
+            {
+                return chunk.entries
+            }
         }
+        let upper = limit(range, maxBytes: maxBytes)
         var result: [RaftEntry] = []
         result.reserveCapacity(range.lowerBound.distance(to: upper))
         forEachRun(in: range.lowerBound..<upper) { result.append(contentsOf: $0) }
@@ -163,17 +171,14 @@ struct LogTail {
 
     /// Frees chunks that hold nothing after an index.
     mutating func drop(through index: LogIndex) {
-        while head < chunks.count, chunks[head].end <= index + 1 {
-            chunks[head].entries = []
-            head += 1
-        }
+        let dropped = head
+        while head < chunks.count, chunks[head].end <= index + 1 { head += 1 }
         first = head < chunks.count ? chunks[head].first : pendingFirst
-        if head == chunks.count {
-            chunks.removeAll(keepingCapacity: true)
+        if head * 2 >= chunks.count {
+            chunks.removeOldest(head)
             head = 0
-        } else if head >= 64 && head * 2 >= chunks.count {
-            chunks.removeSubrange(..<head)
-            head = 0
+        } else {
+            for place in dropped..<head { chunks[place].entries = [] }
         }
     }
 }

@@ -32,6 +32,16 @@ public struct RaftEntry: Sendable, Equatable {
     public var byteCount: Int { payload.count &+ 16 }
 }
 
+extension [RaftEntry] {
+    /// What the entries weigh where bytes are limited.
+    @inlinable
+    package var byteCount: Int {
+        var bytes = 0
+        for place in indices { bytes += self[place].byteCount }
+        return bytes
+    }
+}
+
 /// What a replica must remember over a restart beside its log (thesis, figure 3.1).
 ///
 /// Term and vote must be durable before anything that depends on them is sent; the commit index

@@ -117,7 +117,7 @@ struct RaftLog {
         guard range.upperBound > stored.upperBound,
             stored.lowerBound + entries.count == stored.upperBound
         else { return entries }
-        let room = maxBytes - entries.reduce(0) { $0 + $1.byteCount }
+        let room = maxBytes - entries.byteCount
         let rest = tail.entries(in: stored.upperBound..<range.upperBound, maxBytes: room)
         if let next = rest.first, next.byteCount <= room { entries.append(contentsOf: rest) }
         return entries
@@ -125,10 +125,11 @@ struct RaftLog {
 
     // MARK: - Growing
 
-    mutating func append(_ entry: RaftEntry) {
-        precondition(entry.term >= lastTerm, "term \(entry.term) after \(lastTerm)")
+    mutating func append(_ entry: consuming RaftEntry) {
+        let term = entry.term
+        precondition(term >= lastTerm, "term \(term) after \(lastTerm)")
         tail.append(entry)
-        lastTerm = entry.term
+        lastTerm = term
     }
 
     /// Replaces everything from the first entry on.
@@ -208,7 +209,7 @@ struct RaftLog {
             preconditionFailure("committed entries \(range) cannot be read: \(error)")
         }
         applying = applying + entries.count
-        let bytes = entries.reduce(0) { $0 + $1.byteCount }
+        let bytes = entries.byteCount
         applyingBytes.append((applying, bytes))
         applyingBytesTotal += bytes
         return entries
@@ -234,7 +235,6 @@ struct RaftLog {
         snapshot: LogIndex?,
         hardState: HardState?
     ) {
-        guard lastEntry != nil || snapshot != nil || hardState != nil else { return }
         inFlight.append(
             InFlight(
                 number: number,
@@ -260,11 +260,7 @@ struct RaftLog {
             }
             count += 1
         }
-        if count == inFlight.count {
-            inFlight.removeAll(keepingCapacity: true)
-        } else {
-            inFlight.removeFirst(count)
-        }
+        inFlight.removeOldest(count)
         dropTail()
         return hardState
     }
@@ -278,11 +274,7 @@ struct RaftLog {
             applyingBytesTotal -= applyingBytes[count].bytes
             count += 1
         }
-        if count == applyingBytes.count {
-            applyingBytes.removeAll(keepingCapacity: true)
-        } else if count > 0 {
-            applyingBytes.removeFirst(count)
-        }
+        applyingBytes.removeOldest(count)
     }
 
     /// Frees what is durable and has been handed out; a slow follower reads it from the reader.

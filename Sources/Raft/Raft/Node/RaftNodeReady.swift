@@ -3,11 +3,15 @@ extension RaftNode {
     public var hasReady: Bool {
         log.tail.hasPending || !messages.isEmpty || !persistedMessages.isEmpty
             || !readStates.isEmpty || owesAppends || log.hasUnwrittenSnapshot
-            || log.hasCommitted(
-                unpersisted: configuration.appliesWithinReady,
-                maxBytes: configuration.maxCommittedBytesPerReady
-            )
-            || handedHardState != currentHardState || handedSoftState != currentSoftState
+            || hasCommitted || handedHardState != currentHardState
+            || handedSoftState != currentSoftState
+    }
+
+    private var hasCommitted: Bool {
+        log.hasCommitted(
+            unpersisted: configuration.appliesWithinReady,
+            maxBytes: configuration.maxCommittedBytesPerReady
+        )
     }
 
     var currentHardState: HardState { HardState(term: term, vote: vote, commit: log.commit) }
@@ -16,45 +20,49 @@ extension RaftNode {
 
     /// Everything that is to be done since the last Ready; see `Ready` for the order.
     public mutating func ready() -> Ready {
-        readyNumber += 1
-        var ready = Ready(number: readyNumber)
-        ready.entries = log.takePending()
-        sendOwedAppends()
-        ready.snapshot = log.takeSnapshot()
-        ready.committedEntries = takeCommitted()
-        handOverState(to: &ready)
-        ready.messages = messages
-        messages = []
-        ready.persistedMessages = persistedMessages
-        persistedMessages = []
-        if !readStates.isEmpty {
-            ready.readStates = readStates
-            readStates = []
-        }
-        reads.closeRound()
-        log.wrote(
-            readyNumber,
-            lastEntry: ready.entries.last?.index,
-            snapshot: ready.snapshot?.metadata.index,
-            hardState: ready.hardState
-        )
+        var ready = Ready(number: 0)
+        fill(&ready)
         return ready
     }
 
-    private mutating func handOverState(to ready: inout Ready) {
-        let softState = currentSoftState
-        if softState != handedSoftState {
-            ready.softState = softState
-            handedSoftState = softState
+    /// ``ready()`` in place, for a Ready that is new or has been through ``recycle(_:)``.
+    ///
+    /// It writes only the parts that have something to say, so a turn costs what has changed.
+    package mutating func fill(_ ready: inout Ready) {
+        readyNumber += 1
+        ready.number = readyNumber
+        let lastEntry = log.tail.hasPending ? log.lastIndex : nil
+        if lastEntry != nil { ready.entries = log.takePending() }
+        sendOwedAppends()
+        var snapshotIndex: LogIndex?
+        if log.hasUnwrittenSnapshot {
+            ready.snapshot = log.takeSnapshot()
+            snapshotIndex = ready.snapshot?.metadata.index
         }
-        let hardState = currentHardState
-        if hardState != handedHardState {
-            ready.hardState = hardState
-            ready.mustSync =
-                hardState.term != handedHardState.term || hardState.vote != handedHardState.vote
-            handedHardState = hardState
-        }
-        if !ready.entries.isEmpty || ready.snapshot != nil { ready.mustSync = true }
+        if hasCommitted { ready.committedEntries = takeCommitted() }
+        let hasPromised = handOverState(to: &ready)
+        if !messages.isEmpty { swap(&ready.messages, &messages) }
+        if !persistedMessages.isEmpty { swap(&ready.persistedMessages, &persistedMessages) }
+        if !readStates.isEmpty { swap(&ready.readStates, &readStates) }
+        reads.closeRound()
+        ready.mustSync = hasPromised || lastEntry != nil || snapshotIndex != nil
+        // Nothing waits for a mere commit index to be durable.
+        guard ready.mustSync else { return }
+        log.wrote(
+            readyNumber,
+            lastEntry: lastEntry,
+            snapshot: snapshotIndex,
+            hardState: ready.hardState
+        )
+    }
+
+    /// - Returns: Whether the term or the vote has changed.
+    private mutating func handOverState(to ready: inout Ready) -> Bool {
+        let (softState, hardState) = (currentSoftState, currentHardState)
+        ready.softState = softState != handedSoftState ? softState : nil
+        ready.hardState = hardState != handedHardState ? hardState : nil
+        defer { (handedSoftState, handedHardState) = (softState, hardState) }
+        return hardState.term != handedHardState.term || hardState.vote != handedHardState.vote
     }
 
     private mutating func takeCommitted() -> [RaftEntry] {
@@ -64,9 +72,9 @@ extension RaftNode {
         )
         guard !entries.isEmpty else { return [] }
         var bytes = 0
-        for entry in entries {
-            bytes += entry.payload.count
-            if entry.kind == .configuration { remember(entry) }
+        for place in entries.indices {
+            bytes += entries[place].payload.count
+            if entries[place].kind == .configuration { remember(entries[place]) }
         }
         // Entries of earlier terms were never counted.
         uncommittedBytes = max(0, uncommittedBytes - bytes)
@@ -119,9 +127,17 @@ extension RaftNode {
         if isForcingLeadership { removeNextMember() }
     }
 
-    /// May take the array of a Ready's applied entries, which spares the next append an allocation.
+    /// Empties a Ready that has been carried out, so that any node can ``fill(_:)`` it.
+    ///
+    /// The arrays of its applied entries and of its messages are used again, if they are short.
     package mutating func recycle(_ ready: inout Ready) {
+        if !ready.entries.isEmpty { ready.entries = [] }
+        if ready.snapshot != nil { ready.snapshot = nil }
         if !ready.committedEntries.isEmpty { log.recycle(&ready.committedEntries) }
+        if !ready.readStates.isEmpty { ready.readStates = [] }
+        if !ready.persistedMessages.isEmpty { ready.persistedMessages = [] }
+        if ready.messages.count > 4 { ready.messages = [] }
+        while !ready.messages.isEmpty { ready.messages.removeLast() }
     }
 
     /// The reader can deliver what it could not before.

@@ -100,8 +100,7 @@ extension RaftNode {
     /// - Returns: Whether the commit index moved.
     mutating func advanceCommit() -> Bool {
         guard !membership.voters.isEmpty else { return false }
-        let index =
-            isForcingLeadership ? log.stable : membership.committedIndex { progress.match(of: $0) }
+        let index = isForcingLeadership ? log.stable : progress.committedIndex(of: membership)
         guard index >= firstCountable, index > log.commit else { return false }
         log.commit(through: index)
         if isAbstaining { liftAbstention() }
@@ -188,6 +187,7 @@ extension RaftNode {
     private mutating func sendAppend(to place: Int, evenIfEmpty: Bool, maxBytes: Int?) -> Int? {
         guard !progress[place].isPaused else { return nil }
         let previous = progress[place].next - 1
+        if previous == log.lastIndex && !evenIfEmpty { return nil }
         let append: Message.Append
         do throws(RaftLogReadError) {
             let previousTerm = try log.term(at: previous)
@@ -210,7 +210,7 @@ extension RaftNode {
         } catch {
             return sendSnapshot(to: place) ? 0 : nil
         }
-        let bytes = append.entries.reduce(0) { $0 + $1.byteCount }
+        let bytes = append.entries.byteCount
         progress[place].sent(entries: append.entries.count, bytes: bytes)
         progress[place].sentCommit = max(progress[place].sentCommit, log.commit)
         send(.append(append), to: progress[place].id)

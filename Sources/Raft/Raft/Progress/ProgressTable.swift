@@ -10,13 +10,18 @@ struct ProgressTable {
     }
 
     subscript(place: Int) -> Progress {
-        get { replicas[place] }
+        _read { yield replicas[place] }
         _modify { yield &replicas[place] }
     }
 
     func of(_ id: ReplicaID) -> Progress? { place(of: id).map { replicas[$0] } }
 
     func match(of id: ReplicaID) -> LogIndex? { place(of: id).map { replicas[$0].match } }
+
+    /// The highest index that a majority of each of the membership's voter sets holds.
+    func committedIndex(of membership: borrowing Membership) -> LogIndex {
+        membership.committedIndex { match(of: $0) }
+    }
 
     /// Follows a membership: new replicas start unknown at `next`, gone ones are forgotten.
     mutating func follow(_ membership: Membership, next: LogIndex, window: InflightWindow) {

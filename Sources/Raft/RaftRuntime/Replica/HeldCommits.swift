@@ -17,7 +17,8 @@ struct HeldCommits {
 
     /// A later append says the same and more.
     mutating func drop(for peer: ReplicaID) {
-        if let place = messages.firstIndex(where: { $0.to == peer }) { messages.remove(at: place) }
+        guard let place = messages.indices.first(where: { messages[$0].to == peer }) else { return }
+        messages.remove(at: place)
     }
 
     mutating func takeAll() -> [Message] {
@@ -28,7 +29,7 @@ struct HeldCommits {
 
 extension PartitionReplica {
     /// Posts an append, at once or a little later.
-    func sendAppend(_ message: Message, isEmpty: Bool) {
+    func sendAppend(_ message: Message, isEmpty: Bool, through manager: RaftReplicaManager) {
         guard isEmpty && !tellsCommitsAtOnce && manager.config.commitDelayMilliseconds > 0 else {
             if !heldCommits.isEmpty { heldCommits.drop(for: message.to) }
             manager.post(message, of: group)

@@ -6,6 +6,8 @@ struct Outbox {
         let peer: ReplicaID
         var messages: [GroupMessage] = []
         var bytes = 0
+        /// How many messages the last frame had; the next is likely to have as many.
+        var lastCount = 0
     }
 
     private let transport: (any RaftTransport)?
@@ -21,15 +23,14 @@ struct Outbox {
 
     mutating func post(_ message: Message, of group: UInt64) {
         guard transport != nil else { return }
-        let place: Int
-        if let known = letters.firstIndex(where: { $0.peer == message.to }) {
-            place = known
-        } else {
-            place = letters.count
-            letters.append(Letter(peer: message.to))
-        }
+        let peer = message.to
+        let place = letters.indices.first { letters[$0].peer == peer } ?? letters.count
+        if place == letters.count { letters.append(Letter(peer: peer)) }
         let bytes = message.entryBytes
         if letters[place].bytes + bytes > maxFrameBytes { send(place) }
+        if letters[place].messages.isEmpty {
+            letters[place].messages.reserveCapacity(letters[place].lastCount)
+        }
         letters[place].messages.append(GroupMessage(group: group, message: message))
         letters[place].bytes += bytes
         hasMail = true
@@ -46,6 +47,7 @@ struct Outbox {
         let messages = letters[place].messages
         letters[place].messages = []
         letters[place].bytes = 0
+        letters[place].lastCount = messages.count
         transport?.send(.messages(messages), to: letters[place].peer)
     }
 
@@ -56,6 +58,6 @@ extension Message {
     /// What the entries it carries weigh.
     var entryBytes: Int {
         guard case .append(let append) = body else { return 0 }
-        return append.entries.reduce(0) { $0 + $1.byteCount }
+        return append.entries.byteCount
     }
 }

@@ -13,7 +13,7 @@ extension PartitionReplica {
             // ReplicaTime.
             probe(message.from)
             node.wake()
-            manager.markDirty(self)
+            markDirty()
             return
         case .propose:
             // Whoever leads checks what it appends; nobody does for others.
@@ -33,7 +33,7 @@ extension PartitionReplica {
         if isEcho(message) { return }
         if predatesForcedLeadership(message) {
             node.wake()
-            return manager.markDirty(self)
+            return markDirty()
         }
         stepCore(message)
         if case .appendResponse(let response) = message.body {
@@ -41,7 +41,7 @@ extension PartitionReplica {
         }
         if message.from == node.leader { silentTicks = 0 }
         if !message.body.isRoutine { idleTicks = 0 }
-        manager.markDirty(self)
+        markDirty()
     }
 
     /// Has a leader count on a peer again only once that responds.
@@ -87,10 +87,12 @@ extension PartitionReplica {
     }
 
     func send(_ messages: [Message]) {
+        let manager = manager
         for message in messages {
             switch message.body {
             case .snapshot: manager.sending.offer(message, from: self)
-            case .append(let append): sendAppend(message, isEmpty: append.entries.isEmpty)
+            case .append(let append):
+                sendAppend(message, isEmpty: append.entries.isEmpty, through: manager)
             case .heartbeatResponse where staysSilent(): break
             case .voteResponse(granted: true, _):
                 CoverageMark.voteGranted.hit()

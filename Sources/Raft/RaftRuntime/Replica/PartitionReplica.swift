@@ -58,6 +58,7 @@ public final class PartitionReplica: @unchecked Sendable {
 
     // MARK: What the manager keeps here
 
+    let dirty: DirtyReplicas
     var isDirty = false
     /// It has something to write that waits for room.
     var waitsForRoom = false
@@ -109,9 +110,7 @@ public final class PartitionReplica: @unchecked Sendable {
     private var announcedTerm: Term?
     private var announcedLeader: ReplicaID?
     private var announcedLeaderTerm = Term.zero
-    private var waiting:
-        [(index: LogIndex, term: Term, resume: (Result<ByteSlice, RaftError>) -> Void)] =
-            []
+    private var waiting = PendingProposals()
     var reads = PendingReads()
     let receiving = SnapshotReceiver()
 
@@ -156,6 +155,7 @@ public final class PartitionReplica: @unchecked Sendable {
         walStorage = storage as? WALRaftStorage
         self.stateMachine = stateMachine
         self.manager = manager
+        dirty = manager.dirty
         self.node.pacesCatchUp = true
         followMembership()
         storage.attach(to: self)
@@ -228,7 +228,7 @@ public final class PartitionReplica: @unchecked Sendable {
             throw RaftError(error)
         }
         proposals &+= 1
-        manager.markDirty(self)
+        markDirty()
         return index
     }
 
@@ -245,7 +245,7 @@ public final class PartitionReplica: @unchecked Sendable {
     ) {
         do {
             let index = try propose(payload)
-            waiting.append((index, node.term, completion))
+            waiting.add(index, in: node.term, completion)
         } catch {
             completion(.failure(error))
         }
@@ -260,7 +260,7 @@ public final class PartitionReplica: @unchecked Sendable {
         let result: Result<ByteSlice, RaftError> = await withUnsafeContinuation { waiter in
             switch Result(catching: entry) {
             case .success(let index?):
-                waiting.append((index, node.term, { waiter.resume(returning: $0) }))
+                waiting.add(index, in: node.term) { waiter.resume(returning: $0) }
             case let other: waiter.resume(returning: other.map { _ in ByteSlice() })
             }
         }
@@ -271,14 +271,14 @@ public final class PartitionReplica: @unchecked Sendable {
     package func campaign(asksFirst: Bool = true) {
         campaignIsDue = true
         campaignAsksFirst = asksFirst
-        manager.markDirty(self)
+        markDirty()
     }
 
     /// See `RaftNode.campaign(above:)`; not to be called from the delegate's methods.
     package func campaign(above floor: Term) {
         guard !isStopped, !hasFailed, node.role == .leader, node.term <= floor else { return }
         node.campaign(above: floor)
-        if node.role == .follower { campaign() } else { manager.markDirty(self) }
+        if node.role == .follower { campaign() } else { markDirty() }
     }
 
     /// See `RaftNode.firstTerm`.
@@ -300,7 +300,7 @@ public final class PartitionReplica: @unchecked Sendable {
         } catch {
             throw RaftError(error)
         }
-        manager.markDirty(self)
+        markDirty()
     }
 
     /// Calls `body` once the WAL knows of this replica, or the replica has ended.
@@ -312,7 +312,7 @@ public final class PartitionReplica: @unchecked Sendable {
         }
         awaitingFirstRecord.append(body)
         walStorage.stageState()
-        manager.markDirty(self)
+        markDirty()
     }
 
     private func endWaitForFirstRecord() {
@@ -328,7 +328,7 @@ public final class PartitionReplica: @unchecked Sendable {
         while memberships.count > 1, memberships[1].index <= storage.base.index {
             memberships.removeFirst()
         }
-        if storage.hasPending { manager.markDirty(self) }
+        if storage.hasPending { markDirty() }
         if storage.firstIndex > first { manager.reclaimBacklog.logWasTruncated() }
     }
 
@@ -341,7 +341,7 @@ public final class PartitionReplica: @unchecked Sendable {
         let cannotFlush = flushPressure == .flushFailing || flushPressure == .flushBlocked
         guard cannotFlush || hasFailed || storage.firstIndex > node.commit else { return }
         if walStorage?.moveEntries(outOfFilesBelow: file, within: &room) == true {
-            manager.markDirty(self)
+            markDirty()
         }
     }
 
@@ -378,14 +378,18 @@ public final class PartitionReplica: @unchecked Sendable {
     // MARK: The turn
 
     /// Takes everything the core wants done; tells how many records were added for the WAL.
-    func process(into records: inout [WALRecord]) -> StagedRecords.Prefix? {
+    func process(
+        in ready: inout Ready,
+        under pressure: WritePressure,
+        into records: inout [WALRecord]
+    ) -> StagedRecords.Prefix? {
         guard !isStopped else { return nil }
         // What it promised is kept, for the next start.
         guard !hasFailed else { return takeStaged(into: &records) }
         while true {
             startDueCampaign()
             guard node.hasReady else { break }
-            var ready = node.ready()
+            node.fill(&ready)
             if !ready.messages.isEmpty { send(ready.messages) }
             if installing != nil {
                 hold(ready)
@@ -396,7 +400,7 @@ public final class PartitionReplica: @unchecked Sendable {
                 stage(ready)
             }
             if !ready.readStates.isEmpty { reads.confirmed(ready.readStates) }
-            apply(ready.committedEntries)
+            if !ready.committedEntries.isEmpty { apply(ready.committedEntries) }
             node.recycle(&ready)
             if let soft = ready.softState { follow(soft) }
             if isStopped || hasFailed { return nil }
@@ -411,7 +415,8 @@ public final class PartitionReplica: @unchecked Sendable {
             if !node.isAbstaining { walStorage.endAbstention() }
             if !node.isCatchingUp { walStorage.forgetEarlierEnd() }
         }
-        if mustWaitForRoom {
+        // While the disk is full it is a slow follower, which is sent only so much before it answers.
+        if pressure.admission(of: writeKind) == .buffer, walStorage?.staged.hasLongEntry == true {
             manager.waitForRoom(self)
             return nil
         }
@@ -427,14 +432,6 @@ public final class PartitionReplica: @unchecked Sendable {
     private func takeStaged(into records: inout [WALRecord]) -> StagedRecords.Prefix? {
         let staged = storage.beginWrite(through: stagedNumber, into: &records)
         return staged > 0 ? (staged, stagedNumber) : nil
-    }
-
-    /// Whether what it has to write is left in memory while the disk is full.
-    ///
-    /// To a leader it is a slow follower then, which is sent only so much before it answers.
-    private var mustWaitForRoom: Bool {
-        manager.wal.pressure.admission(of: writeKind) == .buffer
-            && walStorage?.staged.hasLongEntry == true
     }
 
     /// Puts what must be written into the turn's batch.
@@ -478,21 +475,18 @@ public final class PartitionReplica: @unchecked Sendable {
     }
 
     private func apply(_ entries: [RaftEntry]) {
-        guard let last = entries.last else { return }
-        if let unknown = entries.first(where: { !canApply($0) }) {
-            return fail(.storageFailed, because: WrittenByLaterVersion(index: unknown.index))
+        for entry in entries where !canApply(entry) {
+            return fail(.storageFailed, because: WrittenByLaterVersion(index: entry.index))
         }
         for entry in entries {
             let answer = stateMachine.apply(entry)
             if entry.kind == .configuration { changeMembership(at: entry.index) }
-            while let first = waiting.first, first.index <= entry.index {
-                waiting.removeFirst()
-                first.resume(
-                    first.term == entry.term ? .success(answer) : .failure(.outcomeUnknown)
-                )
+            while let waiter = waiting.take(through: entry.index) {
+                let isOwn = waiter.term == entry.term
+                waiter.resume(isOwn ? .success(answer) : .failure(.outcomeUnknown))
             }
         }
-        node.onApplied(last.index)
+        node.onApplied(entries[entries.count - 1].index)
         delegate?.entriesApplied(by: self)
     }
 
@@ -545,21 +539,21 @@ public final class PartitionReplica: @unchecked Sendable {
             announcedTerm = nil
             delegate?.replica(self, leads: false, in: term)
         }
-        if !waiting.isEmpty { fail(waitingWith: .outcomeUnknown) }
+        fail(waitingWith: .outcomeUnknown)
     }
 
     /// The records staged with Ready `number` are durable.
     func persisted(_ number: UInt64) {
         guard !isStopped && !hasFailed else { return }
         if let barrier = storeBarrier, barrier <= number { storeBarrier = nil }
-        while let first = inFlight.first, first.number <= number {
-            inFlight.removeFirst()
+        while !inFlight.isEmpty, inFlight[0].number <= number {
+            let first = inFlight.remove(at: 0)
             node.onPersisted(first.covers)
             if !first.messages.isEmpty { send(first.messages) }
             if let last = first.last, !isAlone { delegate?.replica(self, persistedThrough: last) }
         }
         if !awaitingFirstRecord.isEmpty && storage.isRemembered { endWaitForFirstRecord() }
-        manager.markDirty(self)
+        markDirty()
     }
 
     func logIsReadable() {
@@ -568,7 +562,7 @@ public final class PartitionReplica: @unchecked Sendable {
         for peer in node.membership.members where node.awaitsCatchUp(peer) {
             manager.catchUp(of: peer).serve(self)
         }
-        manager.markDirty(self)
+        markDirty()
     }
 
     // MARK: The entry store
@@ -579,7 +573,7 @@ public final class PartitionReplica: @unchecked Sendable {
     package func beginStoreWrite() -> ClosedRange<LogIndex>? {
         guard !isStopped else { return nil }
         guard !hasFailed else {
-            manager.markDirty(self)
+            markDirty()
             return nil
         }
         return walStorage?.staged.beginStoreWrite(through: stagedNumber)
@@ -593,14 +587,15 @@ public final class PartitionReplica: @unchecked Sendable {
         guard !isStopped else { return }
         let rising = stored.sorted { $0.index < $1.index }
         walStorage?.staged.endStoreWrite(rising, through: stagedNumber)
-        manager.markDirty(self)
+        markDirty()
     }
 
     /// Whether it replaces entries, or changes the term or the vote.
     func supersedesEarlierWrites(_ ready: Ready) -> Bool {
-        if let first = ready.entries.first, first.index <= storage.lastIndex { return true }
+        if !ready.entries.isEmpty, ready.entries[0].index <= storage.lastIndex { return true }
         guard let state = ready.hardState else { return false }
-        return state.term != storage.hardState.term || state.vote != storage.hardState.vote
+        let stored = storage.hardState
+        return state.term != stored.term || state.vote != stored.vote
     }
 
     private func raiseStoreBarrier(_ ready: Ready) {
@@ -634,8 +629,6 @@ public final class PartitionReplica: @unchecked Sendable {
     }
 
     private func fail(waitingWith error: RaftError) {
-        let all = waiting
-        waiting = []
-        for waiter in all { waiter.resume(.failure(error)) }
+        for waiter in waiting.takeAll() { waiter.resume(.failure(error)) }
     }
 }

@@ -21,7 +21,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     package let replicaID: ReplicaID
     private var generator: SeededGenerator
     private(set) var replicas: [UInt64: PartitionReplica] = [:]
-    private var dirty: [PartitionReplica] = []
+    let dirty = DirtyReplicas()
     /// The dirty replicas that the turn works on; it swaps with `dirty`, so both keep their capacity.
     private var processing: [PartitionReplica] = []
     private var batches = TurnBatchPool()
@@ -102,8 +102,11 @@ package final class RaftReplicaManager: @unchecked Sendable {
         loop.atEndOfTurn { [weak self] in self?.turn() }
     }
 
-    /// A node ends without stopping its replicas, and a delegate may own its replica.
-    deinit { for replica in replicas.values { replica.delegate = nil } }
+    /// A node ends without stopping its replicas, and a replica may own what owns it.
+    deinit {
+        for replica in replicas.values { replica.delegate = nil }
+        dirty.replicas = []
+    }
 
     // MARK: Groups come and go
 
@@ -189,11 +192,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         reclaimBacklog.scheduleAdvance()
     }
 
-    func markDirty(_ replica: PartitionReplica) {
-        guard !replica.isDirty else { return }
-        replica.isDirty = true
-        dirty.append(replica)
-    }
+    func markDirty(_ replica: PartitionReplica) { replica.markDirty() }
 
     // MARK: What arrives
 
@@ -257,14 +256,14 @@ package final class RaftReplicaManager: @unchecked Sendable {
     private static let maxBatchBytes = 4 << 20
 
     private func turn() {
-        if dirty.isEmpty && elections.isIdle {
+        if dirty.replicas.isEmpty && elections.isIdle {
             outbox.flush()
             return
         }
         var next = batches.next(for: self)
         // Applying may make groups dirty again; they are taken in the same turn.
         repeat {
-            swap(&dirty, &processing)
+            swap(&dirty.replicas, &processing)
             for replica in processing {
                 replica.isDirty = false
                 next.batch.process(replica)
@@ -274,7 +273,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
             }
             processing.removeAll(keepingCapacity: true)
             beginElections()
-        } while !dirty.isEmpty
+        } while !dirty.replicas.isEmpty
         // The others write while this node does.
         outbox.flush()
         submit(next)

@@ -1,4 +1,5 @@
 import Bytes
+import Raft
 import WriteAheadLog
 
 /// The records that the groups of one loop submit to the WAL together, and whose they are.
@@ -15,13 +16,19 @@ final class TurnBatch: @unchecked Sendable {
     private(set) var records: [WALRecord] = []
     private(set) var payloadBytes = 0
     private var parts: [Part] = []
+    /// All replicas use it, each leaving it empty.
+    private var ready = Ready(number: 0)
+    /// The WAL's, when the batch was begun.
+    fileprivate var pressure = WritePressure.normal
 
     var isEmpty: Bool { parts.isEmpty }
 
     /// Runs the replica's turn, and adds what it has to write.
     func process(_ replica: PartitionReplica) {
         let start = records.count
-        guard let staged = replica.process(into: &records) else { return }
+        guard let staged = replica.process(in: &ready, under: pressure, into: &records) else {
+            return
+        }
         let range = start..<start + staged.count
         parts.append(Part(replica: replica, records: range, ready: staged.ready))
         for place in range { payloadBytes += records[place].payload.count }
@@ -62,6 +69,12 @@ struct TurnBatchPool {
 
     /// An empty batch, which is in use from its first record until it is completed.
     mutating func next(for manager: RaftReplicaManager) -> Item {
+        let item = emptyItem(for: manager)
+        item.batch.pressure = manager.wal.pressure
+        return item
+    }
+
+    private mutating func emptyItem(for manager: RaftReplicaManager) -> Item {
         if let free = items.first(where: { $0.batch.isEmpty }) { return free }
         let batch = TurnBatch()
         // Weak: the manager owns the pool.

@@ -26,13 +26,13 @@ struct LogWindow<Slot> {
     func contains(_ index: LogIndex) -> Bool { index > base && index <= lastIndex }
 
     subscript(index: LogIndex) -> Slot {
-        get {
+        _read {
             precondition(contains(index), "entry \(index) of \(firstIndex)...\(lastIndex)")
-            return slots[base.distance(to: index) - 1]
+            yield slots[base.distance(to: index) - 1]
         }
-        set {
+        _modify {
             precondition(contains(index), "entry \(index) of \(firstIndex)...\(lastIndex)")
-            slots[base.distance(to: index) - 1] = newValue
+            yield &slots[base.distance(to: index) - 1]
         }
     }
 
@@ -54,7 +54,7 @@ struct LogWindow<Slot> {
         guard range.upperBound <= lastIndex + 1 else { throw .beyondLastIndex }
     }
 
-    mutating func append(_ slot: Slot) { slots.append(slot) }
+    mutating func append(_ slot: consuming Slot) { slots.append(slot) }
 
     mutating func truncateSuffix(from index: LogIndex) {
         precondition(index > base, "truncating from \(index), below the base \(base)")
