@@ -106,8 +106,10 @@ package struct SupportedAPIs {
         sessions = platform.loops.map {
             FetchSessions(
                 loop: $0,
+                shards: cache.shards,
                 capacity: settings.fetchSessionSlots,
                 memoryBytes: settings.memoryBytes / 8 / platform.loops.count,
+                metrics: metrics,
                 generator: platform.makeGenerator()
             )
         }

@@ -5,6 +5,9 @@ extension CoverageMark {
     package static let referenceRecovered = Self("reference-recovered")
     package static let referenceLost = Self("reference-lost")
     package static let staleReadRefused = Self("stale-read-refused")
+    package static let skippedReadChecked = Self("skipped-read-checked")
+    /// A bug, and so in no list: a fetch session skips a partition that has changed.
+    package static let changeNotFetched = Self("change-not-fetched")
     package static let scrubPassFinished = Self("scrub-pass-finished")
     package static let segmentDamageFound = Self("segment-damage-found")
     package static let damageSurveyed = Self("damage-surveyed")
@@ -76,7 +79,7 @@ extension CoverageMark {
         damageLeftToBucket, tieringEnded, remoteRead, remoteReadFailed, remoteReadDeferred,
         generationUploaded, objectRepacked, commitHoldBroken, cutCaptured, recoveryPointSkipped,
         recoveryPointWritten, restoreClaimed, restoreResumed, partitionRestored,
-        restoredTransactionAborted, offsetsRestored, restoredOffsetClamped,
+        restoredTransactionAborted, offsetsRestored, restoredOffsetClamped, skippedReadChecked,
     ]
 }
 
@@ -100,6 +103,8 @@ extension PlantedMistake {
     package static let decisionNotAwaited = Self()
     /// A replica serves what it has not yet cleaned, although others drop its tombstones.
     package static let staleReplicaServes = Self()
+    /// Fetch sessions do not learn that only a log's start has moved.
+    package static let logStartNotMarked = Self()
     /// An upload is committed although its PUT has failed.
     package static let uploadNotAwaited = Self()
     /// A restore commits the transactions that were open at its point.

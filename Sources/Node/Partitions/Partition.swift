@@ -18,7 +18,7 @@ package final class Partition: @unchecked Sendable {
     /// Changes when its topic is deleted and kept, or comes back.
     package private(set) var id: TopicPartition
     /// See ``MetadataImage/Topic/isKept``.
-    package private(set) var isKept: Bool
+    package private(set) var isKept: Bool { didSet { fetches.changed() } }
     /// The name of its directory, which never changes.
     package let directory: TopicPartition
     package let topicID: KafkaUUID
@@ -40,13 +40,13 @@ package final class Partition: @unchecked Sendable {
     /// The offset the next batch gets; ahead of the log's end by what is not yet committed.
     package private(set) var nextOffset: Int64
     /// The term this replica leads in; `nil` while it does not lead.
-    package private(set) var leaderEpoch: Int32?
+    package private(set) var leaderEpoch: Int32? { didSet { fetches.changed() } }
     /// It serves only in later epochs: clients ignore a leader below an epoch they know of the name.
     private var epochFloor: Int32
     /// What has taken the replica offline.
-    package private(set) var fault: (any Error)?
+    package private(set) var fault: (any Error)? { didSet { fetches.changed() } }
     package var hasFailed: Bool { fault != nil }
-    package private(set) var isRemoved = false
+    package private(set) var isRemoved = false { didSet { fetches.changed() } }
     private let inSync: InSyncTable
     /// How many voters must have a batch before acks=all is answered; 0 where a majority is enough.
     private var demand = 0
@@ -54,7 +54,7 @@ package final class Partition: @unchecked Sendable {
     private let purgatory = ProducePurgatory()
     /// True while this partition is on the shard's list for produce timeouts.
     private var isSwept = false
-    var fetches = PartitionFetches()
+    let fetches = PartitionFetches()
     package let traffic = PartitionTraffic()
     let events: PartitionEvents
     private let memory: PartitionMemory
@@ -82,6 +82,7 @@ package final class Partition: @unchecked Sendable {
         nextOffset = log.logEndOffset.rawValue
         memory = PartitionMemory(events.shard.environment.stateMemory, states: stateMachine.states)
         memory.charge(for: log)
+        fetches.follow(log)
         replica.delegate = self
         updateDemand()
         updateRules()
@@ -363,7 +364,6 @@ package final class Partition: @unchecked Sendable {
         // A standalone node's epoch may be above the floor already, and then no election marks this.
         if isKept { log.producers.resumedAt = log.logEndOffset }
         (id, isKept) = (new, new.isKept)
-        fetches.wake()
     }
 
     func raiseEpochFloor(to floor: Int32) {
@@ -391,7 +391,6 @@ package final class Partition: @unchecked Sendable {
             // are in the log before it takes any.
             if !purgatory.isEmpty { CoverageMark.leadershipLostWhileProducing.hit() }
             purgatory.failAll(with: hasFailed ? failure : .notLeaderOrFollower)
-            fetches.wake()
         }
         announceLeadership()
     }
@@ -500,7 +499,6 @@ package final class Partition: @unchecked Sendable {
         leaderEpoch = nil
         memory.release()
         purgatory.failAll(with: error)
-        fetches.wake()
         announceLeadership()
         events.removed(self)
     }
@@ -522,11 +520,13 @@ extension Partition: ReplicaDelegate {
             epoch: Int32(truncatingIfNeeded: term.rawValue)
         )
         hasLeaderSince = leader == nil ? .max : clock.monotonicNanoseconds
+        fetches.changed()
         events.leaderChanged(of: self, to: known)
     }
 
     package func replica(_ replica: PartitionReplica, membershipChangedTo membership: Membership) {
         updateDemand()
+        fetches.changed()
         stateMachine.replicatedLog?.membershipChanged(to: membership)
     }
 
@@ -545,7 +545,6 @@ extension Partition: ReplicaDelegate {
         if nextOffset < end { nextOffset = end }
         purgatory.committed(below: end)
         finishDemanding()
-        fetches.wake()
         if !rules.checksSequences,
             log.producers.producers.count > log.producers.transactions.open.count + 256
         {

@@ -204,3 +204,10 @@ extension PartitionLog {
         configuration.isCompacted || CompactionState(sections).needsCleaning
     }
 }
+
+extension PartitionLog {
+    /// Where retention puts the start of a tiered log; the leader replicates that.
+    package func tieredStart(now: Int64, expires: Bool = true) -> Offset {
+        retention.tieredStart(of: self, now: now, expires ? .all : .withoutExpiry)
+    }
+}

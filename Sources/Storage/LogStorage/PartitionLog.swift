@@ -11,10 +11,12 @@ package final class PartitionLog: @unchecked Sendable {
     // Unchecked: confined to the loop of its partition once it is opened.
     package var configuration: LogConfiguration
     package var remoteStore: (any RemoteStoreStatus)?
+    /// Called whenever an offset that a fetch reports may change; it must not look at the log.
+    package var onChange: (() -> Void)?
     /// The first offset that is stored; clients see ``visibleStartOffset``.
-    package private(set) var logStartOffset: Offset
+    package private(set) var logStartOffset: Offset { didSet { onChange?() } }
     /// The offset after the last committed record: the high watermark.
-    package private(set) var logEndOffset: Offset
+    package private(set) var logEndOffset: Offset { didSet { onChange?() } }
     package private(set) var epochs: LeaderEpochs
     package var producers = ProducerTable()
     package var features: FeatureSections
@@ -34,8 +36,10 @@ package final class PartitionLog: @unchecked Sendable {
     /// A change is saved by the next flush.
     package var sections: CheckpointSections {
         didSet {
-            if sections != oldValue { needsCheckpoint = true }
             pruneAborted()
+            guard sections != oldValue else { return }
+            needsCheckpoint = true
+            onChange?()
         }
     }
 
@@ -590,10 +594,5 @@ package final class PartitionLog: @unchecked Sendable {
 
     private func deferLocalRetention() {
         if remote.isTiered, retention.deferred == nil { retention.deferred = .withoutExpiry }
-    }
-
-    /// Where retention puts the start of a tiered log; the leader replicates that.
-    package func tieredStart(now: Int64, expires: Bool = true) -> Offset {
-        retention.tieredStart(of: self, now: now, expires ? .all : .withoutExpiry)
     }
 }

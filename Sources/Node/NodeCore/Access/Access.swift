@@ -138,6 +138,9 @@ package struct Access: Sendable {
         subject?.api == api && subject?.client == client
     }
 
+    /// Whether both are copies of one, and so decide alike.
+    package func isSame(as other: Access) -> Bool { subject === other.subject }
+
     // MARK: Checks
 
     /// For what the client did not ask for by name, or could be allowed in another way.

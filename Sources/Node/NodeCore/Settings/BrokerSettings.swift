@@ -60,6 +60,8 @@ package struct BrokerSettings: Sendable {
     package var maxClientMetricSeries = Defaults.metricsMaxClientSeries
     package var telemetryMaxBytes = Defaults.telemetryMaxBytes
     package var fetchSessionSlots = Defaults.fetchSessionCacheSlots
+    /// For simulations: what a fetch session skips is read all the same, and compared.
+    package var checksSkippedReads = false
     package var maxShareSessions = Defaults.maxShareSessions
     package var fetchMaxBytes = Defaults.fetchMaxBytes
     package var connection = ConnectionLimits()

@@ -1,29 +1,56 @@
+import LogStorage
 import NodeCore
+import Platform
 
-/// The fetches that wait for one partition.
-struct PartitionFetches {
-    /// Counts the calls of ``wake()``: a read notes it, so that a later wait misses no change.
+/// The fetches that watch one partition for its next change.
+///
+/// Whatever a read depends on calls ``changed()`` where it is stored, so before a produce is
+/// acknowledged: the log's offsets, the leadership, the membership, and the partition's end.
+final class PartitionFetches: @unchecked Sendable {
+    // Unchecked: confined to the loop of its partition.
+
+    /// Counts the changes: a read notes it, so that a later watch misses none.
     private(set) var changeCount = 0
     /// How often a fetch has read the partition.
     private(set) var readCount = 0
-    private var signals: [Signal] = []
+    private var watches: [(list: ChangedPartitions, watch: PartitionWatch)] = []
 
-    var waitingCount: Int { signals.count }
+    var watchCount: Int { watches.count }
 
-    mutating func countRead() { readCount += 1 }
+    func countRead() { readCount += 1 }
 
-    /// Fires `signal` at the first change after the read that noted `seen`; at once if there was one.
-    mutating func notify(_ signal: Signal, ofChangeAfter seen: Int) {
-        if seen == changeCount { signals.append(signal) } else { signal.fire() }
+    func follow(_ log: PartitionLog) {
+        log.onChange = { [self] in changed() }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .logStartNotMarked {
+            var end = log.logEndOffset
+            log.onChange = { [self, unowned log] in
+                if log.logEndOffset != end { changed() }
+                end = log.logEndOffset
+            }
+        }
+        #endif
     }
 
-    mutating func forget(_ signal: Signal) { signals.removeAll { $0 === signal } }
+    /// Adds `watch` to `list` at the first change after the read that noted `seen`; at once if
+    /// there was one.
+    func add(_ watch: PartitionWatch, for list: ChangedPartitions, after seen: Int) {
+        if seen == changeCount { watches.append((list, watch)) } else { list.add(watch) }
+    }
 
-    /// There is more to read, or this replica may not be read from any more.
-    mutating func wake() {
+    func has(_ watch: PartitionWatch, for list: ChangedPartitions) -> Bool {
+        watches.contains { $0.list === list && $0.watch == watch }
+    }
+
+    func remove(_ watch: PartitionWatch, for list: ChangedPartitions) {
+        watches.removeAll { $0.list === list && $0.watch == watch }
+    }
+
+    /// Ends all watches, so a consumer that does not come back costs later changes nothing.
+    func changed() {
         changeCount += 1
-        guard !signals.isEmpty else { return }
-        for signal in signals { signal.fire() }
-        signals.removeAll(keepingCapacity: true)
+        guard !watches.isEmpty else { return }
+        for index in watches.indices { watches[index].list.add(watches[index].watch) }
+        watches.emptyForNextFetch()
     }
 }

@@ -47,11 +47,11 @@ final class PartitionReader {
         into outcome: inout ReadOutcome
     ) {
         let range = outcome.logStartOffset...outcome.highWatermark
-        if let rack = item.rack, range.contains(item.offset),
-            let near = preferredReplica(of: partition, rack: rack, except: item.unreachable)
-        {
-            outcome.preferredReplica = near
-        } else if item.lastFetchedEpoch >= 0, item.offset >= outcome.logStartOffset,
+        if !item.nearNodes.isEmpty, range.contains(item.offset) {
+            preferReplica(of: partition, on: item.nearNodes, into: &outcome)
+        }
+        if outcome.preferredReplica == nil, item.lastFetchedEpoch >= 0,
+            item.offset >= outcome.logStartOffset,
             let diverging = partition.log.divergence(
                 offset: Offset(item.offset),
                 epoch: LeaderEpoch(item.lastFetchedEpoch),
@@ -224,24 +224,20 @@ final class PartitionReader {
         return .kafkaStorageError
     }
 
-    /// Of the followers that keep up, one in the consumer's rack; `nil` if the leader is there too.
-    private func preferredReplica(
+    /// Names a follower on one of the nodes, if it keeps up.
+    private func preferReplica(
         of partition: Partition,
-        rack: String,
-        except unreachable: [Int32]
-    ) -> Int32? {
-        guard partition.leaderEpoch != nil, !partition.replica.isAlone else { return nil }
-        guard rackOf(environment.replicaID.node) != rack else { return nil }
+        on nodes: [Int32],
+        into outcome: inout ReadOutcome
+    ) {
+        guard partition.leaderEpoch != nil, !partition.replica.isAlone else { return }
         let status = partition.replica.status
         let near = status.followersThatKeepUp.filter { peer in
             peer.match >= status.commit && partition.replica.manager.peers.isLinked(peer.id)
-                && rackOf(peer.id.node) == rack
+                && nodes.contains(peer.id.node)
         }
-        return near.map(\.id.node).filter { !unreachable.contains($0) }.min()
-    }
-
-    /// Clients are not sent to a fenced broker.
-    private func rackOf(_ node: Int32) -> String? {
-        environment.published.current.broker(node).flatMap { $0.isFenced ? nil : $0.rack }
+        outcome.preferredReplica = near.map(\.id.node).min()
+        outcome.awaitsNearReplica =
+            near.isEmpty && status.peers.contains { nodes.contains($0.id.node) }
     }
 }

@@ -14,10 +14,8 @@ package struct ReadItem: Sendable {
     var lastFetchedEpoch: Int32 = -1
     /// The consumer knows that it may read from a follower (KIP-392).
     var mayFollow = false
-    /// Where the consumer is, if it would rather read from a replica there.
-    var rack: String?
-    /// Nodes to which it cannot be sent.
-    var unreachable: [Int32] = []
+    /// The nodes from which the consumer would rather read than from this one.
+    var nearNodes: [Int32] = []
     /// Reads end at the last stable offset, and name the aborted transactions.
     var isReadCommitted = false
     /// Whether the fetch is about to wait for what this read does not find.
@@ -37,8 +35,7 @@ package struct ReadItem: Sendable {
         currentLeaderEpoch: Int32 = -1,
         lastFetchedEpoch: Int32 = -1,
         mayFollow: Bool = false,
-        rack: String? = nil,
-        unreachable: [Int32] = [],
+        nearNodes: [Int32] = [],
         isReadCommitted: Bool = false,
         waits: Bool = false
     ) {
@@ -49,8 +46,7 @@ package struct ReadItem: Sendable {
         self.currentLeaderEpoch = currentLeaderEpoch
         self.lastFetchedEpoch = lastFetchedEpoch
         self.mayFollow = mayFollow
-        self.rack = rack
-        self.unreachable = unreachable
+        self.nearNodes = nearNodes
         self.isReadCommitted = isReadCommitted
         self.waits = waits
     }
@@ -74,6 +70,8 @@ package struct ReadOutcome: Sendable {
     package var leader: KnownLeader?
     /// Where the client should rather read; then there are no records.
     package var preferredReplica: Int32?
+    /// A near replica does not keep up; once it does, the client is sent there without a change here.
+    package var awaitsNearReplica = false
     /// Why nothing was read although there are records.
     package var omission: Omission?
     /// The download that the records wait for.

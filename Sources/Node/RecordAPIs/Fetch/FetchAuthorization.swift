@@ -1,73 +1,89 @@
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
-import Partitions
 import Security
 
-/// Splits a fetch into the partitions that its client may read, and the refused ones.
-///
-/// It works on the plan, so that every fetch of a session is authorized for all its partitions.
+/// Authorizes the partitions of one fetch, and finds their Raft groups.
 struct FetchAuthorization {
-    /// The plan without the refused partitions.
-    private(set) var allowed: FetchPlan
-    /// In ascending order of their places in the whole plan.
-    private var refusals: [(place: Int, error: ErrorCode)] = []
+    enum Source: Equatable {
+        case group(UInt64)
+        case refused(ErrorCode)
+    }
 
-    init(_ plan: FetchPlan, isFromConsumer: Bool, _ access: Access) {
-        allowed = plan
-        guard !access.isUnrestricted else { return }
-        guard isFromConsumer else {
-            if access.denial(of: .clusterAction, on: .cluster) != nil {
-                refusals = plan.partitions.indices.map { ($0, .topicAuthorizationFailed) }
-                allowed.partitions = []
-            }
-            return
-        }
-        var error: ErrorCode?
-        for (place, partition) in plan.partitions.enumerated() {
-            // A topic's partitions mostly follow one another.
-            if place == 0 || !partition.hasTopic(of: plan.partitions[place - 1]) {
-                error = Self.refusal(of: partition, byID: plan.usesTopicIDs, access)
-            }
-            if let error {
-                if refusals.isEmpty { allowed.partitions.removeSubrange(place...) }
-                refusals.append((place, error))
-            } else if !refusals.isEmpty {
-                allowed.partitions.append(partition)
-            }
+    /// What the decisions depend on; a session keeps them for as long as it stays the same.
+    struct Basis: Equatable {
+        fileprivate let access: Access
+        fileprivate let imageVersion: UInt64
+        fileprivate let isFromConsumer: Bool
+
+        static func == (left: Self, right: Self) -> Bool {
+            left.access.isSame(as: right.access) && left.imageVersion == right.imageVersion
+                && left.isFromConsumer == right.isFromConsumer
         }
     }
 
-    private static func refusal(
-        of partition: FetchPlan.Partition,
-        byID: Bool,
-        _ access: Access
-    ) -> ErrorCode? {
-        // An id that is unknown now must not reach the reader, which might know it.
-        guard let name = byID ? access.topicName(of: partition.topicID) : partition.topic else {
-            return .unknownTopicId
-        }
-        return access.denial(of: .read, on: .topic(name))?.error
+    private enum Topic {
+        case readable(PartitionList)
+        case refused(ErrorCode)
     }
 
-    /// The results for the whole plan, from those for ``allowed``.
-    func results(with read: [FetchResult]) -> [FetchResult] {
-        guard !refusals.isEmpty else { return read }
-        var results: [FetchResult] = []
-        var rest = read[...]
-        for (place, error) in refusals {
-            let count = place - results.count
-            results += rest.prefix(count)
-            rest = rest.dropFirst(count)
-            results.append(FetchResult(outcome: ReadOutcome(error: error)))
-        }
-        return results + rest
-    }
-}
+    let basis: Basis
+    private let published: PublishedImage
+    private let byID: Bool
+    private let isRefusedReplica: Bool
+    /// A topic's partitions mostly follow one another.
+    private var last: (key: FetchSession.Key, topic: Topic)?
 
-extension FetchPlan.Partition {
-    fileprivate func hasTopic(of other: Self) -> Bool {
-        topicID == other.topicID && topic == other.topic
+    init(_ access: Access, isFromConsumer: Bool, byID: Bool, in published: PublishedImage) {
+        basis = Basis(
+            access: access,
+            imageVersion: published.version,
+            isFromConsumer: isFromConsumer
+        )
+        self.published = published
+        self.byID = byID
+        isRefusedReplica = !isFromConsumer && access.denial(of: .clusterAction, on: .cluster) != nil
+    }
+
+    /// Whether no metadata was published since it was made.
+    var isCurrent: Bool { published.version == basis.imageVersion }
+
+    mutating func source(of key: FetchSession.Key) -> Source {
+        let topic: Topic
+        if let last, last.key.hasTopic(of: key) {
+            topic = last.topic
+        } else {
+            topic = lookUp(key)
+            last = (key, topic)
+        }
+        switch topic {
+        case .refused(let error): return .refused(error)
+        case .readable(let partitions):
+            guard key.index >= 0, Int(key.index) < partitions.count else {
+                return .refused(.unknownTopicOrPartition)
+            }
+            return .group(partitions[Int(key.index)].groupID)
+        }
+    }
+
+    private func lookUp(_ key: FetchSession.Key) -> Topic {
+        if isRefusedReplica { return .refused(.topicAuthorizationFailed) }
+        let access = basis.access
+        if basis.isFromConsumer, !access.isUnrestricted {
+            // An id that is unknown now must not be looked up again, when it might be known.
+            guard let name = byID ? access.topicName(of: key.topicID) : key.topic else {
+                return .refused(.unknownTopicId)
+            }
+            if let denial = access.denial(of: .read, on: .topic(name)) {
+                return .refused(denial.error)
+            }
+        }
+        let partitions = published.read { [byID] in
+            (byID ? $0.topic(key.topicID) : $0.topic(key.topic))?.partitions
+        }
+        return partitions.map(Topic.readable)
+            ?? .refused(byID ? .unknownTopicId : .unknownTopicOrPartition)
     }
 }
 

@@ -20,11 +20,13 @@ package struct FetchHandler: CallbackHandler {
     let cache: MetadataCache
     let sessions: [FetchSessions]
     let fetchMaxBytes: Int
+    let checksSkippedReads: Bool
 
-    package init(cache: MetadataCache, sessions: [FetchSessions], fetchMaxBytes: Int) {
+    package init(cache: MetadataCache, sessions: [FetchSessions], settings: BrokerSettings) {
         self.cache = cache
         self.sessions = sessions
-        self.fetchMaxBytes = fetchMaxBytes
+        fetchMaxBytes = settings.fetchMaxBytes
+        checksSkippedReads = settings.checksSkippedReads
     }
 
     package func begin(
@@ -65,73 +67,95 @@ package struct FetchHandler: CallbackHandler {
             budget: budget,
             signal: signal
         )
-        var planned: [FetchPlan.Partition] = []
         while let fetch = await inbox.next(from: client) {
-            let response = await respond(
-                to: fetch.request,
-                fetch.context,
-                sessions,
-                ownSession: inbox.session.load(ordering: .relaxed),
-                reader: &reader,
-                planned: &planned
-            )
-            fetch.answer.pending.recordBytes = response.recordBytes
-            fetch.answer.give(response)
-            // Only now does the connection count the records.
-            reader.end()
-            planned.emptyForNextFetch()
+            let (request, context) = (fetch.request, fetch.context)
+            guard (0...1).contains(request.isolationLevel) else {
+                fetch.answer.give(FetchResponse(refusing: request, version: context.apiVersion))
+                continue
+            }
+            let own = inbox.session.load(ordering: .relaxed)
+            switch open(request, context, sessions, ownSession: own, spare: reader.spare) {
+            case .rejected(let code): fetch.answer.give(FetchResponse(error: code))
+            case .plan(let plan):
+                begin(request, context, in: plan.session)
+                reader.begin(request, in: plan.session)
+                await reader.read()
+                fetch.answer.pending.recordBytes = reader.countTraffic()
+                let response = respond(to: request, context, plan, &reader)
+                fetch.answer.give(response)
+                // Only now does the connection count the records.
+                reader.end()
+                sessions.steps.increment(by: plan.session.endFetch())
+            }
         }
+    }
+
+    private func open(
+        _ request: FetchRequest,
+        _ context: RequestContext,
+        _ sessions: isolated FetchSessions,
+        ownSession: Int32,
+        spare: FetchSession
+    ) -> FetchSessions.Opening {
+        // A connection has one fetch in progress at a time, and so has its session: otherwise small
+        // requests over many connections could each stand for all partitions of one large session.
+        var request = request
+        if request.sessionId != ownSession {
+            if request.isIncremental { return .rejected(.fetchSessionIdNotFound) }
+            // Nor may it close the session of another connection.
+            request.sessionId = 0
+        }
+        let opening = sessions.open(request, usesTopicIDs: context.apiVersion >= 13, spare: spare)
+        if case .plan(let plan) = opening, plan.sessionID != 0, !plan.isIncremental {
+            sessions.keep(plan.sessionID, for: context.client)
+        }
+        return opening
+    }
+
+    private func begin(_ request: FetchRequest, _ context: RequestContext, in session: FetchSession)
+    {
+        var terms = FetchSession.Terms(
+            isReadCommitted: request.isolationLevel == 1,
+            mayFollow: context.apiVersion >= 11 && request.isFromConsumer
+        )
+        if terms.mayFollow, !request.rackId.isEmpty {
+            terms.nearNodes = nodes(in: request.rackId, for: context.client)
+        }
+        var authorization = FetchAuthorization(
+            context.access,
+            isFromConsumer: request.isFromConsumer,
+            byID: session.usesTopicIDs,
+            in: cache.published
+        )
+        session.begin(terms, &authorization)
+        if checksSkippedReads { FetchSessionCheck.start(session, &authorization, on: cache.shards) }
+    }
+
+    /// None if this node is in the rack; clients are not sent to a fenced broker.
+    private func nodes(in rack: String, for client: ClientConnection) -> [Int32] {
+        let addresses = ClientAddresses(for: client, in: cache)
+        let ids = addresses.image.brokers.filter { !$0.isFenced && $0.rack == rack }.map(\.id)
+        return ids.contains(cache.nodeID) ? [] : ids.filter { !addresses.unreachable.contains($0) }
     }
 
     private func respond(
         to request: FetchRequest,
         _ context: RequestContext,
-        _ sessions: isolated FetchSessions,
-        ownSession: Int32,
-        reader: inout FetchReader,
-        planned: inout [FetchPlan.Partition]
-    ) async -> FetchResponse {
-        let version = context.apiVersion
-        guard (0...1).contains(request.isolationLevel) else {
-            return FetchResponse(refusing: request, version: version)
-        }
-        // A connection has one fetch in progress at a time, and so has its session: otherwise small
-        // requests over many connections could each stand for all partitions of one large session.
-        var request = request
-        if request.sessionId != ownSession {
-            if request.isIncremental { return FetchResponse(error: .fetchSessionIdNotFound) }
-            // Nor may it close the session of another connection.
-            request.sessionId = 0
-        }
-        let plan: FetchPlan
-        switch sessions.open(request, usesTopicIDs: version >= 13, buffer: &planned) {
-        case .rejected(let code): return FetchResponse(error: code)
-        case .plan(let made): plan = made
-        }
-        if plan.sessionID != 0 && !plan.isIncremental {
-            sessions.keep(plan.sessionID, for: context.client)
-        }
-        // From here on consumers know that they may read from followers (KIP-392).
-        let mayFollow = version >= 11 && request.isFromConsumer
-        let authorization = FetchAuthorization(
-            plan,
-            isFromConsumer: request.isFromConsumer,
-            context.access
-        )
-        reader.begin(request, plan: authorization.allowed, mayFollow: mayFollow)
-        await reader.read()
-        reader.countTraffic()
+        _ plan: FetchPlan,
+        _ reader: inout FetchReader
+    ) -> FetchResponse {
         reader.rememberReferrals()
-        reader.nameLeaders(version >= 16)
-        var results = authorization.results(with: reader.results)
-        if mayFollow, !request.rackId.isEmpty { referToLeaders(&results) }
-        var response = sessions.close(plan, results)
-        if version < 6 { response.translateErrors() }
+        reader.nameLeaders(context.apiVersion >= 16)
+        if plan.session.terms.mayFollow, !request.rackId.isEmpty {
+            referToLeaders(&reader.results.found)
+        }
+        var response = reader.results.response(to: plan)
+        if context.apiVersion < 6 { response.translateErrors() }
         response.nodeEndpoints = LeaderHints.endpoints(
             at: ClientAddresses(for: context.client, in: cache),
-            among: reader.results
+            among: reader.results.order
         ) {
-            $0.outcome.leader
+            reader.results.found[$0].outcome.leader
         }
         return response
     }
@@ -143,7 +167,7 @@ package struct FetchHandler: CallbackHandler {
     private func referToLeaders(_ results: inout [FetchResult]) {
         for index in results.indices where results[index].outcome.error == .notLeaderOrFollower {
             guard results[index].outcome.highWatermark >= 0,
-                let partition = cache.image.partition(ofGroup: results[index].groupID),
+                let partition = results[index].groupID.flatMap(cache.image.partition(ofGroup:)),
                 let leader = cache.otherLeader(of: partition)
             else { continue }
             results[index].outcome.error = .none
@@ -177,10 +201,6 @@ extension FetchResponse {
             }
             return topic
         }
-    }
-
-    fileprivate var recordBytes: Int {
-        responses.reduce(0) { $1.partitions.reduce($0) { $0 + ($1.records?.count ?? 0) } }
     }
 
     /// Before version 6 clients do not know the error of a disk.

@@ -14,6 +14,17 @@ import Synchronization
 ///
 /// Its arrays keep their memory from one fetch to the next, so that a steady fetch allocates none.
 struct FetchReader {
+    /// What a round of reads has found, over all its partitions.
+    private struct Round {
+        var recordBytes = 0
+        var mustBeTold = false
+        var isFinal = false
+        var hasGap = false
+        var hasDownload = false
+        var lacksMemory = false
+        var lacksWatch = false
+    }
+
     private let cache: MetadataCache
     /// The most record bytes of a response, whatever its request allows.
     private let fetchMaxBytes: Int
@@ -25,20 +36,18 @@ struct FetchReader {
     private let shards: FetchFanOut
 
     private var referrals = Referrals()
-    private var plan = FetchPlan()
+    /// For fetches without a session.
+    let spare: FetchSession
+    private var session: FetchSession
     private var maxBytes = 0
     private var minBytes = 0
     private var deadline: Int64 = 0
-    private(set) var results: [FetchResult] = []
-    /// The partitions that exist, as places in `plan.partitions`, in the client's order.
-    private var known: [Int] = []
-
-    private var mayFollow = false
-    /// Of a consumer that may be sent to a follower, but for the partitions at these places.
-    private var rack: String?
-    /// Followers that lack the consumer's listener.
-    private var unreachable: [Int32] = []
-    private var servedHere: Set<Int> = []
+    var results = FetchResults()
+    /// How many of the results are of partitions that cannot be read.
+    private var refusedCount = 0
+    /// The places of the partitions that the last round has read, in the order of their turns.
+    private var reading: [Int] = []
+    private var round = Round()
     /// From its first wait for records on, its downloads go before those of fetches that do not wait.
     private var waits = false
 
@@ -57,145 +66,141 @@ struct FetchReader {
         self.signal = signal
         charge = RecordsCharge(to: budget)
         timeout = FetchTimeout(firing: signal, on: client.loop)
-        shards = FetchFanOut(to: cache.shards, from: client.loop, signal: signal, charge: charge)
+        shards = FetchFanOut(to: cache.shards, from: client.loop, charge: charge)
+        spare = FetchSession(on: cache.shards)
+        session = spare
     }
 
-    /// Begins a fetch; ``end()`` must follow before the next.
-    mutating func begin(_ request: FetchRequest, plan: FetchPlan, mayFollow: Bool) {
-        self.plan = plan
-        self.mayFollow = mayFollow
-        rack = mayFollow && !request.rackId.isEmpty ? request.rackId : nil
-        unreachable = rack == nil ? [] : ClientAddresses(for: client, in: cache).unreachable
+    /// Begins to read for a session whose fetch has begun; ``end()`` must follow before the next.
+    mutating func begin(_ request: FetchRequest, in session: FetchSession) {
+        self.session = session
         maxBytes = min(max(0, Int(request.maxBytes)), fetchMaxBytes)
         minBytes = min(Int(request.minBytes), maxBytes)
         deadline =
             client.loop.clock.monotonicNanoseconds + .milliseconds(Int64(max(0, request.maxWaitMs)))
         waits = false
-        results.reserveCapacity(plan.partitions.count)
-        known.reserveCapacity(plan.partitions.count)
-        let image = cache.image
-        for (place, partition) in plan.partitions.enumerated() {
-            switch FetchReader.locate(partition, byID: plan.usesTopicIDs, in: image) {
-            case .success(let groupID):
-                results.append(FetchResult(groupID: groupID, outcome: ReadOutcome(error: .none)))
-                known.append(place)
-            case .failure(let problem):
-                results.append(FetchResult(outcome: ReadOutcome(error: problem.code)))
-            }
-        }
-        if rack != nil { findServedHere() }
+        refusedCount = 0
     }
 
     /// Releases the records and their charge; call it once the connection counts the response.
     mutating func end() {
         charge.releaseAll()
-        plan = FetchPlan()
-        rack = nil
-        servedHere = []
+        session = spare
         shards.end()
-        results.emptyForNextFetch()
-        known.emptyForNextFetch()
+        results.empty()
+        reading.emptyForNextFetch()
     }
 
-    private mutating func findServedHere() {
-        let now = client.loop.clock.monotonicNanoseconds
-        for (place, partition) in plan.partitions.enumerated() {
-            let group = results[place].groupID
-            if !referrals.mayRefer(group, at: partition.fetchOffset, now: now) {
-                servedHere.insert(place)
+    /// Adds a result for each partition that has become due.
+    private mutating func collectDue() {
+        session.collectChanges()
+        guard results.found.count < session.due.count else { return }
+        results.found.reserveCapacity(session.due.count)
+        let now = session.terms.nearNodes.isEmpty ? nil : client.loop.clock.monotonicNanoseconds
+        for slot in session.due[results.found.count...] {
+            let entry = session[slot]
+            var result = FetchResult(
+                slot: slot,
+                turn: entry.turn,
+                outcome: ReadOutcome(error: .none)
+            )
+            switch entry.source {
+            case .group(let group):
+                result.groupID = group
+                if let now {
+                    result.staysHere = !referrals.mayRefer(group, at: entry.fetchOffset, now: now)
+                }
+            case .refused(let error):
+                result.outcome.error = error
+                refusedCount += 1
             }
+            results.found.append(result)
         }
+        results.sort()
     }
 
     /// Counts the records of the response as fetched.
-    func countTraffic() {
-        for place in known where results[place].outcome.recordBytes > 0 {
-            guard let (traffic, offsets) = results[place].outcome.source else { continue }
-            traffic.fetched(records: offsets, bytes: results[place].outcome.records.count)
+    ///
+    /// - Returns: Their bytes, with those of gap batches.
+    func countTraffic() -> Int {
+        var total = 0
+        for place in reading {
+            let bytes = results.found[place].outcome.records.count
+            total += bytes
+            guard bytes > 0, !results.found[place].outcome.isGap,
+                let (traffic, offsets) = results.found[place].outcome.source
+            else { continue }
+            traffic.fetched(records: offsets, bytes: bytes)
         }
+        return total
     }
 
     mutating func rememberReferrals() {
-        guard rack != nil else { return }
-        // Who asks again where there was nothing yet has not been sent in vain.
-        let referred = results.indices.filter {
-            let outcome = results[$0].outcome
-            let end = plan.isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
-            return outcome.preferredReplica != nil && plan.partitions[$0].fetchOffset < end
-        }
-        guard !referred.isEmpty else { return }
+        guard round.mustBeTold, !session.terms.nearNodes.isEmpty else { return }
         let now = client.loop.clock.monotonicNanoseconds
-        for place in referred {
-            let offset = plan.partitions[place].fetchOffset
-            referrals.refer(results[place].groupID, at: offset, now: now)
+        for place in reading {
+            let result = results.found[place]
+            let (outcome, offset) = (result.outcome, session[result.slot].fetchOffset)
+            let isReadCommitted = session.terms.isReadCommitted
+            let end = isReadCommitted ? outcome.lastStableOffset : outcome.highWatermark
+            // Who asks again where there was nothing yet has not been sent in vain.
+            guard outcome.preferredReplica != nil, offset < end, let group = result.groupID else {
+                continue
+            }
+            referrals.refer(group, at: offset, now: now)
         }
     }
 
     /// Names the leaders of partitions that were asked of the wrong node (KIP-951), or, for a client
     /// that does not know of that, none.
     mutating func nameLeaders(_ isUnderstood: Bool) {
-        for place in known where results[place].outcome.error != .none {
+        for place in reading where results.found[place].outcome.error != .none {
             guard isUnderstood else {
-                results[place].outcome.leader = nil
+                results.found[place].outcome.leader = nil
                 continue
             }
-            let outcome = results[place].outcome
+            let outcome = results.found[place].outcome
             guard outcome.error == .notLeaderOrFollower, outcome.leader == nil else { continue }
             // No replica here knows better than the metadata.
             let image = cache.image
-            guard let partition = image.partition(ofGroup: results[place].groupID),
+            guard let partition = results.found[place].groupID.flatMap(image.partition(ofGroup:)),
                 let found = cache.leadership(of: partition, in: image),
                 found.leader != cache.nodeID
             else { continue }
-            results[place].outcome.leader = KnownLeader(id: found.leader, epoch: found.epoch)
+            results.found[place].outcome.leader = KnownLeader(id: found.leader, epoch: found.epoch)
         }
-    }
-
-    private struct Unknown: Error { let code: ErrorCode }
-
-    private static func locate(
-        _ partition: FetchPlan.Partition,
-        byID: Bool,
-        in image: MetadataImage
-    ) -> Result<UInt64, Unknown> {
-        let topic = byID ? image.topic(partition.topicID) : image.topic(partition.topic)
-        guard let topic else {
-            return .failure(Unknown(code: byID ? .unknownTopicId : .unknownTopicOrPartition))
-        }
-        guard partition.index >= 0, Int(partition.index) < topic.partitions.count else {
-            return .failure(Unknown(code: .unknownTopicOrPartition))
-        }
-        return .success(topic.partitions[Int(partition.index)].groupID)
     }
 
     /// Reads until there is enough, something is wrong that the client must know, time is up, or
     /// nobody is there any more.
     mutating func read() async {
-        await readOnce(registration)
+        await readOnce(watching)
         var memoryDeadline: Int64?
         while !isEnough && !client.hasEnded {
             let now = client.loop.clock.monotonicNanoseconds
-            if lacksMemory {
+            if round.lacksMemory {
                 let end = memoryDeadline ?? now + Self.memoryTimeout
                 memoryDeadline = end
                 guard now < end else { return }
                 await waitForMemory(atMost: end - now)
             } else {
                 // A request that only waits must not keep others from being read.
-                let hasGap = results.contains { $0.outcome.isGap }
-                let end = hasGap ? deadline + Self.gapDelay : deadline
+                let end = round.hasGap ? deadline + Self.gapDelay : deadline
                 guard now < end, !budget.isExhausted else { return }
-                // A shard has not registered if its records seemed enough, and then did not fit.
-                if mustPromoteDownloads || !shards.isRegistered {
+                // Downloads were started for a fetch that does not wait, or a shard has set no
+                // watches because its records seemed enough, and then did not fit.
+                if round.hasDownload && !waits || round.lacksWatch {
                     waits = true
                     await readOnce(.always)
                     continue
                 }
                 await waitForRecords(until: min(end, now + Self.longestWait))
             }
-            await readOnce(registration)
-            // Pause, so that not every commit causes a full read.
-            if !isEnough && !isNothing { await client.loop.sleep(nanoseconds: Self.pause) }
+            await readOnce(watching)
+            // Pause, so that not every commit has the records read again.
+            if !isEnough && round.recordBytes > 0 {
+                await client.loop.sleep(nanoseconds: Self.pause)
+            }
         }
     }
 
@@ -217,136 +222,156 @@ struct FetchReader {
         charge.pool.forget(signal)
     }
 
-    /// Whether downloads were started for a fetch that does not wait, and it is about to.
-    private var mustPromoteDownloads: Bool {
-        !waits && results.contains { $0.outcome.download != nil }
-    }
-
     /// Drops the records found so far: they are read again afterwards.
     private mutating func waitForRecords(until end: Int64) async {
         waits = true
         dropRecords()
         // A download goes on into the cache if the fetch ends first.
         var downloads: [(completion: DownloadCompletion, token: Int)] = []
-        for place in known {
-            guard let download = results[place].outcome.download else { continue }
+        for place in reading where round.hasDownload {
+            guard let download = results.found[place].outcome.download else { continue }
             downloads.append((download, download.notify { [signal] in signal.fire() }))
         }
+        session.changes.notify(signal)
         timeout.start(until: end)
         await signal.wait()
         timeout.stop()
         for download in downloads { download.completion.forget(download.token) }
     }
 
-    private var isNothing: Bool { results.allSatisfy { $0.outcome.recordBytes == 0 } }
-
-    private var lacksMemory: Bool { results.contains { $0.outcome.omission == .noMemory } }
-
     /// As in Kafka, a partition that does not exist does not end the wait for those that do.
     private var isEnough: Bool {
-        var bytes = 0
-        for place in known {
-            if results[place].outcome.mustBeTold { return true }
-            bytes += results[place].outcome.recordBytes
-        }
+        if round.mustBeTold { return true }
         // Even a fetch that never waits for records waits for memory, or its client would spin.
-        if lacksMemory { return bytes > 0 }
-        return bytes >= minBytes || known.isEmpty || results.contains { $0.outcome.isFinal }
+        if round.lacksMemory { return round.recordBytes > 0 }
+        return round.recordBytes >= minBytes || refusedCount == session.count || round.isFinal
     }
 
     private mutating func dropRecords() {
-        for place in known { results[place].outcome.records = ByteRope() }
+        for place in reading { results.found[place].outcome.records = ByteRope() }
         charge.releaseAll()
     }
 
-    private func item(_ place: Int, _ mode: ReadMode) -> ReadItem {
-        let partition = plan.partitions[place]
-        return ReadItem(
-            groupID: results[place].groupID,
-            offset: partition.fetchOffset,
-            maxBytes: partition.maxBytes,
-            mode: mode,
-            currentLeaderEpoch: partition.currentLeaderEpoch,
-            lastFetchedEpoch: partition.lastFetchedEpoch,
-            mayFollow: mayFollow,
-            rack: servedHere.contains(place) ? nil : rack,
-            unreachable: unreachable,
-            isReadCommitted: plan.isReadCommitted,
+    private func item(_ place: Int, _ entry: FetchSession.Entry, _ mode: ReadMode) -> ReadItem {
+        guard let group = results.found[place].groupID else {
+            preconditionFailure(
+                "the refused partition in slot \(results.found[place].slot) is read"
+            )
+        }
+        return entry.readItem(
+            of: group,
+            mode,
+            under: session.terms,
+            staysHere: results.found[place].staysHere,
             waits: waits
         )
     }
 
-    private var registration: ShardFetch.Registration {
+    /// A session watches also between its fetches.
+    private var watching: ShardFetch.Watching {
+        if session.isKept { return .always }
         let mayWait = minBytes > 0 && client.loop.clock.monotonicNanoseconds < deadline
-        return mayWait ? .unlessEnough(minBytes: minBytes) : .cancel
+        return mayWait ? .unlessEnough(minBytes: minBytes) : .never
     }
 
-    /// Serves the partitions in the client's order; in one round if all is in memory and fits.
-    private mutating func readOnce(_ registration: ShardFetch.Registration) async {
+    /// Serves the partitions that are due, by their turns; in one round if all is in memory and fits.
+    private mutating func readOnce(_ watching: ShardFetch.Watching) async {
         dropRecords()
         // This may undo the signal of the connection's end, which is checked before each wait.
         signal.reset()
-        let limit = min(maxBytes, charge.pool.share)
-        var space = ResponseSpace(bytes: limit)
-        let mode: ReadMode = known.count > 1 ? .ahead(bytes: limit) : .inOrder(space)
-        for place in known { shards.add(item(place, mode), at: place, of: known.count) }
-        await shards.read(registration)
+        var space = ResponseSpace(bytes: min(maxBytes, charge.pool.share))
+        planFirstRound(within: space)
+        await shards.read(watching, for: session.changes)
         takeOutcomes()
-        guard known.count > 1 else { return }
-        for (position, place) in known.enumerated() {
-            if mustRead(place, within: space) {
+        round = Round()
+        for position in reading.indices {
+            let place = reading[position]
+            if reading.count > 1, mustRead(place, within: space) {
                 dropRecords(at: place)
                 if space.isUsedUp {
-                    results[place].outcome.isFinal = true
+                    results.found[place].outcome.isFinal = true
                 } else {
                     planRound(from: position, within: space)
-                    await shards.read(.unchanged)
+                    await shards.read(.never, for: session.changes)
                     takeOutcomes()
                 }
             }
-            space.take(results[place].outcome, partitionMaxBytes: plan.partitions[place].maxBytes)
+            accept(place, into: &space)
         }
+    }
+
+    private mutating func planFirstRound(within space: ResponseSpace) {
+        collectDue()
+        reading.removeAll(keepingCapacity: true)
+        reading.reserveCapacity(results.order.count)
+        for place in results.order
+        where results.found[place].groupID != nil && !session[results.found[place].slot].isQuiet {
+            reading.append(place)
+        }
+        let mode: ReadMode = reading.count > 1 ? .ahead(bytes: space.bytes) : .inOrder(space)
+        for place in reading {
+            let slot = results.found[place].slot
+            let entry = session[slot]
+            let watch = entry.watch == 0 ? session.makeWatch(for: slot) : nil
+            shards.add(item(place, entry, mode), at: place, of: reading.count, watch: watch)
+        }
+    }
+
+    /// The outcome at `place` is final for this round.
+    private mutating func accept(_ place: Int, into space: inout ResponseSpace) {
+        let (slot, staysHere) = (results.found[place].slot, results.found[place].staysHere)
+        let (entry, outcome) = (session[slot], results.found[place].outcome)
+        space.take(outcome, partitionMaxBytes: Int(entry.maxBytes))
+        round.recordBytes += outcome.recordBytes
+        if outcome.isFinal { round.isFinal = true }
+        if outcome.isGap { round.hasGap = true }
+        if outcome.download != nil { round.hasDownload = true }
+        if outcome.omission == .noMemory { round.lacksMemory = true }
+        if entry.watch == 0 { round.lacksWatch = true }
+        if outcome.mustBeTold { round.mustBeTold = true }
+        let isSteady = !outcome.mustBeTold && !outcome.awaitsNearReplica && !staysHere
+        session.noteRead(outcome, at: slot, isSteady: isSteady)
     }
 
     /// Whether what was read ahead differs from what a read in order would give.
     private func mustRead(_ place: Int, within space: ResponseSpace) -> Bool {
-        if case .deferred = results[place].outcome.omission { return true }
-        let count = results[place].outcome.records.count
-        let isBatchTooLarge = count == 0 && results[place].outcome.isFinal
+        if case .deferred = results.found[place].outcome.omission { return true }
+        let count = results.found[place].outcome.records.count
+        let isBatchTooLarge = count == 0 && results.found[place].outcome.isFinal
         return count > space.bytes || isBatchTooLarge && space.mustReturnOne
     }
 
     /// The partition whose turn it is, and the deferred ones after it that fit even if all before
     /// them take what they expect.
     private func planRound(from position: Int, within space: ResponseSpace) {
-        let first = known[position]
-        shards.add(item(first, .inOrder(space)), at: first, of: 1)
-        guard case .deferred(let expected) = results[first].outcome.omission else { return }
+        func add(_ place: Int, _ mode: ReadMode) {
+            shards.add(item(place, session[results.found[place].slot], mode), at: place)
+        }
+        let first = reading[position]
+        add(first, .inOrder(space))
+        guard case .deferred(let expected) = results.found[first].outcome.omission else { return }
         var free = space.bytes - expected
-        for place in known[(position + 1)...] {
-            free -= results[place].outcome.records.count
-            guard case .deferred(let bytes) = results[place].outcome.omission else { continue }
+        for place in reading[(position + 1)...] {
+            free -= results.found[place].outcome.records.count
+            guard case .deferred(let bytes) = results.found[place].outcome.omission else {
+                continue
+            }
             guard bytes > 0, bytes <= free else { return }
             free -= bytes
-            shards.add(item(place, .overlapping(bytes: bytes)), at: place, of: 1)
+            add(place, .overlapping(bytes: bytes))
         }
     }
 
     private mutating func takeOutcomes() {
-        let shards = self.shards
-        shards.drain { place, item, outcome in
-            results[place].outcome = outcome
-            // A batch that is larger than expected may still be within the limits.
-            if case .overlapping(let bytes) = item.mode, bytes < item.maxBytes,
-                outcome.records.isEmpty, outcome.isFinal
-            {
-                results[place].outcome.omission = .deferred(bytes: item.maxBytes)
-            }
+        let (shards, session) = (self.shards, self.session)
+        shards.drain { tag, outcome in
+            swap(&results.found[tag.place].outcome, &outcome)
+            if let watch = tag.watch { session.adopt(watch) }
         }
     }
 
     private mutating func dropRecords(at place: Int) {
-        charge.release(results[place].outcome.records)
-        results[place].outcome.records = ByteRope()
+        charge.release(results.found[place].outcome.records)
+        results.found[place].outcome.records = ByteRope()
     }
 }

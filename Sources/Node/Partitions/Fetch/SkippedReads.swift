@@ -1,0 +1,68 @@
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Platform
+
+/// The offsets that a fetch response reports of a partition.
+package struct ReportedOffsets: Sendable, Equatable {
+    package let highWatermark: Int64
+    package let lastStableOffset: Int64
+    package let logStartOffset: Int64
+
+    package init(_ outcome: borrowing ReadOutcome) {
+        highWatermark = outcome.highWatermark
+        lastStableOffset = outcome.lastStableOffset
+        logStartOffset = outcome.logStartOffset
+    }
+}
+
+/// A read that a fetch session leaves out; simulations perform it, to find changes that are not marked.
+package struct SkippedRead: Sendable {
+    private let item: ReadItem
+    private let watch: PartitionWatch
+    private let sent: ReportedOffsets?
+
+    /// `sent`: what the client believes.
+    package init(_ item: ReadItem, watch: PartitionWatch, sent: ReportedOffsets?) {
+        self.item = item
+        self.watch = watch
+        self.sent = sent
+    }
+
+    /// Hits `changeNotFetched` for each read that has news while its watch is still set.
+    package static func check(
+        _ reads: [SkippedRead],
+        for list: ChangedPartitions,
+        on shard: isolated PartitionShard
+    ) async {
+        for read in reads where await read.hasUnmarkedNews(for: list, on: shard) {
+            // A replica announces a new leader at the end of the turn in which it learns of it.
+            await shard.loop.sleep(nanoseconds: .milliseconds(1))
+            guard await read.hasUnmarkedNews(for: list, on: shard) else { continue }
+            CoverageMark.changeNotFetched.hit(read.item.groupID)
+        }
+    }
+
+    private func hasUnmarkedNews(
+        for list: ChangedPartitions,
+        on shard: isolated PartitionShard
+    ) async -> Bool {
+        guard let partition = shard.partition(ofGroup: item.groupID),
+            partition.fetches.has(watch, for: list)
+        else { return false }
+        // Behind an open transaction the read would ask for a lease, for records that it cannot have.
+        if partition.usesCompaction, let sent, item.offset < sent.highWatermark,
+            sent.lastStableOffset == partition.log.lastStableOffset.rawValue
+        {
+            return false
+        }
+        var outcomes: [ReadOutcome] = []
+        await shard.read([item], into: &outcomes)
+        CoverageMark.skippedReadChecked.hit()
+        let found = outcomes[0]
+        let hasNews =
+            found.mustBeTold || ReportedOffsets(found) != sent
+            || item.offset < found.readableEnd(for: item)
+        return hasNews && partition.fetches.has(watch, for: list)
+    }
+}
