@@ -39,6 +39,9 @@ open class File: @unchecked Sendable {
     /// Advises that these synced bytes need not stay in the page cache.
     open func dropCache(_ range: Range<Int>) {}
 
+    /// Advises that this handle reads in order, so that the kernel reads further ahead.
+    package func adviseSequentialReads() {}
+
     /// How many names the file has; `nil` if that is not known.
     open func linkCount() -> Int? { nil }
 

@@ -217,6 +217,8 @@ final class RealFile: File, @unchecked Sendable {
         _ = posix_fadvise(handle, range.lowerBound, range.count, POSIX_FADV_DONTNEED)
     }
 
+    override func adviseSequentialReads() { _ = posix_fadvise(handle, 0, 0, POSIX_FADV_SEQUENTIAL) }
+
     override func linkCount() -> Int? {
         var status = stat()
         return fstat(handle, &status) == 0 ? Int(status.st_nlink) : nil
