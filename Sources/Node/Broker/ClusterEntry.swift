@@ -273,8 +273,12 @@ struct ClusterEntry {
             properties.featureLevel = published.current.featureLevel
             try await properties.write(files, on: worker)
         }
-        await FeatureLevelMarker(published: published, files: files, worker: worker)
-            .follow(properties, upTo: settings.broker.maxFeatureLevel, on: boot.loop)
+        let marker = FeatureLevelMarker(published: published, files: files, worker: worker) {
+            [wal = boot.wal, platform = boot.platform] level in
+            // Earlier releases refuse the directory from here on, so none reads such a WAL.
+            if level >= .level4 { wal.allowOverlap { platform.makeWorker(name: "wal-commits") } }
+        }
+        await marker.follow(properties, upTo: settings.broker.maxFeatureLevel, on: boot.loop)
     }
 
     /// Registering gives up waiting for its own record, so the node may still have users and ACLs

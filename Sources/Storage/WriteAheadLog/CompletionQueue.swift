@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// Its two arrays take turns, so a steady load allocates nothing.
 final class CompletionQueue: @unchecked Sendable {
-    // Unchecked: `running` is confined to the loop, and `hasNews` to the WAL's current run.
+    // Unchecked: `running` is confined to the loop, and `hasNews` to the commit that is ending.
     private struct Item {
         let completion: WALBatch.Completion
         let result: Result<[WALPosition], WALError>
@@ -40,7 +40,7 @@ final class CompletionQueue: @unchecked Sendable {
 
 /// A ``CompletionQueue`` per loop that has submitted a batch.
 final class CompletionQueues: @unchecked Sendable {
-    // Unchecked: confined to the run that the intake has planned, of which there is one at a time.
+    // Unchecked: confined to the commit that is ending, of which there is one at a time.
     private var queues: [CompletionQueue] = []
 
     func add(_ result: Result<[WALPosition], WALError>, for batch: WALBatch) {

@@ -6,6 +6,9 @@
 /// three quarters of them are there; the others keep the processors busy during the fdatasync. One
 /// timeout is enough to forget: the expectation drops to what was there. A lone producer, and
 /// whoever comes after a pause, never waits.
+///
+/// Producers that send by a timer do not come sooner for an answer, so waiting for them only adds to
+/// their latency. When more than one wait in five times out, the next waits are skipped.
 struct GatherPolicy {
     enum Decision: Equatable {
         case write
@@ -16,7 +19,15 @@ struct GatherPolicy {
     /// Below this many records there is nothing to gain.
     private static let many = 4
 
+    /// A wait that is long enough earns one credit, and a timeout costs this many.
+    private static let timeoutCost = 4
+    private static let maxCredit = 4 * timeoutCost
+    /// So many waits are skipped once the credit is spent.
+    static let skippedWaits = 256
+
     private let maxWait: Int64
+    private var credit = maxCredit
+    private var skipsLeft = 0
     private let enoughBytes: Int
     private(set) var expected = 0
     private var lastCommit = Int64.min
@@ -37,11 +48,22 @@ struct GatherPolicy {
     /// What to do with what is pending, not having waited yet.
     mutating func decide(records: Int, bytes: Int, now: Int64) -> Decision {
         if lastCommit == .min || now - lastCommit > 4 * maxWait { expected = 0 }
-        return isEnough(records: records, bytes: bytes) ? .write : .wait(nanoseconds: maxWait)
+        if isEnough(records: records, bytes: bytes) { return .write }
+        guard skipsLeft == 0 else {
+            skipsLeft -= 1
+            expected = records
+            return .write
+        }
+        credit = min(credit + 1, Self.maxCredit)
+        return .wait(nanoseconds: maxWait)
     }
 
     /// The wait is over and not enough has come.
-    mutating func timedOut(records: Int) { expected = records }
+    mutating func timedOut(records: Int) {
+        expected = records
+        credit -= Self.timeoutCost + 1
+        if credit < 0 { (credit, skipsLeft) = (Self.timeoutCost, Self.skippedWaits) }
+    }
 
     /// A group of so many records is durable, and so many have come meanwhile.
     mutating func committed(records: Int, pending: Int, now: Int64) {

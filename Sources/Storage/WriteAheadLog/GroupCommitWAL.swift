@@ -7,7 +7,8 @@ import Synchronization
 /// Whatever was submitted while one fdatasync ran is written with one write and made durable with
 /// one more. What blocks runs on the worker it is given, except that on a fast disk a small group is
 /// written by the thread of the event loop that submits it (decision 14); making and recycling files
-/// runs on another worker, the preparer.
+/// runs on another worker, the preparer. On a disk with a high latency several commits are in flight,
+/// in a ``CommitPipeline`` (decision 102).
 ///
 /// | state | batches | left when |
 /// |---|---|---|
@@ -27,6 +28,13 @@ package final class GroupCommitWAL: Sendable {
 
     package typealias PressureHandler = @Sendable (_ below: UInt64) -> Void
 
+    /// A log on a fast disk never starts the pipeline's threads.
+    private enum LazyPipeline {
+        case forbidden
+        case allowed(makeWorker: @Sendable () -> Worker)
+        case made(CommitPipeline)
+    }
+
     private let configuration: WALConfiguration
     private let worker: Worker
     private let clock: any Clock
@@ -44,7 +52,9 @@ package final class GroupCommitWAL: Sendable {
     private let durableTerm: Atomic<UInt64>
     private let nextBatch = Atomic<UInt64>(0)
     private let inlineSync: Int64
-    private let typicalSync = Atomic(Int64.max)
+    private let expectedCommit = Atomic(Int64.max)
+    private let mayOverlap = Atomic(false)
+    private let pipeline = Mutex(LazyPipeline.forbidden)
     private let leastSync = Atomic(DiskCosts().syncNanoseconds)
     private let bandwidth = Atomic(DiskCosts().bytesPerSecond)
     private let poisonHandler = Mutex(LockedHandler<@Sendable () -> Void>())
@@ -85,6 +95,7 @@ package final class GroupCommitWAL: Sendable {
         writer = GroupWriter(
             configuration,
             inventory: inventory,
+            maker: maker,
             clock: clock,
             metrics: metrics,
             resuming: resumed,
@@ -187,20 +198,73 @@ package final class GroupCommitWAL: Sendable {
 
     private func run(_ ticket: UInt64?) {
         let now = clock.monotonicNanoseconds
-        switch intake.withLock({ $0.next(ticket, now: now) }) {
+        let latency = overlapLatency
+        switch intake.withLock({ $0.next(ticket, now: now, overlapLatency: latency) }) {
         case .nothing: return
         case .wait(let ticket, let nanoseconds):
             worker.execute(after: nanoseconds) { [self] in run(ticket) }
         case .commit: commit()
+        case .start(let overlap): start(overlap: overlap, now: now)
+        case .fail(let error): fail([], error)
         case .close: finishClosing()
         }
     }
 
+    // MARK: Overlapping
+
+    /// Lets commits overlap from now on, if the disk's latency is high.
+    ///
+    /// Releases before 0.4.0 would cut such batches, so call it only once they refuse the directory.
+    package func allowOverlap(makeWorker: @escaping @Sendable () -> Worker) {
+        pipeline.withLock { if case .forbidden = $0 { $0 = .allowed(makeWorker: makeWorker) } }
+        mayOverlap.store(configuration.syncs, ordering: .relaxed)
+    }
+
+    private var overlapLatency: Int64? {
+        let latency = leastSync.load(ordering: .relaxed)
+        guard latency >= configuration.overlapNanoseconds else { return nil }
+        return mayOverlap.load(ordering: .relaxed) && state == .writing ? latency : nil
+    }
+
+    private func makePipeline() -> CommitPipeline? {
+        pipeline.withLock { pipeline in
+            switch pipeline {
+            case .forbidden: return nil
+            case .made(let made): return made
+            case .allowed(let makeWorker):
+                let bytes = configuration.maxWriteBytes
+                let made = CommitPipeline(
+                    maxWriteBytes: bytes,
+                    clock: clock,
+                    makeWorker: makeWorker
+                )
+                pipeline = .made(made)
+                return made
+            }
+        }
+    }
+
+    private func start(overlap: Int, now: Int64) {
+        var group = intake.withLock { $0.takeGroup() }
+        guard let pipeline = makePipeline(), let placed = writer.place(group, overlap: overlap)
+        else {
+            if overlap == 0 { return commit(&group) }
+            return perform(intake.withLock { $0.postpone(group) }) { _ in }
+        }
+        if overlap > 0 { CoverageMark.walCommitsOverlap.hit() }
+        // The next run is on this worker too, so it cannot enter the pipeline first.
+        let next = intake.withLock { $0.started(now: now) }
+        pipeline.start(placed, for: self)
+        perform(next) { _ in }
+    }
+
     // MARK: Writing on the loop
 
+    private var isDiskFast: Bool { expectedCommit.load(ordering: .relaxed) < inlineSync }
+
     private func mayWriteInline(_ batch: WALBatch) -> Bool {
-        typicalSync.load(ordering: .relaxed) < inlineSync && !batch.hasReferences
-            && batch.bytes <= WALConfiguration.maxInlineBytes && batch.loop.isCurrent
+        isDiskFast && !batch.hasReferences && batch.bytes <= WALConfiguration.maxInlineBytes
+            && overlapLatency == nil && batch.loop.isCurrent
     }
 
     /// Like ``run(_:)``, on a loop; what would hold the loop up for long goes to the worker.
@@ -212,23 +276,25 @@ package final class GroupCommitWAL: Sendable {
             _ = loop.schedule(after: nanoseconds) { [self] in runInline(ticket, on: loop) }
         case .commit(isSmall: true): loop.executeBlocking(orOn: worker) { [self] in commit() }
         case .commit(isSmall: false): worker.execute { [self] in commit() }
+        case .start: preconditionFailure("a loop was asked to start an overlapping commit")
+        case .fail(let error): worker.execute { [self] in fail([], error) }
         case .close: worker.execute { [self] in finishClosing() }
         }
     }
 
     private func commit() {
         var group = intake.withLock { $0.takeGroup() }
+        commit(&group)
+    }
+
+    private func commit(_ group: inout [WALBatch]) {
         switch writer.commit(group) {
-        case .durable:
+        case .durable(let timing):
             let isShort = !writer.hasReserve { intake.withLock { $0.bytes } }
             // The writer is the next one's as soon as the intake knows.
             let mustAsk = writer.takeHasGrown() || (isShort && pressure < .diskLow)
             setState(isShort ? .short : .writing)
-            durableTerm.store(writer.highestTerm, ordering: .relaxed)
-            nextBatch.store(writer.nextNumber, ordering: .relaxed)
-            typicalSync.store(writer.estimator.typicalSync, ordering: .relaxed)
-            leastSync.store(writer.estimator.costs.syncNanoseconds, ordering: .relaxed)
-            bandwidth.store(writer.estimator.costs.bytesPerSecond, ordering: .relaxed)
+            publishDurable(term: writer.highestTerm, nextNumber: writer.nextNumber)
             var records = 0
             for index in group.indices {
                 completions.add(.success(writer.positions[index]), for: group[index])
@@ -239,7 +305,13 @@ package final class GroupCommitWAL: Sendable {
             completions.deliver()
             let now = clock.monotonicNanoseconds
             let next = intake.withLock {
-                $0.committed(records: records, emptied: group, isShort: isShort, now: now)
+                $0.committed(
+                    records: records,
+                    timing: timing,
+                    emptied: group,
+                    isShort: isShort,
+                    now: now
+                )
             }
             perform(next) { _ in }
             if mustAsk { askForSpace() }
@@ -253,15 +325,22 @@ package final class GroupCommitWAL: Sendable {
             }
             perform(retry) { _ in }
             if mustAsk { askForSpace() }
-        case .failed(let error):
-            CoverageMark.walPoisoned.hit()
-            fail(group, .poisoned(error))
+        case .failed(let error): fail(group, .poisoned(error))
         }
+    }
+
+    private func publishDurable(term: UInt64, nextNumber: UInt64) {
+        durableTerm.store(term, ordering: .relaxed)
+        nextBatch.store(nextNumber, ordering: .relaxed)
+        expectedCommit.store(writer.estimator.expectedNanoseconds, ordering: .relaxed)
+        leastSync.store(writer.estimator.costs.syncNanoseconds, ordering: .relaxed)
+        bandwidth.store(writer.estimator.costs.bytesPerSecond, ordering: .relaxed)
     }
 
     /// Nothing is ever written again: `group` and all behind it fail.
     private func fail(_ group: [WALBatch], _ error: WALError) {
         if case .poisoned = error { setState(.poisoned) } else { setState(.closed) }
+        if isPoisoned { CoverageMark.walPoisoned.hit() }
         let all = group + intake.withLock { $0.end(error) }
         for batch in all { completions.add(.failure(error), for: batch) }
         completions.deliver()
@@ -434,5 +513,34 @@ package final class GroupCommitWAL: Sendable {
         }
         guard let completion else { return }
         end(error, completion)
+    }
+}
+
+extension GroupCommitWAL: CommitPipelineOwner {
+    func commitEnded(_ commit: PipelinedCommit, failure: WALError?, isLast: Bool) {
+        let result: Result<CommitTiming, WALError>
+        if let failure {
+            if case .poisoned = failure { setState(.poisoned) }
+            for batch in commit.group { completions.add(.failure(failure), for: batch) }
+            result = .failure(failure)
+        } else {
+            let header = commit.header
+            result = .success(writer.record(header, batches: commit.group.count, commit.times))
+            publishDurable(term: header.highestTerm, nextNumber: header.number + 1)
+            if isLast { setState(.writing) }
+            for (batch, positions) in zip(commit.group, commit.positions) {
+                completions.add(.success(positions), for: batch)
+            }
+        }
+        commit.group = []
+        completions.deliver()
+        perform(intake.withLock { $0.ended(result) }) { _ in }
+    }
+
+    func commitFoundDiskFull() -> Bool {
+        let mustAsk = pressure < .diskLow
+        setState(.full)
+        if mustAsk { worker.execute { [self] in askForSpace() } }
+        return intake.withLock { !$0.isClosing }
     }
 }

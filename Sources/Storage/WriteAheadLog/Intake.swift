@@ -8,7 +8,8 @@ import Platform
 /// | scheduled | planned or under way | it found nothing, or everything is written |
 /// | gathering | planned for the end of the wait | enough is there, or the wait ends |
 /// | stalled | planned for the next attempt | the disk has room again |
-/// | short | planned for a look at the disk | something is submitted, or the disk has room again |
+/// | checking | planned, to look for room or to confirm the end | something is submitted, or it runs |
+/// | blocked | planned at most for the next start | a commit in flight ends, or the next may start |
 /// | ended | not planned | never |
 ///
 /// A plan for later has a ticket, and the next plan makes it void. While the phase is `scheduled`
@@ -19,7 +20,8 @@ struct Intake {
         case scheduled
         case gathering
         case stalled
-        case short
+        case checking
+        case blocked
         case ended(WALError)
     }
 
@@ -34,14 +36,20 @@ struct Intake {
     /// What a run does.
     enum Step {
         case nothing
-        /// Commit ``takeGroup()``; without a batch it is only seen whether there is room.
+        /// Commit ``takeGroup()``; without a batch that only looks for room and confirms the end.
         case commit(isSmall: Bool)
+        /// Start ``takeGroup()`` in the pipeline, behind so many commits in flight.
+        case start(overlap: Int)
+        /// A commit in the pipeline has failed, and all have ended.
+        case fail(WALError)
         case wait(ticket: UInt64, nanoseconds: Int64)
         case close
     }
 
     private static let firstRetry = Int64.milliseconds(5)
     private static let lastRetry = Int64.milliseconds(500)
+    /// After overlapping commits, a log that is idle for so long records that they are durable.
+    static let confirmationDelay = Int64.milliseconds(5)
 
     private(set) var phase = Phase.idle
     private(set) var policy: GatherPolicy
@@ -54,6 +62,10 @@ struct Intake {
     private var ticket: UInt64 = 0
     private var retryDelay = Intake.firstRetry
     private(set) var isClosing = false
+    private var overlapPolicy = OverlapPolicy()
+    /// Commits in the pipeline.
+    private var inFlight = 0
+    private var pipelineFailure: WALError?
 
     init(_ profile: WALProfile) {
         policy = GatherPolicy(profile)
@@ -69,7 +81,7 @@ struct Intake {
         records += batch.gatheredRecords
         bytes += batch.bytes
         switch phase {
-        case .idle, .short: return plan()
+        case .idle, .checking: return plan()
         case .gathering where batch.hasReferences: return plan()
         case .gathering where policy.isEnough(records: records, bytes: bytes): return plan()
         default: return .nothing
@@ -80,7 +92,7 @@ struct Intake {
     mutating func retry() -> Action {
         switch phase {
         case .stalled: plan()
-        case .short: planLook(after: 0)
+        case .checking: planCheck(after: 0)
         default: .nothing
         }
     }
@@ -98,18 +110,22 @@ struct Intake {
         return .runNow
     }
 
-    private mutating func planLook(after delay: Int64) -> Action {
-        phase = .short
+    private mutating func planCheck(after delay: Int64) -> Action {
+        phase = .checking
         ticket += 1
         return .run(ticket: ticket, after: delay)
     }
 
     // MARK: From the worker
 
-    mutating func next(_ ticket: UInt64?, now: Int64) -> Step {
+    /// `overlapLatency` is the disk's latency if commits may overlap.
+    mutating func next(_ ticket: UInt64?, now: Int64, overlapLatency: Int64? = nil) -> Step {
         guard ticket == nil || ticket == self.ticket else { return .nothing }
+        let latency = overlapPolicy.isPaused || pipelineFailure != nil ? nil : overlapLatency
+        if inFlight > 0 { return nextInPipeline(latency: latency, now: now) }
+        if let pipelineFailure { return .fail(pipelineFailure) }
         guard !pending.isEmpty else {
-            if phase == .short {
+            if phase == .checking {
                 phase = .scheduled
                 return .commit(isSmall: false)
             }
@@ -118,9 +134,11 @@ struct Intake {
         }
         let hasReferences = pending.contains { $0.hasReferences }
         switch phase {
-        case .idle, .short, .ended: return .nothing
+        case .idle, .checking, .blocked, .ended: return .nothing
         case .gathering: policy.timedOut(records: records)
         case .stalled: break
+        // Whoever comes later does not wait for this commit, so there is nothing to gather.
+        case .scheduled where latency != nil: return .start(overlap: 0)
         case .scheduled:
             let decision = policy.decide(records: records, bytes: bytes, now: now)
             if case .wait(let nanoseconds) = decision, !isClosing, !hasReferences {
@@ -131,6 +149,16 @@ struct Intake {
         phase = .scheduled
         // The sync of references may queue behind the next large write to a segment.
         return .commit(isSmall: bytes <= WALConfiguration.maxInlineBytes && !hasReferences)
+    }
+
+    private mutating func nextInPipeline(latency: Int64?, now: Int64) -> Step {
+        guard let latency, !pending.isEmpty, inFlight < OverlapPolicy.depth else {
+            phase = .blocked
+            return .nothing
+        }
+        let delay = overlapPolicy.delay(latency: latency, now: now)
+        phase = delay > 0 ? .blocked : .scheduled
+        return delay > 0 ? .wait(ticket: ticket, nanoseconds: delay) : .start(overlap: inFlight)
     }
 
     /// The oldest batches, up to the bound of a group but at least one.
@@ -159,26 +187,64 @@ struct Intake {
     /// `isShort`: of the disk only the reserve is left. `emptied` is the group's array.
     mutating func committed(
         records count: Int,
+        timing: CommitTiming?,
         emptied: [WALBatch],
         isShort: Bool,
         now: Int64
     ) -> Action {
         policy.committed(records: count, pending: records, now: now)
+        if let timing { overlapPolicy.record(timing) }
         spare = emptied
         retryDelay = Self.firstRetry
         guard pending.isEmpty && !isClosing else { return plan() }
-        if isShort { return planLook(after: Self.lastRetry) }
+        if isShort { return planCheck(after: Self.lastRetry) }
         phase = .idle
         return .nothing
     }
 
-    /// The disk had no room for a group, which goes back to the front.
-    mutating func stall(_ group: [WALBatch]) -> Action {
+    /// A group enters the pipeline.
+    mutating func started(now: Int64) -> Action {
+        inFlight += 1
+        overlapPolicy.started(now: now)
+        guard pending.isEmpty && !isClosing else { return plan() }
+        phase = .idle
+        return .nothing
+    }
+
+    /// A group cannot start beside others, and waits for them at the front.
+    mutating func postpone(_ group: [WALBatch]) -> Action {
+        putBack(group)
+        guard inFlight > 0 else { return plan() }
+        phase = .blocked
+        return .nothing
+    }
+
+    /// The oldest commit in the pipeline has ended; from any thread.
+    mutating func ended(_ result: Result<CommitTiming, WALError>) -> Action {
+        inFlight -= 1
+        var isOverlapped = false
+        switch result {
+        case .success(let timing):
+            overlapPolicy.record(timing)
+            isOverlapped = timing.isOverlapped
+        case .failure(let error): pipelineFailure = error
+        }
+        guard phase != .scheduled else { return .nothing }
+        guard pending.isEmpty && !isClosing && pipelineFailure == nil else { return plan() }
+        return inFlight == 0 && isOverlapped ? planCheck(after: Self.confirmationDelay) : .nothing
+    }
+
+    private mutating func putBack(_ group: [WALBatch]) {
         pending.insert(contentsOf: group, at: 0)
         for batch in group {
             records += batch.gatheredRecords
             bytes += batch.bytes
         }
+    }
+
+    /// The disk had no room for a group, which goes back to the front.
+    mutating func stall(_ group: [WALBatch]) -> Action {
+        putBack(group)
         phase = .stalled
         ticket += 1
         let delay = retryDelay

@@ -7,9 +7,13 @@ extension CoverageMark {
     package static let walPoisoned = Self("wal-poisoned")
     package static let walDamageReadOn = Self("wal-damage-read-on")
     package static let walEndLost = Self("wal-end-lost")
+    package static let walCommitsOverlap = Self("wal-commits-overlap")
+    package static let walEndConfirmed = Self("wal-end-confirmed")
+    package static let walOverlappedTailCut = Self("wal-overlapped-tail-cut")
 
     package static let writeAheadLogMarks: [Self] = [
         walFileRecycled, walFileGrown, walDiskFull, walPoisoned, walDamageReadOn, walEndLost,
+        walCommitsOverlap, walEndConfirmed, walOverlappedTailCut,
     ]
 }
 
@@ -23,5 +27,7 @@ extension PlantedMistake {
     package static let recoveryDropsRecords = Self()
     /// Recovery does not notice that the oldest or the newest file of the log is missing.
     package static let walBoundsIgnored = Self()
+    /// A batch's header calls the commits durable that are still in flight.
+    package static let commitsInFlightCalledDurable = Self()
 }
 #endif

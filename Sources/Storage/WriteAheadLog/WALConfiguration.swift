@@ -84,9 +84,11 @@ package struct WALConfiguration: Sendable {
     /// Files in use beyond which it asks for some back: a start has to read what is in use.
     var pressureBytes: Int { totalBytes / 3 }
 
-    /// While an fdatasync takes less than this, small groups are written by the event loop that
-    /// submits them: waking the worker and being woken by it would take as long again.
-    package var inlineSyncNanoseconds: Int64 = 300_000
+    /// While write and fdatasync take less than this, small groups are written by the event loop
+    /// that submits them: waking the worker and being woken by it would take as long again.
+    package var inlineSyncNanoseconds: Int64 = 400_000
+    /// Commits overlap on a disk whose fastest ones take at least this long.
+    package var overlapNanoseconds: Int64 = 400_000
     /// A larger group is always the worker's.
     static let maxInlineBytes = 32 << 10
 

@@ -3,6 +3,8 @@ package import Platform
 /// What the log counts, readable from any thread.
 package final class WALMetrics: Sendable {
     package let fdatasyncs: Counter
+    /// Commits that started while an earlier one was in flight.
+    package let overlappedCommits: Counter
     package let batches: Counter
     package let records: Counter
     /// Bytes written, padding included.
@@ -19,6 +21,7 @@ package final class WALMetrics: Sendable {
     /// Counts for nobody but its owner.
     package init() {
         fdatasyncs = Counter()
+        overlappedCommits = Counter()
         batches = Counter()
         records = Counter()
         bytes = Counter()
@@ -32,6 +35,10 @@ package final class WALMetrics: Sendable {
 
     package init(in registry: MetricsRegistry) {
         fdatasyncs = registry.counter("chronik_wal_fdatasyncs_total", "Group commits made durable.")
+        overlappedCommits = registry.counter(
+            "chronik_wal_overlapped_commits_total",
+            "Group commits that started while an earlier one was in flight."
+        )
         batches = registry.counter("chronik_wal_batches_total", "Batches made durable.")
         records = registry.counter("chronik_wal_records_total", "Records made durable.")
         bytes = registry.counter("chronik_wal_written_bytes_total", "Bytes written.")

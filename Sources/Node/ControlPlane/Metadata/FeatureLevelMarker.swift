@@ -13,8 +13,16 @@ package struct FeatureLevelMarker: Sendable {
     let published: PublishedImage
     let files: FileSystem
     let worker: Worker
+    let onStored: @Sendable (FeatureLevel) -> Void
 
-    package init(published: PublishedImage, files: FileSystem, worker: Worker) {
+    /// `onStored` gets each level that the file is known to hold.
+    package init(
+        published: PublishedImage,
+        files: FileSystem,
+        worker: Worker,
+        onStored: @escaping @Sendable (FeatureLevel) -> Void
+    ) {
+        self.onStored = onStored
         self.published = published
         self.files = files
         self.worker = worker
@@ -26,7 +34,9 @@ package struct FeatureLevelMarker: Sendable {
         upTo supported: FeatureLevel,
         on loop: EventLoop
     ) async {
-        guard let current = await update(stored), current.featureLevel < supported else { return }
+        guard let current = await update(stored) else { return }
+        onStored(current.featureLevel)
+        guard current.featureLevel < supported else { return }
         Task.immediate(executorPreference: loop) {
             await published.wait(on: loop, nanoseconds: Self.checkInterval) {
                 $0.featureLevel > current.featureLevel

@@ -249,6 +249,8 @@ struct ClusterShape {
     var sectorBytes = 512
     var walFileBytes = 256 << 10
     var walTotalBytes = 2 << 20
+    /// Whether the nodes take their disks for ones with a high latency.
+    var overlapsCommits = false
     var offsetsPartitions: Int32 = 2
     var groupSnapshotRecords: Int64 = 10_000
     var groupSessionMilliseconds: Int64 = 2_000
@@ -328,6 +330,7 @@ struct ClusterShape {
         shape.scrubIntervalMilliseconds = isLong ? 60_000 : [2_000, 20_000][generator.below(2)]
         shape.hasRegistry = plan.hasRegistry == true
         shape.undoRetention = UndoWorkload.drawRetention(for: plan)
+        shape.overlapsCommits = plan.seed % 2 == 1
         shape.directWrites = DirectWritePlan(plan)
         shape.segmentWrites = SegmentWritePlan(plan)
         if shape.segmentWrites.churns { shape.retentionCheckMilliseconds = 100 }
@@ -373,6 +376,7 @@ struct ClusterShape {
             totalBytes: walTotalBytes
         )
         wal.firstFileBytes = 64 << 10
+        if overlapsCommits { wal.overlapNanoseconds = 0 }
         var groups = GroupSettings()
         groups.initialRebalanceDelay = 200
         groups.minSessionTimeout = 1_000

@@ -48,6 +48,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case decisionNotAwaited = "decision-not-awaited"
     case levelFinalizedEarly = "level-finalized-early"
     case walBoundsIgnored = "wal-bounds-ignored"
+    case commitsInFlightCalledDurable = "commits-in-flight-called-durable"
     case refilledReplicaVotes = "refilled-replica-votes"
     case incompleteSurvivorPromoted = "incomplete-survivor-promoted"
     case healthOmitsLeaderless = "health-omits-leaderless"
@@ -191,6 +192,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .decisionNotAwaited: .decisionNotAwaited
         case .levelFinalizedEarly: .levelFinalizedEarly
         case .walBoundsIgnored: .walBoundsIgnored
+        case .commitsInFlightCalledDurable: .commitsInFlightCalledDurable
         case .refilledReplicaVotes: .refilledReplicaVotes
         case .incompleteSurvivorPromoted: .incompleteSurvivorPromoted
         case .healthOmitsLeaderless: .healthOmitsLeaderless

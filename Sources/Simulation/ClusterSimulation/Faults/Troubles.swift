@@ -8,6 +8,7 @@ import Platform
 import RaftRuntime
 import ShareDelivery
 import Simulator
+import WriteAheadLog
 
 /// Makes trouble, and ends it after a while.
 final class Troubles {
@@ -70,6 +71,7 @@ final class Troubles {
 
     private static let marksOfDamage: [CoverageMark] = [
         .segmentDamageFound, .partitionFileRestored, .replicaQuarantined, .referenceLost,
+        .walDamageReadOn,
     ]
 
     /// A node has come by a mark.
@@ -241,6 +243,7 @@ final class Troubles {
 
     private func troubleProcess(_ fault: ClusterFaults) {
         let node = someNodeOrLeader
+        if tearsCommits(of: node, by: fault) { return }
         switch fault {
         case .pauses:
             // At times for longer than the others leave their connections open.
@@ -276,6 +279,16 @@ final class Troubles {
             world.clocks = .jumped
             platform.wallOffsetMilliseconds += jump
         }
+    }
+
+    /// Where commits overlap, some kills and power cuts wait until several are in flight.
+    private func tearsCommits(of node: SimulatedNode, by fault: ClusterFaults) -> Bool {
+        guard world.shape.overlapsCommits, fault == .kills || fault == .powerCuts, node.isUp,
+            node.disk.failure == nil, generator.chance(1, in: fault == .kills ? 4 : 2)
+        else { return false }
+        TornCommits.arm(node, losesPower: fault == .powerCuts) { [weak self] in self?.tell($0) }
+        after(.seconds(3)) { node.disk.failure = nil }
+        return true
     }
 
     private func cutPower(of nodes: [SimulatedNode]) {

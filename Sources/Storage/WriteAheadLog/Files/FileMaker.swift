@@ -48,6 +48,12 @@ struct FileMaker: Sendable {
         }
     }
 
+    /// Another descriptor of a file in the log.
+    func reopen(_ file: WALFile) throws(FileError) -> WALFile {
+        let own = try files.open(path(FileName.log(file.sequence)), .readWrite, direct: true)
+        return WALFile(own, header: file.header, capacity: file.capacity)
+    }
+
     /// Does a part of step 2 ahead of time; returns the size of the file, which is made if need be.
     func fill(_ name: String, to size: Int) throws(FileError) -> Int {
         let file = try files.open(path(name), .create, direct: true)

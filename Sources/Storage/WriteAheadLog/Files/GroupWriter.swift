@@ -1,11 +1,19 @@
 import Platform
 
-/// The end of the log: writes one group after the other and makes each durable.
+/// When a commit's write began and ended, and when its fdatasync ended.
+struct CommitTimes {
+    var began: Int64 = 0
+    var written: Int64 = 0
+    var durable: Int64 = 0
+}
+
+/// The end of the log: gives each group its place, and makes it durable unless a pipeline does.
 final class GroupWriter: @unchecked Sendable {
     // Unchecked: confined to the run that the intake has planned, of which there is one at a time.
+    // The estimator belongs to the commit that is ending, and those end one at a time too.
     enum Outcome {
-        /// See ``GroupWriter/positions``.
-        case durable
+        /// See ``GroupWriter/positions``; a group without records has no timing.
+        case durable(CommitTiming?)
         /// The disk has no room; nothing was written.
         case full(FileError)
         /// What reached the disk is unknown.
@@ -16,7 +24,12 @@ final class GroupWriter: @unchecked Sendable {
     private let configuration: WALConfiguration
     private let clock: any Clock
     private let metrics: WALMetrics
+    private let maker: FileMaker
     private var file: WALFile
+    /// The same file again, for each commit that can be in flight.
+    private var descriptors: [WALFile] = []
+    /// Neither a header nor the bounds say that the last batch but one is durable.
+    private var isEndOverlapped = false
     private(set) var end: Int
     private(set) var nextNumber: UInt64
     private(set) var highestTerm: UInt64
@@ -34,6 +47,7 @@ final class GroupWriter: @unchecked Sendable {
     init(
         _ configuration: WALConfiguration,
         inventory: FileInventory,
+        maker: FileMaker,
         clock: any Clock,
         metrics: WALMetrics,
         resuming log: ResumedLog,
@@ -41,6 +55,7 @@ final class GroupWriter: @unchecked Sendable {
     ) {
         self.configuration = configuration
         self.inventory = inventory
+        self.maker = maker
         self.clock = clock
         self.metrics = metrics
         file = log.end.file
@@ -68,29 +83,22 @@ final class GroupWriter: @unchecked Sendable {
         return hasGrown
     }
 
+    /// Writes and syncs `group`; no other commit may be in flight.
     func commit(_ group: [WALBatch]) -> Outcome {
-        let count = group.reduce(0) { $0 + $1.records.count }
         clearPositions(for: group.count)
-        guard count > 0 else { return .durable }
-        let length = group.reduce(BatchHeader.size) { $0 + $1.bytes }
-        do {
-            try makeRoom(for: WALBlock.roundedUp(length))
+        var header = makeHeader(for: group, overlap: 0)
+        do throws(FileError) {
+            guard header.count > 0 else {
+                try confirmEnd()
+                return .durable(nil)
+            }
+            if let refusal = try findRoom(for: header.paddedLength) { return .full(refusal) }
         } catch {
-            guard error.reason == .noSpace else { return .failed(error) }
-            CoverageMark.walDiskFull.hit()
-            return .full(error)
+            return .failed(error)
         }
-        for batch in group { highestTerm = max(highestTerm, batch.highestTerm) }
-        var header = BatchHeader(
-            sequence: file.sequence,
-            number: nextNumber,
-            life: life,
-            offset: end,
-            length: length,
-            count: count,
-            highestTerm: highestTerm
-        )
-        let began = clock.monotonicNanoseconds
+        if header.sequence != file.sequence { header = makeHeader(for: group, overlap: 0) }
+        highestTerm = header.highestTerm
+        var times = CommitTimes(began: clock.monotonicNanoseconds)
         do {
             try updateBounds()
             var encoder = BatchEncoder(maxWriteBytes: configuration.maxWriteBytes)
@@ -101,31 +109,99 @@ final class GroupWriter: @unchecked Sendable {
             return error.reason == .noSpace ? .full(error) : .failed(error)
         }
         do {
-            let written = clock.monotonicNanoseconds
+            times.written = clock.monotonicNanoseconds
             if configuration.syncs {
-                try sync()
+                try file.syncBatches()
                 durableSize = file.capacity
             }
-            let durable = clock.monotonicNanoseconds
+            times.durable = clock.monotonicNanoseconds
             // If the file has grown, a cut in its new part must not pass for a torn write.
             try updateBounds()
-            estimator.record(
-                bytes: header.paddedLength,
-                write: written - began,
-                sync: durable - written
-            )
-            nextNumber += 1
-            end += header.paddedLength
-            metrics.count(group: group.count, records: count, bytes: header.paddedLength)
-            if configuration.syncs {
-                metrics.fdatasyncs.increment()
-                metrics.syncLatency.record(durable - written)
-            }
-            metrics.commitLatency.record(durable - began)
-            inventory.written(end, of: file.capacity)
-            return .durable
         } catch {
             return .failed(error)
+        }
+        advance(past: header)
+        return .durable(record(header, batches: group.count, times))
+    }
+
+    /// Gives `group` its place behind `overlap` commits in flight, without writing it.
+    ///
+    /// - Returns: `nil` if it needs ``commit(_:)``, as all does that changes a file or the bounds.
+    func place(_ group: [WALBatch], overlap: Int) -> PipelinedCommit? {
+        var overlap = overlap
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .commitsInFlightCalledDurable { overlap = 0 }
+        #endif
+        let header = makeHeader(for: group, overlap: overlap)
+        guard header.count > 0, bounds != nil, end > WALBlock.size,
+            file.sequence == recordedTail.sequence, file.sequence >= inventory.erasedBelow,
+            end + header.paddedLength <= recordedTail.size, file.capacity == recordedTail.size,
+            header.highestTerm <= recordedTail.termLimit, !inventory.cannotMakeNext,
+            let own = descriptor(forBatch: header.number)
+        else { return nil }
+        highestTerm = header.highestTerm
+        advance(past: header)
+        return PipelinedCommit(group, header: header, file: own)
+    }
+
+    /// Counts a commit that is durable; for one commit at a time, on any thread.
+    func record(_ header: BatchHeader, batches: Int, _ times: CommitTimes) -> CommitTiming {
+        let nanoseconds = times.durable - times.began
+        estimator.record(bytes: header.paddedLength, nanoseconds: nanoseconds)
+        metrics.count(group: batches, records: header.count, bytes: header.paddedLength)
+        if configuration.syncs {
+            metrics.fdatasyncs.increment()
+            metrics.syncLatency.record(times.durable - times.written)
+        }
+        metrics.commitLatency.record(nanoseconds)
+        if header.overlap > 0 { metrics.overlappedCommits.increment() }
+        return CommitTiming(nanoseconds: nanoseconds, isOverlapped: header.overlap > 0)
+    }
+
+    private func makeHeader(for group: [WALBatch], overlap: Int) -> BatchHeader {
+        var (length, count, term) = (BatchHeader.size, 0, highestTerm)
+        for batch in group {
+            length += batch.bytes
+            count += batch.records.count
+            term = max(term, batch.highestTerm)
+        }
+        return BatchHeader(
+            sequence: file.sequence,
+            number: nextNumber,
+            life: life,
+            offset: end,
+            length: length,
+            count: count,
+            highestTerm: term,
+            overlap: overlap
+        )
+    }
+
+    private func advance(past header: BatchHeader) {
+        nextNumber += 1
+        end += header.paddedLength
+        isEndOverlapped = header.overlap > 0
+        inventory.written(end, of: file.capacity)
+    }
+
+    private func descriptor(forBatch number: UInt64) -> WALFile? {
+        while descriptors.count < OverlapPolicy.depth {
+            guard let own = try? maker.reopen(file) else { return nil }
+            descriptors.append(own)
+        }
+        return descriptors[PipelinedCommit.lane(ofBatch: number)]
+    }
+
+    /// Returns the disk's refusal if it has no room.
+    private func findRoom(for bytes: Int) throws(FileError) -> FileError? {
+        do {
+            try makeRoom(for: bytes)
+            return nil
+        } catch {
+            guard error.reason == .noSpace else { throw error }
+            CoverageMark.walDiskFull.hit()
+            try confirmEnd()
+            return error
         }
     }
 
@@ -135,6 +211,10 @@ final class GroupWriter: @unchecked Sendable {
             file.sequence != recordedTail.sequence || durableSize > recordedTail.size
                 || highestTerm > recordedTail.termLimit
         else { return }
+        try recordBounds()
+    }
+
+    private func recordBounds() throws(FileError) {
         // Without syncs, no batch is known to be durable.
         let tail = LogBounds.Tail(
             sequence: file.sequence,
@@ -145,19 +225,19 @@ final class GroupWriter: @unchecked Sendable {
         )
         try bounds?.record(tail)
         recordedTail = tail
+        isEndOverlapped = false
     }
 
-    private func sync() throws(FileError) {
-        #if CHRONIK_PLANT
-        switch PlantedMistake.inForce {
-        case .logNotSynced: return
-        case .syncErrorIgnored:
-            try? file.file.sync()
-            return
-        default: break
+    /// Has the bounds say that the last batches are durable, if their headers leave more than one
+    /// in doubt. Otherwise damage to them would pass for a torn tail after a crash.
+    private func confirmEnd() throws(FileError) {
+        guard isEndOverlapped else { return }
+        do {
+            try recordBounds()
+            CoverageMark.walEndConfirmed.hit()
+        } catch {
+            guard error.reason == .noSpace else { throw error }
         }
-        #endif
-        try file.file.sync()
     }
 
     /// Finds room for `bytes` behind the last batch: in this file, in the next, or by growing.
@@ -169,6 +249,7 @@ final class GroupWriter: @unchecked Sendable {
         if end > WALBlock.size {
             if let next = inventory.takeNext() {
                 file = next
+                descriptors = []
                 durableSize = next.capacity
                 end = WALBlock.size
                 hasGrown = true

@@ -18,6 +18,20 @@ final class WALFile: Sendable {
     /// Up to here, writing needs no space that the disk might not have.
     var capacity: Int { size.load(ordering: .relaxed) }
 
+    /// The fdatasync of a commit.
+    func syncBatches() throws(FileError) {
+        #if CHRONIK_PLANT
+        switch PlantedMistake.inForce {
+        case .logNotSynced: return
+        case .syncErrorIgnored:
+            try? file.sync()
+            return
+        default: break
+        }
+        #endif
+        try file.sync()
+    }
+
     /// Has the next sync make the size durable, also where the sync after a growth failed.
     func rewriteSize() throws(FileError) { try file.truncate(to: try file.size()) }
 

@@ -3,9 +3,9 @@ import Platform
 /// The head of what one group commit wrote.
 ///
 /// A batch starts at a multiple of 4 KiB and is one unit: it is in the log when its header and all
-/// of its records are intact, and not at all otherwise. Batch *n* is durable before a byte of batch
-/// *n + 1* is written, so a damaged batch with an intact header of a later one anywhere behind it
-/// was durable once and is damage, while one with nothing behind it may be a torn tail.
+/// of its records are intact, and not at all otherwise. Its header says how far the log was
+/// durable when it was written. So a damaged batch is damage if a header behind it says that it was
+/// durable, and otherwise may be part of a torn tail.
 ///
 /// On disk, least significant byte first:
 ///
@@ -17,7 +17,8 @@ import Platform
 ///         24      8  life: drawn each time the log is opened
 ///         32      4  length of header and records, without padding
 ///         36      4  record count
-///         40      8  where in the file the batch starts
+///         40      4  where in the file the batch starts
+///         44      4  overlap: how many batches before it were not known to be durable
 ///         48      8  the highest term of any record so far, in this batch or before it
 ///         56         records, then zeros up to a multiple of 4 KiB
 ///
@@ -26,6 +27,9 @@ import Platform
 /// part of a batch they were not written with; nor does a payload that imitates a batch, because
 /// nobody outside knows the file's salt. A batch that a disk put in the wrong place is not intact
 /// there. The highest term tells those who lost earlier records what these may have promised.
+///
+/// Releases before 0.4.0 write an overlap of 0, and take any other header for a torn one. The first
+/// two batches of a file, and the first of a life, have an overlap of 0.
 struct BatchHeader: Equatable {
     static let size = 56
     static let magic: UInt32 = 0x3142_5743  // "CWB1"
@@ -40,6 +44,7 @@ struct BatchHeader: Equatable {
     let length: Int
     let count: Int
     let highestTerm: UInt64
+    let overlap: Int
     /// Continued by the CRC of each record.
     private(set) var checksum: UInt32 = 0
 
@@ -50,7 +55,8 @@ struct BatchHeader: Equatable {
         offset: Int,
         length: Int,
         count: Int,
-        highestTerm: UInt64
+        highestTerm: UInt64,
+        overlap: Int = 0
     ) {
         self.sequence = sequence
         self.number = number
@@ -59,6 +65,7 @@ struct BatchHeader: Equatable {
         self.length = length
         self.count = count
         self.highestTerm = highestTerm
+        self.overlap = overlap
     }
 
     /// Writes the header, completing its checksum.
@@ -69,7 +76,8 @@ struct BatchHeader: Equatable {
         bytes.storeLittleEndian(life, at: 24)
         bytes.storeLittleEndian(UInt32(length), at: 32)
         bytes.storeLittleEndian(UInt32(count), at: 36)
-        bytes.storeLittleEndian(UInt64(offset), at: 40)
+        bytes.storeLittleEndian(UInt32(offset), at: 40)
+        bytes.storeLittleEndian(UInt32(overlap), at: 44)
         bytes.storeLittleEndian(highestTerm, at: 48)
         checksum = Self.checksum(of: UnsafeRawPointer(bytes), fileChecksum: fileChecksum)
         bytes.storeLittleEndian(checksum, at: 4)
@@ -79,7 +87,7 @@ struct BatchHeader: Equatable {
     init?(decoding bytes: UnsafeRawPointer, of file: FileHeader, at offset: Int) {
         guard bytes.loadLittleEndian(at: 0, as: UInt32.self) == Self.magic,
             bytes.loadLittleEndian(at: 8, as: UInt64.self) == file.sequence,
-            bytes.loadLittleEndian(at: 40, as: UInt64.self) == UInt64(offset)
+            Int(bytes.loadLittleEndian(at: 40, as: UInt32.self)) == offset
         else { return nil }
         let stored = bytes.loadLittleEndian(at: 4, as: UInt32.self)
         guard stored == Self.checksum(of: bytes, fileChecksum: file.checksum) else { return nil }
@@ -90,8 +98,9 @@ struct BatchHeader: Equatable {
         length = Int(bytes.loadLittleEndian(at: 32, as: UInt32.self))
         count = Int(bytes.loadLittleEndian(at: 36, as: UInt32.self))
         highestTerm = bytes.loadLittleEndian(at: 48, as: UInt64.self)
+        overlap = Int(bytes.loadLittleEndian(at: 44, as: UInt32.self))
         checksum = stored
-        guard number <= Self.maxNumber, length >= Self.size,
+        guard number <= Self.maxNumber, UInt64(overlap) <= number, length >= Self.size,
             count <= (length - Self.size) / WALRecordHeader.size
         else { return nil }
     }
@@ -102,6 +111,9 @@ struct BatchHeader: Equatable {
             continuing: fileChecksum
         )
     }
+
+    /// The batches with lower numbers were durable before this one was written.
+    var durableBelow: UInt64 { number - UInt64(overlap) }
 
     /// Where the next batch starts, counted from this one.
     var paddedLength: Int { WALBlock.roundedUp(length) }

@@ -4,7 +4,7 @@ import Platform
 struct RecoveredLog {
     var files = RecoveredFiles()
     /// Where the next batch goes in the last live file; `nil` if a file has to be created for it.
-    var end: (offset: Int, lastBatch: Int)?
+    var end: (offset: Int, unconfirmed: Int)?
     var nextNumber: UInt64 = 1
     var highestTerm: UInt64 = 0
     /// The oldest file that the log should have.
@@ -15,6 +15,8 @@ struct RecoveredLog {
     var isEndLost = false
     /// Damaged files that hold no record: the clean-shutdown marker, and prepared files.
     var discarded: [String] = []
+    /// The headers of the batches behind a torn one, which were in flight with it.
+    var cut: [(file: WALFile, offset: Int)] = []
 
     /// Makes the directory ready for the next batch.
     func resume(
@@ -38,7 +40,7 @@ struct RecoveredLog {
             file: files.live[files.live.count - 1],
             offset: end?.offset ?? WALBlock.size,
             nextNumber: nextNumber,
-            lastBatch: end?.lastBatch ?? WALBlock.size,
+            unconfirmed: end?.unconfirmed ?? WALBlock.size,
             highestTerm: highestTerm
         )
         if end != nil { try logEnd.makeDurable() }
@@ -54,8 +56,19 @@ struct RecoveredLog {
             termLimit: configuration.termLimit(above: highestTerm)
         )
         let bounds = try writeBounds(tail, maker)
+        // After the bounds, since one of these may be the only proof of earlier damage.
+        try eraseCutBatches()
         try remove(FileName.cleanShutdown, maker)
         return ResumedLog(files: files, end: logEnd, bounds: bounds, tail: tail)
+    }
+
+    /// Their numbers are used again, so they must be gone before the next batch is written.
+    private func eraseCutBatches() throws(FileError) {
+        for (file, offset) in cut {
+            try ZeroFill.run(file.file, from: offset, to: offset + WALBlock.size)
+            try file.file.sync()
+            CoverageMark.walOverlappedTailCut.hit()
+        }
     }
 
     /// A node must start on a full disk to delete topics, so it then runs without bounds.

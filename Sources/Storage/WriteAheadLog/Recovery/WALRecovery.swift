@@ -15,19 +15,19 @@ struct LogEnd {
     let file: WALFile
     let offset: Int
     let nextNumber: UInt64
-    /// Where the last batch begins; `offset` if the file has none that is whole.
-    let lastBatch: Int
+    /// Where the batches begin that no header calls durable; `offset` if the file has none.
+    let unconfirmed: Int
     /// Of any record in the log.
     let highestTerm: UInt64
 
-    /// Writes the last batch again and makes it durable.
+    /// Writes the unconfirmed batches again and makes them durable.
     ///
-    /// A process that was killed may have left it without an fdatasync, or with one that failed:
-    /// then it is in the kernel's cache as if it were on the disk, and a sync alone would not bring
-    /// it there. All batches before it were durable before it was begun.
+    /// A process that was killed may have left them without an fdatasync, or with one that failed:
+    /// then they are in the kernel's cache as if they were on the disk, and a sync alone would not
+    /// bring them there.
     func makeDurable() throws(FileError) {
-        let piece = AlignedBlock.zeroed(min(1 << 20, max(WALBlock.size, offset - lastBatch)))
-        var at = lastBatch
+        let piece = AlignedBlock.zeroed(min(1 << 20, max(WALBlock.size, offset - unconfirmed)))
+        var at = unconfirmed
         while at < offset {
             let count = min(piece.capacity, offset - at)
             let bytes = UnsafeMutableRawBufferPointer(start: piece.start, count: count)
@@ -64,10 +64,10 @@ package struct WALDamage: Equatable, Sendable, CustomStringConvertible {
 /// | at the first batch that is not intact | it is |
 /// |---|---|
 /// | a later file goes on with exactly the number wanted here | the end of this file |
-/// | an intact batch header lies behind it, here or in a later file | damage |
+/// | a header behind it, here or in a later file, calls it durable | damage |
 /// | the marker of a clean shutdown names another end | damage |
 /// | the ``LogBounds`` name a later batch, or a file that is missing or cut before here | damage |
-/// | nothing behind it | the end of the log; a torn batch here was never acknowledged |
+/// | nothing behind it but batches that overlapped it | the end of the log; none of them was acknowledged |
 ///
 /// Damage is refused, unless there is somebody to tell: then reading goes on with the next intact
 /// batch. It is refused all the same where neither a later batch, the marker nor the bounds say how
@@ -82,7 +82,8 @@ package struct WALRecovery: ~Copyable {
         let path: String
         /// The end of the last batch found in it.
         var offset = WALBlock.size
-        var lastBatch = WALBlock.size
+        /// Where its last batches begin, which no later header calls durable.
+        var unconfirmed: [Int] = []
         var hasBatches = false
         /// It has no intact header, so nothing in it can be made out.
         var isUnreadable = false
@@ -98,6 +99,8 @@ package struct WALRecovery: ~Copyable {
     private let onDamage: DamageHandler?
     private let onRecord: RecordHandler
     private var expected: UInt64?
+    /// Of the batch before the expected one.
+    private var life: UInt64?
     private var highestTerm: UInt64 = 0
     private var places: [Place] = []
     /// Damage that was found, but not yet what is behind it.
@@ -164,7 +167,9 @@ package struct WALRecovery: ~Copyable {
             free: names.filter(FileName.isFree),
             nextSequence: max(places.last?.file.sequence ?? 0, newestInUse ?? 0) + 1
         )
-        found.end = last.map { (places[$0].offset, places[$0].lastBatch) }
+        found.end = last.map {
+            (places[$0].offset, places[$0].unconfirmed.first ?? places[$0].offset)
+        }
         found.nextNumber = expected ?? 1
         found.highestTerm = highestTerm
         return found
@@ -267,7 +272,8 @@ package struct WALRecovery: ~Copyable {
             try note(damageIn: places[index - 1].path, at: places[index - 1].offset)
         }
         var next = Optional(first)
-        while let batch = next, batch.number == expected ?? batch.number {
+        while let batch = next, batch.number == expected ?? batch.number, !isLeftOver(batch, index)
+        {
             try take(batch, of: &scanner, index)
             next = try scanner.intactBatch(at: places[index].offset)
         }
@@ -296,9 +302,41 @@ package struct WALRecovery: ~Copyable {
 
     private mutating func passed(_ batch: BatchHeader, _ index: Int) {
         expected = batch.number + 1
-        places[index].lastBatch = batch.offset
+        life = batch.life
+        places[index].unconfirmed.removeFirst(
+            max(0, places[index].unconfirmed.count - batch.overlap)
+        )
+        places[index].unconfirmed.append(batch.offset)
         places[index].offset = batch.offset + batch.paddedLength
         places[index].hasBatches = true
+    }
+
+    // MARK: Overlapping batches
+
+    /// Whether it seems to come next, but overlapped another batch than the one before it.
+    ///
+    /// A start erases such batches. This covers one whose erasure a failed fdatasync has lost.
+    private func isLeftOver(_ batch: BatchHeader, _ index: Int) -> Bool {
+        batch.overlap > 0 && batch.number == expected && batch.life != life
+            && places[index].hasBatches
+    }
+
+    /// Whether it was written beside the expected batch, and nothing says that that became durable.
+    private func isBehindTornBatch(
+        _ header: BatchHeader,
+        _ index: Int,
+        _ scanner: inout BatchScanner
+    ) throws(FileError) -> Bool {
+        guard let expected, header.overlap > 0, header.durableBelow <= expected,
+            places[index].hasBatches,
+            max(marker?.nextNumber ?? 0, bounds.tail?.nextNumber ?? 0) <= expected
+        else { return false }
+        var at = header.offset + WALBlock.size
+        while let later = try scanner.nextHeader(from: expected, atOrBehind: at) {
+            if later.durableBelow > expected { return false }
+            at = later.offset + WALBlock.size
+        }
+        return true
     }
 
     // MARK: Damage
@@ -316,9 +354,15 @@ package struct WALRecovery: ~Copyable {
         var at = places[index].offset
         while let header = try scanner.nextHeader(from: expected ?? 0, atOrBehind: at) {
             at = header.offset + WALBlock.size
+            let follows = header.number == expected && header.offset == places[index].offset
+            if try isLeftOver(header, index)
+                || (!follows && isBehindTornBatch(header, index, &scanner))
+            {
+                found.cut.append((places[index].file, header.offset))
+                continue
+            }
             let intact = try scanner.intactBatch(at: header.offset)
             if intact == nil && isTorn(header, index) { continue }
-            let follows = header.number == expected && header.offset == places[index].offset
             if intact == nil || !follows {
                 let (path, offset) = endOfKnownBatches(before: index)
                 try note(damageIn: path, at: offset)
@@ -328,7 +372,8 @@ package struct WALRecovery: ~Copyable {
                 highestTerm = max(highestTerm, header.highestTerm)
                 expected = header.number + 1
                 places[index].offset = header.offset + header.paddedLength
-                places[index].lastBatch = places[index].offset
+                life = header.life
+                places[index].unconfirmed = []
                 places[index].hasBatches = true
                 continue
             }
@@ -387,7 +432,7 @@ package struct WALRecovery: ~Copyable {
         highestTerm = max(highestTerm, marker.highestTerm)
         expected = marker.nextNumber
         places[index].offset = Int(marker.offset)
-        places[index].lastBatch = Int(marker.offset)
+        places[index].unconfirmed = []
         places[index].hasBatches = true
     }
 
