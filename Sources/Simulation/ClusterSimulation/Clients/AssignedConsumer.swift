@@ -21,12 +21,18 @@ final class AssignedConsumer: @unchecked Sendable {
         let world = client.world
         let reader = PartitionReader(name, client, of: place, from: 0)
         let limit = world.isTransactional(place.topic) ? world.transactions?.maxFetchBytes : nil
+        // Like librdkafka's, some use no session.
+        let sessions = client.generator.chance(3, in: 4) ? SessionFetcher(client) : nil
         while true {
             let wait = Int32([0, 500, 2_000][client.generator.below(3)])
-            if case .nothing = await reader.poll(waitMilliseconds: wait, maxBytes: limit ?? 1 << 20)
-            {
-                await client.rest(upTo: .milliseconds(300))
-            }
+            let maxBytes = limit ?? 1 << 20
+            let outcome =
+                if let sessions {
+                    await sessions.poll([reader], waitMilliseconds: wait, maxBytes: maxBytes)
+                } else {
+                    await reader.poll(waitMilliseconds: wait, maxBytes: maxBytes)
+                }
+            if case .nothing = outcome { await client.rest(upTo: .milliseconds(300)) }
             position = reader.position
             if let end = world.finalEnds[place], reader.position >= end {
                 world.record(.finished(process: name, place))

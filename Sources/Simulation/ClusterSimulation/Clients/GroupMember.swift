@@ -16,6 +16,7 @@ final class GroupMember: @unchecked Sendable {
     let group: String
     private let places: [TopicPartition]
     private let client: KafkaClient
+    private let sessions: SessionFetcher
     private var coordinator: Int32?
     private var memberID = ""
     private var generation: Int32 = -1
@@ -34,6 +35,7 @@ final class GroupMember: @unchecked Sendable {
         self.group = group
         self.places = places
         client = KafkaClient(name, in: world)
+        sessions = SessionFetcher(client)
     }
 
     func run() async {
@@ -290,7 +292,7 @@ final class GroupMember: @unchecked Sendable {
             round += 1
             // While all is calm, most rounds only say that it is there.
             let isBusy = !client.isCalm || client.generator.chance(1, in: 8)
-            if isBusy { for reader in readers { _ = await reader.poll(waitMilliseconds: 0) } }
+            if isBusy { _ = await sessions.poll(readers, waitMilliseconds: 0) }
             await client.rest(upTo: .milliseconds(400), atMost: sessionTimeout / 2)
             step = await heartbeat(node)
             if isBusy && step == .stay && client.generator.chance(1, in: 2) {

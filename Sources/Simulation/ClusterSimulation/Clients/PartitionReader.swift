@@ -15,7 +15,7 @@ final class PartitionReader: @unchecked Sendable {
     let place: TopicPartition
     private let process: String
     private let client: KafkaClient
-    private let readsCommitted: Bool
+    let readsCommitted: Bool
     private(set) var position: Int64
     /// The highest that any node has reported to it.
     private(set) var highWatermark: Int64 = 0
@@ -80,10 +80,13 @@ final class PartitionReader: @unchecked Sendable {
             maxBytes: maxBytes
         )
         request.isolationLevel = readsCommitted ? 1 : 0
-        guard
-            let answer = await client.ask(node, request, version: 11),
-            let part = answer.responses.first?.partitions.first
-        else {
+        let answer = await client.ask(node, request, version: 11)
+        return await accept(answer?.responses.first?.partitions.first, from: node)
+    }
+
+    /// Takes a node's response to a fetch from ``position``; `nil` when there was none.
+    func accept(_ part: FetchResponse.PartitionData?, from node: Int32) async -> Outcome {
+        guard let part else {
             client.forgetLeader(of: place)
             await client.pause(upTo: .milliseconds(100))
             return .nothing

@@ -345,6 +345,7 @@ struct ClusterShape {
         broker.offsetsPartitions = offsetsPartitions
         broker.transactionPartitions = min(2, offsetsPartitions)
         broker.memoryBytes = memoryBytes
+        broker.checksSkippedReads = true
         // After a start one node reads all its entries back, one some of them, and one the large.
         broker.recoveryBytes = [0, 16 << 10, nil][Int(id) % 3]
         broker.cleaner = cleaner

@@ -68,6 +68,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case newestRecordRemoved = "newest-record-removed"
     case olderValueKept = "older-value-kept"
     case staleReplicaServes = "stale-replica-serves"
+    case logStartNotMarked = "log-start-not-marked"
     case readNotChecked = "read-not-checked"
     case scrubberSkipsChecksum = "scrubber-skips-checksum"
     case rebuiltIndexNotWritten = "rebuilt-index-not-written"
@@ -212,6 +213,7 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .newestRecordRemoved: .newestRecordRemoved
         case .olderValueKept: .olderValueKept
         case .staleReplicaServes: .staleReplicaServes
+        case .logStartNotMarked: .logStartNotMarked
         case .readNotChecked: .readNotChecked
         case .scrubberSkipsChecksum: .scrubberSkipsChecksum
         case .rebuiltIndexNotWritten: .rebuiltIndexNotWritten

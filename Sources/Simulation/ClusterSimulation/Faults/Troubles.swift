@@ -84,6 +84,12 @@ final class Troubles {
         if mark == .electionWon, node.isMisplaced {
             world.report(.wrongAnswer, "node \(node.id) has won an election on a wrong disk")
         }
+        if mark == .changeNotFetched {
+            world.report(
+                .wrongAnswer,
+                "node \(node.id): a fetch session misses a change of group \(a)"
+            )
+        }
         if mark == .shareLocksDropped { world.shareLockDrops[a, default: 0] += 1 }
         if mark == .logEndLost { world.logEndLost(by: node, of: a) }
         if Self.marksOfDamage.contains(mark) { world.damageFound(by: node, mark, group: a) }
