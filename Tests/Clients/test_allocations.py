@@ -28,16 +28,24 @@ WARM_UP, WINDOWS, REQUESTS = 64, 3, 64
 RECORD = b"\xd6\x01\0\0\0\x01\xc8\x01" + b"x" * 100 + b"\0"
 
 
+def build_counter(directory):
+    source, library = pathlib.Path(__file__).with_name("count_allocations.c"), directory / "lib.so"
+    subprocess.run(["clang", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
+    return library
+
+
 class CountedServer:
     """A server with one event loop, whose allocations are counted on all its threads."""
 
-    def __init__(self, directory, library):
+    def __init__(self, directory, *options):
         self.count_file = directory / "count"
         self.count_file.write_bytes(bytes(8))
+        library = build_counter(directory)
         with pytest.MonkeyPatch.context() as patch:
             patch.setitem(brokers.ENVIRONMENT, "LD_PRELOAD", str(library))
             patch.setitem(brokers.ENVIRONMENT, "ALLOCATION_COUNT_FILE", str(self.count_file))
-            self.broker = brokers.Broker(directory / "data", "--set", "event.loops=1").start()
+            self.broker = brokers.Broker(directory / "data", "--set", "event.loops=1", *options)
+            self.broker.start()
 
     def count(self):
         return struct.unpack("=Q", self.count_file.read_bytes())[0]
@@ -129,10 +137,7 @@ def measure(server):
 
 @pytest.fixture(scope="module")
 def counts(tmp_path_factory):
-    directory = tmp_path_factory.mktemp("allocations")
-    source, library = pathlib.Path(__file__).with_name("count_allocations.c"), directory / "lib.so"
-    subprocess.run(["clang", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
-    server = CountedServer(directory, library)
+    server = CountedServer(tmp_path_factory.mktemp("allocations"))
     try:
         return measure(server)
     finally:

@@ -29,7 +29,7 @@ struct LinkComparer {
         Result(
             differences: await Comparison(context).differences(in: scope),
             sourceTopics: scope.sourceTopics.map(\.name),
-            sourceGroups: (try? await scope.source.groups()).map { Set($0.map(\.id)).sorted() }
+            sourceGroups: (try? await scope.sourceGroups().all()).map { Set($0.map(\.id)).sorted() }
         )
     }
 

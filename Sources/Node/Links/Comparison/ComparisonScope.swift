@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaClient
 import KafkaProtocol
+import Synchronization
 
 /// What one comparison covers, with the readings that its parts share.
 struct ComparisonScope: Sendable {
@@ -29,6 +30,8 @@ struct ComparisonScope: Sendable {
     let accepted: Set<String>
     /// All that the source listed when the comparison began.
     let sourceTopics: [SourceTopic]
+    /// Only a round shares readings: it may be a little behind, and the next one makes up for that.
+    private let shared: RoundReadings?
 
     /// Without `topics`, the scope is the whole link; with `isWholeLink`, they are meant to be.
     init(
@@ -45,6 +48,7 @@ struct ComparisonScope: Sendable {
         self.source = source
         self.occasion = occasion
         self.accepted = accepted
+        shared = occasion == .round ? RoundReadings() : nil
         sourceTopics = try await source.topics().topics
         let all = context.image.topics(of: link)
         let selected = topics ?? all
@@ -67,8 +71,39 @@ struct ComparisonScope: Sendable {
         }
     }
 
+    // MARK: Readings
+
     /// The partitions as their leaders see them now; each call asks every node.
     func reports() async -> [TopicPartition: MirrorReport] {
-        await context.mirrors.ask(.status, of: link).partitions
+        let reports = await context.mirrors.ask(.status, of: link).partitions
+        shared?.latestReports.withLock { $0 = reports }
+        return reports
+    }
+
+    /// In a round, the last ``reports()`` that any part has read.
+    func recentReports() async -> [TopicPartition: MirrorReport] {
+        if let reports = shared?.latestReports.withLock({ $0 }) { return reports }
+        return await reports()
+    }
+
+    /// Older than any later result of ``sourceGroups()``.
+    func reportsBeforeGroups() async -> [TopicPartition: MirrorReport] {
+        if let opening = await opening() { return opening.reports }
+        return await reports()
+    }
+
+    /// A round lists them once.
+    func sourceGroups() async -> SourceCluster.GroupListing {
+        if let opening = await opening() { return opening.groups }
+        return await source.groups()
+    }
+
+    private func opening() async -> RoundReadings.Opening? {
+        guard let shared else { return nil }
+        if let known = shared.opening.withLock({ $0 }) { return known }
+        let reports = await reports()
+        let opening = RoundReadings.Opening(reports: reports, groups: await source.groups())
+        shared.opening.withLock { $0 = opening }
+        return opening
     }
 }

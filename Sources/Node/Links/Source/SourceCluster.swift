@@ -130,14 +130,19 @@ struct SourceCluster: Sendable {
 
     // MARK: Groups
 
-    /// The groups of every broker that the last call of ``topics()`` listed.
-    func groups() async throws(ClientError) -> [Group] {
-        var groups: [Group] = []
-        for (_, result) in await groupsByBroker() { groups += try result.get() }
-        return groups
+    struct GroupListing: Sendable {
+        let byBroker: [(broker: Int32, groups: Result<[Group], ClientError>)]
+
+        /// Throws unless every broker has responded.
+        func all() throws(ClientError) -> [Group] {
+            var groups: [Group] = []
+            for (_, result) in byBroker { groups += try result.get() }
+            return groups
+        }
     }
 
-    func groupsByBroker() async -> [(broker: Int32, groups: Result<[Group], ClientError>)] {
+    /// The groups of every broker that the last call of ``topics()`` listed.
+    func groups() async -> GroupListing {
         let brokers = client.routes.brokers.keys.sorted()
         let results = await client.concurrently(brokers) { broker async throws(ClientError) in
             let response = try await client.send(ListGroupsRequest(), to: .broker(broker)) {
@@ -152,6 +157,6 @@ struct SourceCluster: Sendable {
                 )
             }
         }
-        return zip(brokers, results).map { ($0, $1) }
+        return GroupListing(byBroker: zip(brokers, results).map { ($0, $1) })
     }
 }

@@ -29,7 +29,7 @@ struct PendingStarts: Sendable {
             self.init()
             return
         }
-        self.init(of: scope.topics, reports: await scope.reports())
+        self.init(of: scope.topics, reports: await scope.reportsBeforeGroups())
     }
 
     /// How far each may be followed; `reading` has the positions here after the import.

@@ -12,7 +12,7 @@ struct PositionReading: Sendable {
     var starts = PendingStarts()
     var local = LocalPositions()
     var source = SourcePositions()
-    /// Read last, and only if a position differs.
+    /// Only if a position differs.
     var reports: [TopicPartition: MirrorReport] = [:]
 
     /// The groups that could be read on both sides, sorted; all of the source's counts as settled.
@@ -55,18 +55,21 @@ struct PositionReading: Sendable {
                 .read(on: topics.map(\.topic.id), isExact: scope.occasion == .lastStep)
         }
         let reader = SourcePositionReader(
-            source: scope.source,
-            filter: scope.link.groups,
-            topics: Dictionary(topics.map { ($0.topic.name, $0.topic.id) }) { first, _ in first },
-            occasion: scope.occasion
+            scope: scope,
+            topics: Dictionary(topics.map { ($0.topic.name, $0.topic.id) }) { first, _ in first }
         )
         source = try await reader.read(
             followed: followed,
             local: Set(local.groups.filter { !$0.value.positions.isEmpty }.keys)
         )
-        if groups.contains(where: { $0.source != $0.local.positions }) {
-            reports = await scope.reports()
+        let differing = groups.filter { $0.source != $0.local.positions }
+        guard !differing.isEmpty else { return }
+        // Only a report that is younger than the positions shows that the source has deleted one,
+        // and not lost it with its records. A position advances by a report that follows its cut.
+        let lacksPosition = differing.contains { group in
+            group.local.positions.keys.contains { group.source[$0] == nil }
         }
+        reports = lacksPosition ? await scope.reports() : await scope.recentReports()
     }
 
     // MARK: Differences

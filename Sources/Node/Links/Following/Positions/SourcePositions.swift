@@ -20,13 +20,12 @@ struct SourcePositions: Sendable {
 
 /// Reads positions from a source; a broker or a coordinator that is down costs only its own groups.
 struct SourcePositionReader {
-    let source: SourceCluster
-    let filter: NameFilter
+    let scope: ComparisonScope
     /// By name, the ids that the topics have here.
     let topics: [String: KafkaUUID]
-    let occasion: ComparisonScope.Occasion
 
-    private var client: ClusterClient { source.client }
+    private var client: ClusterClient { scope.source.client }
+    private var occasion: ComparisonScope.Occasion { scope.occasion }
 
     /// No broker lists a group whose coordinator is being elected, so some are asked for anyway.
     ///
@@ -37,7 +36,7 @@ struct SourcePositionReader {
     ) async throws(ClientError) -> SourcePositions {
         var found = SourcePositions()
         let known = try await list(into: &found).union(followed)
-        let ids = known.union(local).filter(filter.matches).sorted()
+        let ids = known.union(local).filter(scope.link.groups.matches).sorted()
         guard !topics.isEmpty, !ids.isEmpty else { return found }
         let unrouted = ids.filter { client.routes.node(of: .group($0)) == nil }
         let lookups = unrouted.isEmpty ? [:] : try await client.coordinators(of: unrouted)
@@ -68,7 +67,7 @@ struct SourcePositionReader {
     private func list(into found: inout SourcePositions) async throws(ClientError) -> Set<String> {
         let coordinators = occasion == .round ? [] : try await coordinators()
         var ids: Set<String> = []
-        for (broker, result) in await source.groupsByBroker() {
+        for (broker, result) in await scope.sourceGroups().byBroker {
             switch result {
             case .success(let listed):
                 let groups = listed.filter { !$0.isShareGroup }

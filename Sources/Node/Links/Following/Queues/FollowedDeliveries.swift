@@ -50,7 +50,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         }
         let groups = try await readGroups(in: topics, of: scope)
         guard !groups.isEmpty else { return ([], [:]) }
-        let reports = await scope.reports()
+        let reports = await scope.recentReports()
         let outcomes = await loop.concurrently(groups) { group -> QueueComparison.Outcome in
             await self.compare(group, in: topics, by: reports, scope)
         }
@@ -65,7 +65,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
         of scope: ComparisonScope
     ) async throws -> [Group] {
         let filter = scope.link.groups
-        let listed = try await scope.source.groups().filter(\.isShareGroup)
+        let listed = try await scope.sourceGroups().all().filter(\.isShareGroup)
         let working = Set(listed.filter(\.hasMembers).map(\.id))
         // A broker lists no group whose coordinator is being elected, so the known ones are asked too.
         let theirs = Set(listed.map(\.id) + followed.keys).filter(filter.matches)

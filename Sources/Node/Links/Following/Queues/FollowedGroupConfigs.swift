@@ -31,7 +31,7 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
         let own = Set(context.image.configuredGroups.filter(link.groups.matches))
         let hasConfigs = try await Self.hasGroupConfigs(client)
         guard hasConfigs || scope.occasion == .copyBack else { return ([], []) }
-        let listed = try await scope.source.groups()
+        let listed = try await scope.sourceGroups().all()
         let (all, shared) = (Set(listed.map(\.id)), Set(listed.filter(\.isShareGroup).map(\.id)))
         let configured = hasConfigs ? try await Self.configuredGroups(client) : []
         let candidates = (configured ?? all).union(shared).union(
