@@ -20,6 +20,11 @@ package struct PartitionList: RandomAccessCollection, Sendable, Equatable {
         _modify { yield &pieces[index / Self.pieceLength][index % Self.pieceLength] }
     }
 
+    /// Spares each produced batch a copy of its partition, which has a dozen arrays.
+    package func groupID(at index: Int) -> UInt64 {
+        pieces[index / Self.pieceLength][index % Self.pieceLength].groupID
+    }
+
     package mutating func append(_ partition: Element) {
         if endIndex.isMultiple(of: Self.pieceLength) { pieces.append([]) }
         pieces[pieces.count - 1].append(partition)

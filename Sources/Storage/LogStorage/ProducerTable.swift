@@ -47,6 +47,16 @@ package struct ProducerTable: Sendable, Equatable {
             self.recent = recent
             self.lastActive = lastActive
         }
+
+        fileprivate mutating func commit(_ batch: RecordBatch, at time: Int64) {
+            if epoch != batch.producerEpoch {
+                (epoch, recent, lastActive) = (batch.producerEpoch, [], time)
+            }
+            lastActive = max(lastActive, time)
+            guard batch.hasSequence else { return }
+            if recent.count == batchesKept { recent.remove(at: 0) }
+            recent.append(summary(batch))
+        }
     }
 
     private struct Staged: Sendable, Equatable {
@@ -59,6 +69,22 @@ package struct ProducerTable: Sendable, Equatable {
         var lastMarker: Marker?
         /// Milliseconds since 1970 of the last append, by the leader's clock.
         var lastActive: Int64 = 0
+
+        /// - Returns: Whether the batch begins a transaction.
+        mutating func add(_ batch: RecordBatch, now: Int64, spare: inout [Batch]) -> Bool {
+            if batch.producerEpoch > epoch { (epoch, batches) = (batch.producerEpoch, []) }
+            if batches.capacity == 0 { swap(&batches, &spare) }
+            if batch.hasSequence { batches.append(summary(batch)) }
+            (lastOffset, lastActive) = (batch.baseOffset, now)
+            if let marker = TransactionMarker(batch) {
+                isInTransaction = false
+                lastMarker = Marker(offset: lastOffset, coordinatorEpoch: marker.coordinatorEpoch)
+                return false
+            }
+            guard batch.beginsTransaction, !isInTransaction else { return false }
+            isInTransaction = true
+            return true
+        }
     }
 
     package enum Verdict: Equatable {
@@ -251,11 +277,13 @@ package struct ProducerTable: Sendable, Equatable {
         if batch.producerEpoch > epoch {
             return batch.baseSequence == 0 ? .new : checkGap(before: batch)
         }
-        if let known = pending?.batches.first(where: { Self.same($0, batch) }) {
+        let sequences = (batch.baseSequence, batch.lastSequence)
+        let isSame = { (known: Batch) in (known.baseSequence, known.lastSequence) == sequences }
+        if let known = pending?.batches.first(where: isSame) {
             return .duplicatePending(known.baseOffset, logAppendTime: known.logAppendTime)
         }
         let recent = committed?.epoch == epoch ? committed?.recent ?? [] : []
-        if let known = recent.first(where: { Self.same($0, batch) }) {
+        if let known = recent.first(where: isSame) {
             // This response may be lost too, so the producer is not idle.
             producers[batch.producerID]?.lastActive = max(now, committed?.lastActive ?? now)
             return .duplicate(known.baseOffset, logAppendTime: known.logAppendTime)
@@ -292,10 +320,6 @@ package struct ProducerTable: Sendable, Equatable {
         return false
     }
 
-    private static func same(_ known: Batch, _ batch: RecordBatch) -> Bool {
-        known.baseSequence == batch.baseSequence && known.lastSequence == batch.lastSequence
-    }
-
     /// A batch was refused that its producer will send again.
     package mutating func refuse(_ batch: RecordBatch) {
         let id = batch.producerID
@@ -322,32 +346,12 @@ package struct ProducerTable: Sendable, Equatable {
         guard batch.hasProducer else { return }
         if !refused.isEmpty { refused[batch.producerID] = nil }
         if !strangers.isEmpty { strangers[batch.producerID] = nil }
-        // Entries are taken out to be changed, here and in `commit`, or their arrays would be copied.
         // An accepted batch that is not transactional has no open transaction before it.
-        var entry =
-            staged.removeValue(forKey: batch.producerID)
-            ?? Staged(
-                epoch: batch.producerEpoch,
-                isInTransaction: batch.isTransactional && isInTransaction(batch.producerID)
-            )
-        if batch.producerEpoch > entry.epoch {
-            (entry.epoch, entry.batches) = (batch.producerEpoch, [])
-        }
-        if entry.batches.capacity == 0 { swap(&entry.batches, &spareBatches) }
-        if batch.hasSequence { entry.batches.append(Self.summary(batch)) }
-        if let marker = TransactionMarker(batch) {
-            entry.isInTransaction = false
-            entry.lastMarker = Marker(
-                offset: batch.baseOffset,
-                coordinatorEpoch: marker.coordinatorEpoch
-            )
-        } else if batch.beginsTransaction, !entry.isInTransaction {
-            entry.isInTransaction = true
-            stagedTransactions += 1
-        }
-        entry.lastOffset = batch.baseOffset
-        entry.lastActive = now
-        staged[batch.producerID] = entry
+        let (id, epoch) = (batch.producerID, batch.producerEpoch)
+        let isOpen = batch.isTransactional && isInTransaction(id)
+        let begins = staged[id, default: Staged(epoch: epoch, isInTransaction: isOpen)]
+            .add(batch, now: now, spare: &spareBatches)
+        if begins { stagedTransactions += 1 }
     }
 
     /// The batch is committed.
@@ -358,35 +362,34 @@ package struct ProducerTable: Sendable, Equatable {
         now: @autoclosure () -> Int64 = Int64.min
     ) {
         guard batch.hasProducer else { return }
+        let (id, epoch) = (batch.producerID, batch.producerEpoch)
+        var active = unstage(batch) ?? now()
         // A producer's own clock says little about how long it has been idle.
-        let heard = now()
-        var active = heard > .min ? heard : batch.maxTimestamp
-        if var entry = staged.removeValue(forKey: batch.producerID) {
-            active = entry.lastActive
-            if entry.lastOffset > batch.baseOffset {
-                entry.batches.removeAll { $0.baseOffset <= batch.baseOffset }
-                staged[batch.producerID] = entry
-            } else if entry.batches.capacity <= 2 * Self.batchesKept {
-                swap(&entry.batches, &spareBatches)
-                spareBatches.removeAll(keepingCapacity: true)
-            }
+        if active == .min { active = batch.maxTimestamp }
+        producers[id, default: Producer(epoch: epoch, lastActive: active)].commit(batch, at: active)
+        if batch.isTransactional, var producer = producers[id] {
+            commitTransactional(batch, of: &producer, at: active)
+            producers[id] = producer
         }
-        var producer =
-            producers.removeValue(forKey: batch.producerID)
-            ?? Producer(epoch: batch.producerEpoch, lastActive: active)
-        if producer.epoch != batch.producerEpoch {
-            (producer.epoch, producer.recent, producer.lastActive) = (
-                batch.producerEpoch, [], active
-            )
-        }
-        producer.lastActive = max(producer.lastActive, active)
-        if batch.hasSequence {
-            if producer.recent.count == Self.batchesKept { producer.recent.removeFirst() }
-            producer.recent.append(Self.summary(batch))
-        }
-        if batch.isTransactional { commitTransactional(batch, of: &producer, at: active) }
-        producers[batch.producerID] = producer
         if producers.count > Self.maxProducers { dropLeastActive() }
+    }
+
+    /// - Returns: When its producer last appended; `nil` if nothing of that producer is staged.
+    private mutating func unstage(_ batch: RecordBatch) -> Int64? {
+        guard !staged.isEmpty, let place = staged.index(forKey: batch.producerID) else {
+            return nil
+        }
+        let (offset, active) = (batch.baseOffset, staged.values[place].lastActive)
+        if staged.values[place].lastOffset > offset {
+            staged.values[place].batches.removeAll { $0.baseOffset <= offset }
+            return active
+        }
+        var batches = staged.remove(at: place).value.batches
+        if batches.capacity <= 2 * Self.batchesKept {
+            while !batches.isEmpty { batches.removeLast() }
+            spareBatches = batches
+        }
+        return active
     }
 
     private mutating func commitTransactional(
@@ -466,7 +469,7 @@ package struct ProducerTable: Sendable, Equatable {
         forget(order.prefix(Self.maxProducers / 10).map(\.key))
     }
 
-    private static func summary(_ batch: RecordBatch) -> Batch {
+    fileprivate static func summary(_ batch: RecordBatch) -> Batch {
         Batch(
             baseSequence: batch.baseSequence,
             lastSequence: batch.lastSequence,

@@ -47,7 +47,7 @@ package final class AppendCall: ProduceWait, @unchecked Sendable {
     private func appendItems() { shard.onLoop { $0.append(self) } }
 
     override func completed() {
-        if results.contains(where: { $0.error == .notLeaderOrFollower }) {
+        if results.indices.contains(where: { results[$0].error == .notLeaderOrFollower }) {
             shard.onLoop { $0.addLeaders(to: self) }
         }
         guard shard.loop !== origin else { return report() }

@@ -74,13 +74,13 @@ final class BatchIntake: @unchecked Sendable {
         let backlog = backlogs.isEmpty ? nil : backlogs[partition.groupID]
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .batchOvertakesBacklog,
-            let result = checkInline(entry.item.batch, for: partition, &inlineBatches)
+            let result = checkInline(entry, for: partition, &inlineBatches)
         {
             return result
         }
         #endif
         if backlog == nil,
-            let result = checkInline(entry.item.batch, for: partition, &inlineBatches)
+            let result = checkInline(entry, for: partition, &inlineBatches)
         {
             return result
         }
@@ -97,11 +97,12 @@ final class BatchIntake: @unchecked Sendable {
     }
 
     private func checkInline(
-        _ batch: RecordBatch,
+        _ entry: Entry,
         for partition: Partition,
         _ inlineBatches: inout Int
     ) -> CodecWorker.Outcome? {
-        let rules = rules(of: partition)
+        let batch = entry.item.batch
+        let rules = RecordRules(of: partition, now: entry.wait.arrival.system)
         guard !rules.recompresses(batch) else { return nil }
         if batch.codec != 0 {
             guard inlineBatches > 0, batch.bytes.count <= Self.inlineBatchBytes else { return nil }
@@ -117,10 +118,6 @@ final class BatchIntake: @unchecked Sendable {
         } catch {
             return .failure(.invalid(error))
         }
-    }
-
-    private func rules(of partition: Partition) -> RecordRules {
-        RecordRules(partition.configuration, now: loop.clock.wallMilliseconds)
     }
 
     private func schemaCheck(of partition: Partition) -> SchemaCheck? {
@@ -159,7 +156,7 @@ final class BatchIntake: @unchecked Sendable {
                 batches: backlog.entries.prefix(Self.batchesPerJob).map {
                     ($0.item.batch, $0.wait.allowance)
                 },
-                rules: rules(of: backlog.partition),
+                rules: RecordRules(of: backlog.partition, now: loop.clock.wallMilliseconds),
                 schemas: schemaCheck(of: backlog.partition)
             )
         }
@@ -203,16 +200,19 @@ extension RecordRules {
     package static let longestBatch = 64 << 20
 
     /// `now` is in milliseconds since 1970.
-    fileprivate init(_ topic: EffectiveTopicConfiguration, now: Int64) {
-        let before = now.subtractingReportingOverflow(max(0, topic.timestampBeforeMaxMilliseconds))
-        let after = now.addingReportingOverflow(max(0, topic.timestampAfterMaxMilliseconds))
+    fileprivate init(of partition: Partition, now: Int64) {
+        // Field by field: a copy of the whole configuration costs more than checking a small batch.
+        let maxBefore = max(0, partition.configuration.timestampBeforeMaxMilliseconds)
+        let maxAfter = max(0, partition.configuration.timestampAfterMaxMilliseconds)
+        let before = now.subtractingReportingOverflow(maxBefore)
+        let after = now.addingReportingOverflow(maxAfter)
         let earliest = before.overflow ? .min : before.partialValue
         let latest = after.overflow ? .max : after.partialValue
         self.init(
-            timestamps: topic.usesLogAppendTime ? nil : earliest...latest,
-            compressor: Compressor(setting: topic.compression),
-            maxBatchBytes: min(topic.maxMessageBytes, Self.longestBatch),
-            requiresKeys: topic.compaction != nil
+            timestamps: partition.configuration.usesLogAppendTime ? nil : earliest...latest,
+            compressor: Compressor(setting: partition.configuration.compression),
+            maxBatchBytes: min(partition.configuration.maxMessageBytes, Self.longestBatch),
+            requiresKeys: partition.configuration.compaction != nil
         )
     }
 }

@@ -64,16 +64,21 @@ extension PartitionShard {
 
     /// Other batches may overtake one that waits for its transaction's verification.
     func append(_ call: AppendCall) {
+        call.arrival = (loop.clock.wallMilliseconds, environment.clusterClock.now)
         var inlineBatches = BatchIntake.inlineBatchesPerRequest
         var unverified: [VerificationQueue.Backlog] = []
         for slot in call.items.indices {
-            let item = call.items[slot]
-            guard let partition = partition(item.partition, of: item.groupID) else {
+            let entry = BatchIntake.Entry(
+                item: call.items[slot],
+                point: call.point,
+                wait: call,
+                slot: slot
+            )
+            guard let partition = partition(entry.item.partition, of: entry.item.groupID) else {
                 call.settle(slot, AppendResult(error: .notLeaderOrFollower))
                 continue
             }
-            let entry = BatchIntake.Entry(item: item, point: call.point, wait: call, slot: slot)
-            if let transaction = item.transaction,
+            if let transaction = entry.item.transaction,
                 verifications.holds(entry, of: transaction, for: partition, unverified: &unverified)
             {
                 continue

@@ -38,7 +38,7 @@ final class ProducePurgatory {
 
     // MARK: Adding
 
-    func awaitCommit(_ produce: Produce) {
+    func awaitCommit(_ produce: consuming Produce) {
         earliestDeadline = min(earliestDeadline, produce.deadline)
         committing.append(produce)
     }

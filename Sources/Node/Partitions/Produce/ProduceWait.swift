@@ -13,6 +13,8 @@ package class ProduceWait {
     package private(set) var results: [AppendResult] = []
     private var remaining = 1
     private(set) var deadline: Int64 = 0
+    /// When its shard took it, by the system's clock and by the cluster's; all its batches go by that.
+    var arrival: (system: Int64, cluster: Int64) = (0, 0)
     private var codecAllowance: CodecWorker.Allowance?
     private var charged: (bytes: Int, budget: MemoryBudget)?
 
@@ -30,6 +32,7 @@ package class ProduceWait {
         remaining = 1
         codecAllowance = nil
         results.removeAll(keepingCapacity: true)
+        results.reserveCapacity(count)
         self.deadline = deadline
         for _ in 0..<count { results.append(AppendResult(error: .unknownServerError)) }
     }
@@ -38,24 +41,24 @@ package class ProduceWait {
     func completed() {}
 
     /// The outcome of a batch that nobody has to wait for.
-    func settle(_ slot: Int, _ result: AppendResult) { results[slot] = result }
+    final func settle(_ slot: Int, _ result: consuming AppendResult) { results[slot] = result }
 
     /// The batch in `slot` is appended; `result` holds once it is committed.
-    func expect(_ slot: Int, _ result: AppendResult) {
+    final func expect(_ slot: Int, _ result: consuming AppendResult) {
         results[slot] = result
         remaining += 1
     }
 
     /// One expected batch is committed, or will never be.
-    func finish(_ slot: Int, error: ErrorCode? = nil) {
+    final func finish(_ slot: Int, error: ErrorCode? = nil) {
         if let error { results[slot] = AppendResult(error: error) }
         release()
     }
 
     /// Keeps the request waiting until ``release()``, for a batch that is settled or expected later.
-    func hold() { remaining += 1 }
+    final func hold() { remaining += 1 }
 
-    func release() {
+    final func release() {
         remaining -= 1
         guard remaining == 0 else { return }
         if let charged { charged.budget.add(-charged.bytes) }
@@ -80,25 +83,39 @@ package enum AppendPoint: Sendable {
 
 /// What became of one batch.
 package struct AppendResult: Sendable {
+    /// Behind one reference, so that a success is copied without counting any.
+    private final class Details: Sendable {
+        let message: String?
+        let rejectedRecords: [RejectedRecord]?
+
+        init(_ message: String?, _ rejectedRecords: [RejectedRecord]?) {
+            (self.message, self.rejectedRecords) = (message, rejectedRecords)
+        }
+    }
+
     package var error: ErrorCode
-    package var message: String?
     package var baseOffset: Int64 = -1
     /// The broker's timestamp, where the topic uses it.
     package var logAppendTime: Int64 = -1
     package var logStartOffset: Int64 = -1
     /// Who leads instead, where the client came to the wrong node.
     package var leader: KnownLeader?
-    /// The records for which the batch was refused; ``message`` describes the first.
-    package var rejectedRecords: [RejectedRecord]?
+    private var details: Details?
 
-    package init(error: ErrorCode, message: String? = nil) {
+    package var message: String? { details?.message }
+    /// The records for which the batch was refused; ``message`` describes the first.
+    package var rejectedRecords: [RejectedRecord]? { details?.rejectedRecords }
+
+    package init(error: ErrorCode) { self.error = error }
+
+    package init(error: ErrorCode, message: String?, rejectedRecords: [RejectedRecord]? = nil) {
         self.error = error
-        self.message = message
+        if message != nil || rejectedRecords != nil { details = Details(message, rejectedRecords) }
     }
 
     package init(_ invalid: InvalidBatch) {
-        self.init(error: invalid.errorCode, message: "\(invalid)")
-        rejectedRecords = invalid.rejectedRecords
+        let records = invalid.rejectedRecords
+        self.init(error: invalid.errorCode, message: "\(invalid)", rejectedRecords: records)
     }
 
     init(baseOffset: Int64, logAppendTime: Int64, logStartOffset: Int64) {

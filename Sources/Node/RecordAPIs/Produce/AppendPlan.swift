@@ -19,18 +19,35 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         case node(Int32)
     }
 
+    /// The batches that go to one destination together.
+    private struct Call {
+        let destination: Destination
+        /// For a shard, with its checked batches, until it starts; other nodes check for themselves.
+        var local: AppendCall?
+        /// What it carries to another node.
+        var bytes = 0
+    }
+
+    /// What all batches of a request have in common.
+    private struct Scope {
+        let batches: Int
+        let bytes: Int
+        /// It has a transactional id, and this node may be behind on the feature level.
+        let isLevelUnknown: Bool
+    }
+
+    private enum Route {
+        /// The place in `calls`.
+        case call(Int)
+        case refused(AppendResult)
+    }
+
     private struct Target {
         let topic: Int
         let partition: Int
+        /// The place in `calls`; `nil` for a batch that is refused here.
+        var call: Int?
         var result = AppendResult(error: .unknownServerError)
-        /// `nil` for a batch that is refused here.
-        var destination: Destination?
-        /// Checked, for a shard; other nodes check for themselves.
-        var item: AppendItem?
-        /// The call that carries it, numbered by its first target; `nil` without a destination.
-        var callID: Int?
-        /// The size of its call to another node, up to and including this target.
-        var callBytes = 0
     }
 
     /// In versions that name topics by id, their names are filled in.
@@ -40,10 +57,13 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     private var isAdmitted = true
     private let loop: EventLoop
     private let cache: MetadataCache
+    private let loopCount: Int
     /// `nil` between produces, like `sender`.
     private var handler: ProduceHandler?
     private var sender: ProduceSender?
     private var targets: [Target] = []
+    /// In the order of their first targets.
+    private var calls: [Call] = []
     private var finishedCalls: [AppendCall] = []
     /// Kept for its arrays.
     private var lastResponse = ProduceResponse()
@@ -57,6 +77,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
     init(on loop: EventLoop, cache: MetadataCache) {
         self.loop = loop
         self.cache = cache
+        loopCount = cache.shards.count
     }
 
     /// Hands the batches over, in one call a shard, and responds when all have answered.
@@ -78,19 +99,11 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         self.sender = sender
         generation = handler.barrier.produces[loop.index].begin()
         pendingCalls = 1
-        for topic in request.topicData.indices {
-            for partition in request.topicData[topic].partitionData.indices {
-                targets.append(Target(topic: topic, partition: partition))
-            }
-        }
         if (-1...1).contains(request.acks) {
             prepare(handler.levels)
-            assignCalls()
             dispatch()
         } else {
-            for index in targets.indices {
-                targets[index].result = AppendResult(error: .invalidRequiredAcks)
-            }
+            for topic in request.topicData.indices { refuse(topic, with: .invalidRequiredAcks) }
         }
         endCall()
     }
@@ -104,70 +117,91 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
 
     /// Checks every batch; what is wrong with one partition does not stop the others.
     private func prepare(_ levels: FeatureLevels) {
-        let bytes = targets.indices.reduce(0) { $0 + (part($1).records?.count ?? 0) }
+        var (count, bytes) = (0, 0)
+        for topic in request.topicData {
+            count += topic.partitionData.count
+            for place in topic.partitionData.indices {
+                bytes += topic.partitionData[place].records?.count ?? 0
+            }
+        }
+        targets.reserveCapacity(count)
         let level = request.transactionalId.map { _ in levels.localStatus(of: .level2) }
         if let id = request.transactionalId, level == .reached {
             transaction = ProducedTransaction(id: id, version: version)
         }
-        var known: MetadataImage.Topic?
-        for index in targets.indices {
-            if targets[index].partition == 0 { known = resolveTopic(targets[index].topic) }
-            let part = part(index)
-            guard let topic = known, topic.partitions.indices.contains(Int(part.index)) else {
-                let isUnknownID = known == nil && version >= Self.topicIDVersion
-                targets[index].result = AppendResult(
-                    error: isUnknownID ? .unknownTopicId : .unknownTopicOrPartition
-                )
-                continue
-            }
-            guard !topic.isInternal else {
-                targets[index].result = AppendResult(
-                    error: .invalidTopicException,
-                    message: "'\(topic.name)' is the broker's own topic"
-                )
-                continue
-            }
-            if version < Self.zstdVersion, Self.firstBatch(of: part.records)?.compression == .zstd {
-                targets[index].result = AppendResult(error: .unsupportedCompressionType)
-                continue
-            }
-            if proxy != nil, let leader = cache.otherLeader(of: topic.partitions[Int(part.index)]) {
-                targets[index].destination = .node(leader)
-                continue
-            }
-            do {
-                var records = part.records?.joined() ?? ByteSlice()
-                // As long as it is in memory it keeps the whole request there.
-                if records.count < bytes / 4 { records = records.copied() }
-                let batch = try RecordBatch.validated(
-                    records,
-                    allowsTransactional: transaction != nil
-                )
-                if batch.isTransactional, let refusal = transaction?.refusal(of: batch) {
-                    targets[index].result = refusal
-                    continue
-                }
-                let groupID = topic.partitions[Int(part.index)].groupID
-                targets[index].item = AppendItem(
-                    partition: TopicPartition(topic: topic.name, partition: part.index),
-                    groupID: groupID,
-                    batch: batch,
-                    firstNewProducerID: topic.firstNewProducerID,
-                    isAdmitted: isAdmitted,
-                    transaction: batch.isTransactional ? transaction?.context : nil
-                )
-                targets[index].destination = .loop(
-                    Placement.loop(of: groupID, of: cache.shards.count)
-                )
-            } catch .transactional where level == .unknown {
-                targets[index].result = AppendResult(
-                    error: .notEnoughReplicas,
-                    message: "this node has not seen level 2 of \(FeatureLevel.featureName) yet"
-                )
-            } catch {
-                targets[index].result = AppendResult(error)
+        let scope = Scope(batches: count, bytes: bytes, isLevelUnknown: level == .unknown)
+        for topic in request.topicData.indices { prepare(topic, in: scope) }
+    }
+
+    private func prepare(_ place: Int, in scope: Scope) {
+        let parts = request.topicData[place].partitionData
+        guard !parts.isEmpty else { return }
+        guard let topic = resolveTopic(place) else {
+            let isByID = version >= Self.topicIDVersion
+            return refuse(place, with: isByID ? .unknownTopicId : .unknownTopicOrPartition)
+        }
+        for part in parts.indices {
+            let records = parts[part].records?.joined() ?? ByteSlice()
+            switch route(records, to: parts[part].index, of: topic, in: scope) {
+            case .call(let call): targets.append(Target(topic: place, partition: part, call: call))
+            case .refused(let result):
+                targets.append(Target(topic: place, partition: part, result: result))
             }
         }
+    }
+
+    private func refuse(_ topic: Int, with error: ErrorCode) {
+        for part in request.topicData[topic].partitionData.indices {
+            targets.append(Target(topic: topic, partition: part, result: .init(error: error)))
+        }
+    }
+
+    private func route(
+        _ records: ByteSlice,
+        to index: Int32,
+        of topic: MetadataImage.Topic,
+        in scope: Scope
+    ) -> Route {
+        guard topic.partitions.indices.contains(Int(index)) else {
+            return .refused(AppendResult(error: .unknownTopicOrPartition))
+        }
+        guard !topic.isInternal else {
+            let message = "'\(topic.name)' is the broker's own topic"
+            return .refused(AppendResult(error: .invalidTopicException, message: message))
+        }
+        if version < Self.zstdVersion, (try? RecordBatch.framed(records))?.compression == .zstd {
+            return .refused(AppendResult(error: .unsupportedCompressionType))
+        }
+        if let proxy, let leader = cache.otherLeader(of: topic.partitions[Int(index)]) {
+            return .call(call(to: leader, adding: records.count, upTo: proxy.limits.callBytes / 2))
+        }
+        let batch: RecordBatch
+        do {
+            // As long as it is in memory it keeps the whole request there.
+            let own = records.count < scope.bytes / 4 ? records.copied() : records
+            batch = try RecordBatch.validated(own, allowsTransactional: transaction != nil)
+        } catch .transactional where scope.isLevelUnknown {
+            let message = "this node has not seen level 2 of \(FeatureLevel.featureName) yet"
+            return .refused(AppendResult(error: .notEnoughReplicas, message: message))
+        } catch {
+            return .refused(AppendResult(error))
+        }
+        if batch.isTransactional, let refusal = transaction?.refusal(of: batch) {
+            return .refused(refusal)
+        }
+        let groupID = topic.partitions.groupID(at: Int(index))
+        let call = call(toLoop: Placement.loop(of: groupID, of: loopCount), in: scope)
+        calls[call].local?.items.append(
+            AppendItem(
+                partition: TopicPartition(topic: topic.name, partition: index),
+                groupID: groupID,
+                batch: batch,
+                firstNewProducerID: topic.firstNewProducerID,
+                isAdmitted: isAdmitted,
+                transaction: batch.isTransactional ? transaction?.context : nil
+            )
+        )
+        return .call(call)
     }
 
     private static let zstdVersion: Int16 = 7
@@ -192,20 +226,28 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         records?.joined().flatMap { try? RecordBatch.framed($0) }
     }
 
-    /// One call per shard, and one or several per other node: small batches share a call.
-    private func assignCalls() {
-        let longest = (proxy?.limits.callBytes ?? 0) / 2
-        for index in targets.indices {
-            guard let destination = targets[index].destination else { continue }
-            let bytes = if case .node = destination { part(index).records?.count ?? 0 } else { 0 }
-            let last = (0..<index).last { targets[$0].destination == destination }
-            var (callID, callBytes) = (Optional(index), bytes)
-            if let last, bytes == 0 || targets[last].callBytes + bytes <= longest {
-                (callID, callBytes) = (targets[last].callID, targets[last].callBytes + bytes)
-            }
-            targets[index].callID = callID
-            targets[index].callBytes = callBytes
+    private func lastCall(to destination: Destination) -> Int? {
+        calls.indices.last { calls[$0].destination == destination }
+    }
+
+    /// A shard gets one call.
+    private func call(toLoop index: Int, in scope: Scope) -> Int {
+        if let known = lastCall(to: .loop(index)) { return known }
+        let local = finishedCalls.popLast() ?? AppendCall(from: loop, to: cache.shards[index])
+        (local.shard, local.tag) = (cache.shards[index], calls.count)
+        local.items.reserveCapacity((scope.batches + loopCount - 1) / loopCount)
+        calls.append(Call(destination: .loop(index), local: local))
+        return local.tag
+    }
+
+    /// Another node gets one or several: small batches share a call.
+    private func call(to node: Int32, adding bytes: Int, upTo limit: Int) -> Int {
+        if let last = lastCall(to: .node(node)), bytes == 0 || calls[last].bytes + bytes <= limit {
+            calls[last].bytes += bytes
+            return last
         }
+        calls.append(Call(destination: .node(node), bytes: bytes))
+        return calls.count - 1
     }
 
     private func part(_ index: Int) -> ProduceRequest.PartitionProduceData {
@@ -216,40 +258,25 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
 
     private func dispatch() {
         let verification = transaction == nil ? nil : sharedVerification()
-        for callID in targets.indices where targets[callID].callID == callID {
+        for callID in calls.indices {
             pendingCalls += 1
-            let destination = targets[callID].destination
-            switch destination {
-            case .loop(let index): append(callID, to: cache.shards[index], sharing: verification)
-            case .node(let node):
+            if case .node(let node) = calls[callID].destination {
                 guard let proxy else { preconditionFailure("a batch for node \(node), no proxy") }
                 forward(callID, to: node, proxy)
-            case nil: preconditionFailure("a call without a destination")
+            } else if let local = calls[callID].local.take() {
+                local.start(
+                    until: request.acks == -1 ? .committed : .written,
+                    timeoutMilliseconds: request.effectiveTimeoutMs,
+                    sharing: verification
+                ) { self.finished($0) }
             }
         }
+        calls.removeAll(keepingCapacity: true)
     }
 
     private func sharedVerification() -> SharedVerification? {
-        let shards = targets.indices.count { targets[$0].callID == $0 && targets[$0].item != nil }
+        let shards = calls.count { $0.local != nil }
         return shards > 1 ? SharedVerification(shards: shards) : nil
-    }
-
-    private func append(
-        _ callID: Int,
-        to shard: PartitionShard,
-        sharing verification: SharedVerification?
-    ) {
-        let call = finishedCalls.popLast() ?? AppendCall(from: loop, to: shard)
-        call.shard = shard
-        call.tag = callID
-        for index in callID..<targets.count where targets[index].callID == callID {
-            if let item = targets[index].item.take() { call.items.append(item) }
-        }
-        call.start(
-            until: request.acks == -1 ? .committed : .written,
-            timeoutMilliseconds: request.effectiveTimeoutMs,
-            sharing: verification
-        ) { self.finished($0) }
     }
 
     private func finished(_ call: AppendCall) {
@@ -278,7 +305,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         // An answer may be lost without anybody noticing, and would be waited for.
         passed.timeoutMs = min(request.effectiveTimeoutMs, 60_000)
         var topic: Int?
-        for index in callID..<targets.count where targets[index].callID == callID {
+        for index in targets.indices where targets[index].call == callID {
             if targets[index].topic != topic {
                 topic = targets[index].topic
                 var data = ProduceRequest.TopicProduceData()
@@ -292,9 +319,8 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
 
     private func settle(_ callID: Int, _ results: [AppendResult]) {
         var next = 0
-        for index in callID..<targets.count where targets[index].callID == callID {
-            targets[index].result = results[next]
-            if let transaction { targets[index].result = transaction.translated(results[next]) }
+        for index in targets.indices where targets[index].call == callID {
+            targets[index].result = transaction?.translated(results[next]) ?? results[next]
             next += 1
         }
         precondition(next == results.count, "\(results.count) results for \(next) batches")
@@ -370,40 +396,44 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         if lastResponse.responses.count != count {
             lastResponse.responses = Array(repeating: .init(), count: count)
         }
+        var (next, recordErrors) = (0, RecordErrors())
         for topic in 0..<count {
             lastResponse.responses[topic].name = request.topicData[topic].name
             lastResponse.responses[topic].topicId = request.topicData[topic].topicId
-            lastResponse.responses[topic].partitionResponses.removeAll(keepingCapacity: true)
+            var answers: [ProduceResponse.PartitionProduceResponse] = []
+            swap(&answers, &lastResponse.responses[topic].partitionResponses)
+            answers.removeAll(keepingCapacity: true)
+            let parts = request.topicData[topic].partitionData
+            answers.reserveCapacity(parts.count)
+            for place in parts.indices {
+                // Filled in place: a finished one would be copied.
+                answers.append(.init())
+                answers[place].index = parts[place].index
+                answers[place].describe(targets[next].result, &recordErrors)
+                next += 1
+            }
+            lastResponse.responses[topic].partitionResponses = answers
         }
-        var recordErrors = RecordErrors()
-        for index in targets.indices {
-            let answer = partitionResponse(part(index).index, targets[index].result, &recordErrors)
-            lastResponse.responses[targets[index].topic].partitionResponses.append(answer)
-        }
-        lastResponse.nodeEndpoints = LeaderHints.endpoints(at: addresses(), among: targets) {
-            $0.result.leader
+        lastResponse.nodeEndpoints = LeaderHints.endpoints(at: addresses(), among: targets.indices)
+        {
+            targets[$0].result.leader
         }
         return lastResponse
     }
+}
 
-    private func partitionResponse(
-        _ index: Int32,
-        _ result: AppendResult,
-        _ recordErrors: inout RecordErrors
-    ) -> ProduceResponse.PartitionProduceResponse {
-        var answer = ProduceResponse.PartitionProduceResponse()
-        answer.index = index
-        answer.errorCode = result.error.rawValue
-        answer.baseOffset = result.baseOffset
-        answer.logAppendTimeMs = result.logAppendTime
-        answer.logStartOffset = result.logStartOffset
-        answer.errorMessage = result.message
-        if result.rejectedRecords != nil { answer.recordErrors = recordErrors.take(of: result) }
+extension ProduceResponse.PartitionProduceResponse {
+    fileprivate mutating func describe(_ result: AppendResult, _ errors: inout RecordErrors) {
+        errorCode = result.error.rawValue
+        baseOffset = result.baseOffset
+        logAppendTimeMs = result.logAppendTime
+        logStartOffset = result.logStartOffset
+        if let message = result.message { errorMessage = message }
+        if result.rejectedRecords != nil { recordErrors = errors.take(of: result) }
         if let leader = result.leader, let id = leader.id {
-            answer.currentLeader.leaderId = id
-            answer.currentLeader.leaderEpoch = leader.epoch
+            currentLeader.leaderId = id
+            currentLeader.leaderEpoch = leader.epoch
         }
-        return answer
     }
 }
 
@@ -448,12 +478,12 @@ extension AppendResult {
     fileprivate init(_ answer: ProduceResponse.PartitionProduceResponse) {
         self.init(
             error: ErrorCode(rawValue: answer.errorCode) ?? .requestTimedOut,
-            message: answer.errorMessage
+            message: answer.errorMessage,
+            rejectedRecords: RecordErrors.rejectedRecords(in: answer)
         )
         baseOffset = answer.baseOffset
         logAppendTime = answer.logAppendTimeMs
         logStartOffset = answer.logStartOffset
-        rejectedRecords = RecordErrors.rejectedRecords(in: answer)
         if answer.currentLeader.leaderId >= 0 {
             leader = KnownLeader(
                 id: answer.currentLeader.leaderId,
