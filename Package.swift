@@ -170,9 +170,10 @@ let package = Package(
         module("ClientMetrics", in: .node, ["NodeCore", "ProtobufWire"]),
         module("LogMaintenance", in: .node, ["Partitions"]),
         module("Mirroring", in: .node, ["Partitions", "KafkaClient"]),
+        module("WriteCaching", in: .node, ["Partitions"]),
         module("ControlPlane", in: .node, ["Partitions", "RaftTransport"]),
         module("ShareDelivery", in: .node, ["ControlPlane"]),
-        module("PartitionStates", in: .node, ["ShareDelivery", "Mirroring"]),
+        module("PartitionStates", in: .node, ["ShareDelivery", "Mirroring", "WriteCaching"]),
         module("Coordination", in: .node, ["ShareDelivery"]),
         module("Registry", in: .node, ["ControlPlane", "SchemaRegistry"]),
         module("Links", in: .node, ["Coordination", "Mirroring"]),
@@ -183,7 +184,7 @@ let package = Package(
         module(
             "Operations",
             in: .node,
-            ["Registry", "ClientMetrics", "Undo", "KafkaServer", "KafkaClient"]
+            ["Registry", "ClientMetrics", "Undo", "KafkaServer", "KafkaClient", "WriteCaching"]
         ),
         module("Broker", in: .node, ["KafkaAPIs", "Operations", "Links", "PartitionStates"]),
 
@@ -342,7 +343,7 @@ for target in package.targets {
 let dataPath: Set = [
     "Bytes", "Platform", "KafkaWire", "RecordMessages", "Compression", "KafkaProtocol", "Raft",
     "WriteAheadLog", "RaftRuntime", "RaftTransport", "TLS", "LogStorage", "NodeCore", "Partitions",
-    "KafkaServer", "RecordAPIs",
+    "KafkaServer", "RecordAPIs", "WriteCaching",
 ]
 
 // Only the Makefile sets this, so a package that embeds the library meets no unsafe flags.

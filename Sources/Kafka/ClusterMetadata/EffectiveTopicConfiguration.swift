@@ -58,8 +58,10 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     /// No key sets it.
     package var undo = UndoConfiguration()
 
-    /// Whether records are acknowledged from memory.
-    package var cachesWrites: Bool { writeCaching == .on }
+    /// Whether records are acknowledged from memory; a mirror's are not, since positions rely on them.
+    package var cachesWrites: Bool {
+        writeCaching == .on && mirror?.state ?? .promoted == .promoted
+    }
 
     package init(_ lookup: (TopicConfigurationKey) -> String) {
         func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }

@@ -15,6 +15,7 @@ import RaftRuntime
 import RaftTransport
 import Registry
 import WriteAheadLog
+import WriteCaching
 
 /// The shards, each with the features that observe its partitions.
 struct PartitionLayer: Sendable {
@@ -90,7 +91,8 @@ struct PartitionLayer: Sendable {
         shard.features.states = RegisteredStates.all
         shard.features.transactionVerifier = verifier
         shard.features.schemaValidator = schemas
-        shard.features.leadershipGate = restorer
+        shard.features.leadershipGates.append(restorer)
+        ShardCaching.register(with: shard)
         if let elections { shard.features.add(elections) }
         let maintenance = ShardMaintenance(of: shard, in: features)
         shard.startSweeping()

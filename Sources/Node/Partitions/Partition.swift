@@ -105,12 +105,15 @@ package final class Partition: @unchecked Sendable {
 
     private func updateRules() {
         stateMachine.haveFeaturesChanged = false
+        let cachedWrites = knownRules.cachesWrites
         knownRules = PartitionRules()
         for (place, state) in stateMachine.states.enumerated() {
             let asked = log.features[opening: state].rules(under: configuration)
             knownRules.add(asked)
             if !isRemoved { memory.charge(asked.stateBytes, forState: place) }
         }
+        guard knownRules.cachesWrites != cachedWrites, !isRemoved else { return }
+        events.cachingChanged(in: self, to: knownRules.cachesWrites)
     }
 
     /// Must follow whatever changes the log's producers or aborted transactions.

@@ -21,7 +21,7 @@ struct PartitionEvents {
     }
 
     func defersServing(_ partition: Partition, in term: Term) -> Bool {
-        features.leadershipGate?.defersServing(partition, in: term, on: shard.loop) ?? false
+        features.leadershipGates.contains { $0.defersServing(partition, in: term, on: shard.loop) }
     }
 
     func leaderChanged(of partition: Partition, to leader: KnownLeader) {
@@ -36,6 +36,10 @@ struct PartitionEvents {
 
     func hidingChanged(in partition: Partition) {
         for observer in features.observers { observer.hidingChanged(in: partition) }
+    }
+
+    func cachingChanged(in partition: Partition, to isOn: Bool) {
+        for observer in features.observers { observer.cachingChanged(in: partition, to: isOn) }
     }
 
     func damageFound(in partition: Partition) {

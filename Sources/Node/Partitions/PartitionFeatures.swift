@@ -14,7 +14,8 @@ package final class PartitionFeatures {
     private(set) var commitObservers: [any CommitObserver] = []
     /// A replica stops at an entry that none of them takes.
     package var states: [any PartitionState.Type] = []
-    package var leadershipGate: (any LeadershipGate)?
+    /// At most one may have work after an election.
+    package var leadershipGates: [any LeadershipGate] = []
     package var readGate: (any CompactedReadGate)?
     /// Without one, no transaction can begin.
     package var transactionVerifier: (any TransactionVerifying)?

@@ -18,6 +18,8 @@ package protocol PartitionObserver: AnyObject, Sendable {
     func retentionDue(for partition: Partition, now: Int64, expires: Bool)
     /// `log.hidden` may have changed.
     func hidingChanged(in partition: Partition)
+    /// ``PartitionRules/cachesWrites`` has changed; this may precede ``started(_:isReopened:)``.
+    func cachingChanged(in partition: Partition, to isOn: Bool)
     /// There is new damage in `log.damage`, or an index is marked as damaged.
     func damageFound(in partition: Partition)
     /// The replica is deleted or has left this node.
@@ -40,6 +42,7 @@ extension PartitionObserver {
     package func renamed(_ partition: Partition, from old: TopicPartition) {}
     package func retentionDue(for partition: Partition, now: Int64, expires: Bool) {}
     package func hidingChanged(in partition: Partition) {}
+    package func cachingChanged(in partition: Partition, to isOn: Bool) {}
     package func damageFound(in partition: Partition) {}
     package func removed(_ partition: Partition) {}
     package func stop() {}

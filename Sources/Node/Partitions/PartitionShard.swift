@@ -429,6 +429,7 @@ package actor PartitionShard: LoopActor {
         directWriter.stop()
         scheduler.stop()
         await flushAll(within: nanoseconds)
+        await manager.stopCaching()
     }
 
     /// Writes everything into segments, so that the next start has nothing to replay; or what is

@@ -23,6 +23,8 @@ package struct PartitionRules {
     /// For a log that began in another cluster: where an epoch of that cluster ended, if before
     /// the log's end.
     package var endOfForeignEpoch: ((Int32) -> Int64?)?
+    /// Whether this replica may acknowledge batches from memory.
+    package var cachesWrites = false
     /// An estimate of the state's memory.
     package var stateBytes = 0
 
@@ -32,6 +34,7 @@ package struct PartitionRules {
     mutating func add(_ other: PartitionRules) {
         appendRefusal = appendRefusal ?? other.appendRefusal
         checksSequences = checksSequences && other.checksSequences
+        cachesWrites = cachesWrites || other.cachesWrites
         if endOfForeignEpoch == nil { endOfForeignEpoch = other.endOfForeignEpoch }
     }
 }

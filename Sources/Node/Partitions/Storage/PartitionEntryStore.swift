@@ -76,12 +76,12 @@ extension LeaderEpoch {
 
 extension ByteSlice {
     /// Whether a partition's entry is a batch, not a command; see ``PartitionStateMachine``.
-    var isRecordBatchEntry: Bool { !isEmpty && self[0] == 0 }
+    package var isRecordBatchEntry: Bool { !isEmpty && self[0] == 0 }
 }
 
 extension RecordBatch {
     /// `nil` unless the payload is exactly one batch.
-    init?(entry payload: ByteSlice) {
+    package init?(entry payload: ByteSlice) {
         guard let batch = try? RecordBatch.framed(payload), batch.bytes.count == payload.count
         else { return nil }
         self = batch

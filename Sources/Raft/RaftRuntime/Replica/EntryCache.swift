@@ -73,3 +73,19 @@ extension PartitionReplica {
         return true
     }
 }
+
+extension RaftReplicaManager {
+    /// Before the WAL is closed: submits all cached entries and clears all marks.
+    ///
+    /// A mark stays if its replica cannot write within the timeout, as on a full disk.
+    package func stopCaching() async {
+        let caching = all.filter { $0.entryCache != nil }
+        for replica in caching { replica.cacheEntries(by: nil) }
+        let deadline = loop.clock.monotonicNanoseconds + .seconds(5)
+        while caching.contains(where: { !$0.isStopped && $0.storage.hasPending }),
+            loop.clock.monotonicNanoseconds < deadline
+        {
+            await loop.sleep(nanoseconds: .milliseconds(1))
+        }
+    }
+}

@@ -9,6 +9,7 @@ import Registry
 import ShareDelivery
 import Simulator
 import WriteAheadLog
+import WriteCaching
 
 extension CoverageMark {
     /// How often each mark was hit, always in the same order.
@@ -16,7 +17,7 @@ extension CoverageMark {
         let modules = [
             writeAheadLogMarks, raftRuntimeMarks, logStorageMarks, clusterMetadataMarks,
             coordinatorsMarks, objectStorageMarks, nodeMarks, shareDeliveryMarks, registryMarks,
-            simulatorMarks, undoWorkloadMarks,
+            simulatorMarks, undoWorkloadMarks, writeCachingMarks,
         ]
         return modules.joined().map { ($0, $0.count) }
     }

@@ -1,0 +1,88 @@
+import Bytes
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+
+/// Bounds what one replica has acknowledged from memory, in time and in offsets.
+///
+/// Confined to the partition's loop.
+final class CachedPartition: EntryCachePolicy {
+    /// No cached offset lies further beyond the segments, so a loss that skips as many reuses none.
+    static let maxOffsets = TopicWriteCaching.flushMessages
+
+    /// Cached entries of this age are flushed; at twice the age the WAL takes them.
+    private static let flushAge = Int64.milliseconds(2 * TopicWriteCaching.syncMilliseconds / 5)
+    /// Fewer bytes cost less in the WAL's shared sync than in a flush of their own.
+    private static let leastFlushBytes = 64 << 10
+
+    /// The entries through `index` were cached at `time` or later.
+    private struct Sample {
+        let index: UInt64
+        let time: Int64
+    }
+
+    let partition: Partition
+    private unowned let owner: ShardCaching
+    private var samples = Queue<Sample>()
+    private var sampledIndex: UInt64 = 0
+    private var flushRequestedThrough: UInt64 = 0
+    /// When the entries that no sample covers began to arrive; `nil` while the replica is not marked.
+    private var unsampledSince: Int64?
+
+    init(_ partition: Partition, owner: ShardCaching) {
+        self.partition = partition
+        self.owner = owner
+    }
+
+    func mayCache(_ entry: RaftEntry) -> Bool {
+        let payload = ByteSlice(entry.payload)
+        guard payload.isRecordBatchEntry, let batch = RecordBatch(entry: payload),
+            !mustBeSynced(batch)
+        else { return false }
+        let unflushed = batch.nextOffset.rawValue - partition.log.flushedOffset.rawValue
+        if unflushed > Self.maxOffsets / 2 { owner.requestFlush(partition) }
+        guard unflushed <= Self.maxOffsets else { return false }
+        if unsampledSince == nil { unsampledSince = owner.startTiming(self) }
+        return true
+    }
+
+    /// A transaction's commit is synced at its coordinator, and must not outlive its records.
+    private func mustBeSynced(_ batch: RecordBatch) -> Bool {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .transactionCached { return batch.isGap }
+        #endif
+        return batch.isTransactional || batch.isControl || batch.isGap
+    }
+
+    /// Makes old entries durable; returns false once nothing is cached and the mark is cleared.
+    func syncOldEntries(now: Int64) -> Bool {
+        let (log, replica) = (partition.log, partition.replica)
+        let last = replica.lastIndex.rawValue
+        let isIdle = last == sampledIndex
+        if !isIdle { samples.append(Sample(index: last, time: unsampledSince ?? now)) }
+        (sampledIndex, unsampledSince) = (last, now)
+        let firstCached = max(replica.firstCachedIndex?.rawValue ?? .max, log.flushedRaftIndex + 1)
+        while let oldest = samples.first, oldest.index < firstCached { samples.popFirst() }
+        guard let oldest = samples.first else {
+            guard isIdle else { return true }
+            replica.clearCacheMark()
+            unsampledSince = nil
+            return false
+        }
+        guard now - oldest.time >= Self.flushAge else { return true }
+        let isFlushing = oldest.index <= flushRequestedThrough
+        if now - oldest.time >= 2 * Self.flushAge
+            || !isFlushing && log.unflushedBytes < Self.leastFlushBytes
+        {
+            replica.syncCachedEntries()
+        } else if !isFlushing {
+            flushRequestedThrough = last
+            owner.requestFlush(partition)
+        }
+        return true
+    }
+}

@@ -1,0 +1,83 @@
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+
+/// Has a leader that may lack cached records record that, and skip their offsets, before it serves.
+///
+/// Consumers may have read and committed those offsets. If new records got them, a group would
+/// pass over these in silence. Each step is an entry, so a later leader goes on where this one stops.
+final class LossRecorder: LeadershipGate {
+    private let logger: Logger
+    private let clock: ClusterClock
+
+    init(in environment: ShardEnvironment) {
+        logger = environment.log
+        clock = environment.clusterClock
+    }
+
+    func defersServing(_ partition: Partition, in term: Term, on loop: EventLoop) -> Bool {
+        guard nextEntry(of: partition, in: term) != nil else { return false }
+        Task(executorPreference: loop) { await self.run(partition, in: term, on: loop) }
+        return true
+    }
+
+    private func run(_ partition: Partition, in term: Term, on loop: EventLoop) async {
+        while partition.isElected(in: term) {
+            let replica = partition.replica
+            var isDone = false
+            do {
+                _ = try await replica.applied { () throws(RaftError) in
+                    guard partition.isElected(in: term) else { throw .stopped }
+                    let entry = nextEntry(of: partition, in: term)
+                    isDone = entry == nil
+                    return try entry.map { entry throws(RaftError) in try replica.propose(entry) }
+                }
+            } catch {
+                await loop.sleep(nanoseconds: .milliseconds(100))
+            }
+            guard isDone, partition.isElected(in: term) else { continue }
+            report(partition)
+            return partition.serve(in: term)
+        }
+    }
+
+    private func nextEntry(of partition: Partition, in term: Term) -> RaftPayload? {
+        let (section, end) = (partition.log.writeCaching, partition.log.logEndOffset.rawValue)
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .cacheLossUnreported { return nil }
+        #endif
+        if section.suspectsLoss {
+            let loss = CachedWriteLoss(
+                time: max(0, clock.now),
+                offsets: end..<end + CachedPartition.maxOffsets
+            )
+            return RaftPayload(CachingCommand.recordLoss(loss).entry)
+        }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .cachedOffsetsReused { return nil }
+        #endif
+        guard let skipped = section.loss?.offsets, skipped.contains(end) else { return nil }
+        let gap = RecordBatch.gap(
+            Offset(end)..<Offset(skipped.upperBound),
+            leaderEpoch: LeaderEpoch(Int32(truncatingIfNeeded: term.rawValue))
+        )
+        return RaftPayload(gap.bytes)
+    }
+
+    private func report(_ partition: Partition) {
+        guard let skipped = partition.log.writeCaching.loss?.offsets else { return }
+        CoverageMark.cacheLoss.hit(partition.groupID)
+        logger.error(
+            "a partition with write.caching may have lost its last records, because most of its"
+                + " replicas stopped uncleanly; it skips their offsets",
+            [
+                "partition": "\(partition.id)", "from": "\(skipped.lowerBound)",
+                "next": "\(skipped.upperBound)",
+            ]
+        )
+    }
+}

@@ -1,0 +1,99 @@
+import ClusterMetadata
+import LogStorage
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+
+/// Lets the partitions of one loop whose topics have `write.caching` acknowledge from memory.
+///
+/// A leader commits whether its partition caches, and each replica follows that as it applies it
+/// (docs/decisions/0104-write-caching.md).
+package final class ShardCaching: PartitionObserver, @unchecked Sendable {
+    // Unchecked: confined to the shard's loop.
+    private static let checkInterval = Int64.milliseconds(250)
+
+    private let loop: EventLoop
+    private weak var shard: PartitionShard?
+    private let lossNotice = RaftPayload(CachingCommand.suspectLoss.entry)
+    private var cached: [UInt64: CachedPartition] = [:]
+    /// Those whose replica is marked.
+    private var timed: [CachedPartition] = []
+    private var timer: LoopTimer?
+    /// By group, what this leader has proposed last.
+    private var proposed: [UInt64: Bool] = [:]
+    private var isStopped = false
+
+    private init(of shard: PartitionShard) {
+        self.shard = shard
+        loop = shard.loop
+    }
+
+    /// Before any partition starts.
+    package static func register(with shard: isolated PartitionShard) {
+        shard.features.add(ShardCaching(of: shard))
+        shard.features.leadershipGates.append(LossRecorder(in: shard.environment))
+    }
+
+    package func started(_ partition: Partition, isReopened: Bool) {
+        partition.replica.announceLoss(with: lossNotice)
+    }
+
+    package func leadershipChanged(of partition: Partition, to epoch: Int32?) {
+        proposed[partition.groupID] = nil
+        configurationChanged(of: partition)
+    }
+
+    package func configurationChanged(of partition: Partition) {
+        guard partition.leaderEpoch != nil, !partition.isInternal else { return }
+        let isWanted = partition.configuration.cachesWrites
+        guard isWanted != proposed[partition.groupID] ?? partition.log.writeCaching.isOn else {
+            return
+        }
+        let command: CachingCommand = isWanted ? .turnOn : .turnOff
+        if (try? partition.replica.propose(RaftPayload(command.entry))) != nil {
+            proposed[partition.groupID] = isWanted
+        } else {
+            // A transfer of the leadership may fail, and then no event follows.
+            _ = loop.schedule(after: Self.checkInterval) { [weak self] in
+                self?.configurationChanged(of: partition)
+            }
+        }
+    }
+
+    package func cachingChanged(in partition: Partition, to isOn: Bool) {
+        let policy = isOn && !isStopped ? CachedPartition(partition, owner: self) : nil
+        if let old = cached[partition.groupID] { timed.removeAll { $0 === old } }
+        cached[partition.groupID] = policy
+        partition.replica.cacheEntries(by: policy)
+    }
+
+    package func removed(_ partition: Partition) {
+        guard cached[partition.groupID]?.partition === partition else { return }
+        cachingChanged(in: partition, to: false)
+    }
+
+    /// The shard ends the caching after its last flush, which spares the WAL those entries.
+    package func stop() { isStopped = true }
+
+    func requestFlush(_ partition: Partition) { shard?.onLoop { $0.requestFlush(partition) } }
+
+    /// Returns the monotonic time.
+    func startTiming(_ partition: CachedPartition) -> Int64 {
+        timed.append(partition)
+        scheduleCheck()
+        return loop.clock.monotonicNanoseconds
+    }
+
+    private func scheduleCheck() {
+        guard timer == nil, !timed.isEmpty else { return }
+        timer = loop.schedule(after: Self.checkInterval) { [weak self] in self?.check() }
+    }
+
+    private func check() {
+        timer = nil
+        let now = loop.clock.monotonicNanoseconds
+        timed = timed.filter { $0.syncOldEntries(now: now) }
+        scheduleCheck()
+    }
+}
