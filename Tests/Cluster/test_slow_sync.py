@@ -1,4 +1,4 @@
-"""An fdatasync that an event loop began itself does not return, and the loop goes on."""
+"""A slow disk does not stop an event loop."""
 
 import contextlib
 import pathlib
@@ -11,6 +11,12 @@ from kafka_wire import Closed
 from load import create_topic
 
 SYNCS = "chronik_wal_fdatasyncs_total"
+
+
+def preload(name, directory):
+    source, library = pathlib.Path(__file__).with_name(f"{name}.c"), directory / f"{name}.so"
+    subprocess.run(["clang", "-shared", "-fPIC", "-o", library, source], check=True)
+    return f"LD_PRELOAD={library}"
 
 
 def heartbeats(node):
@@ -30,12 +36,11 @@ def produce_until(done, cluster, topic):
 def test_a_slow_fdatasync_stalls_neither_other_clients_nor_heartbeats(
     cluster_factory, history, topic, tmp_path
 ):
-    source, library = pathlib.Path(__file__).with_name("hold_sync.c"), tmp_path / "hold_sync.so"
-    subprocess.run(["clang", "-shared", "-fPIC", "-o", library, source], check=True)
+    library = preload("hold_sync", tmp_path)
     to_hold, held = tmp_path / "to-hold", tmp_path / "held"
     cluster = cluster_factory()
     slow = cluster.node(1)
-    slow.wrapper = ["env", f"LD_PRELOAD={library}", f"SYNC_TO_HOLD={to_hold}", f"SYNC_HELD={held}"]
+    slow.wrapper = ["env", library, f"SYNC_TO_HOLD={to_hold}", f"SYNC_HELD={held}"]
     cluster.start()
     cluster.wait_healthy()
     create_topic(cluster, history, topic)
@@ -57,3 +62,27 @@ def test_a_slow_fdatasync_stalls_neither_other_clients_nor_heartbeats(
     producer.join()
     eventually(lambda: slow.metric(SYNCS) > syncs, "the fdatasync ends")
     cluster.wait_equal(topic, 1)
+
+
+def test_no_commit_runs_on_a_loop_when_writes_take_a_millisecond(
+    cluster_factory, history, topic, tmp_path
+):
+    writers = tmp_path / "writers"
+    cluster = cluster_factory()
+    slow = cluster.node(1)
+    slow.wrapper = ["env", preload("slow_write", tmp_path), f"WAL_WRITERS={writers}"]
+    cluster.start()
+    cluster.wait_healthy()
+    create_topic(cluster, history, topic)
+
+    done = threading.Event()
+    producer = threading.Thread(target=produce_until, args=(done, cluster, topic), daemon=True)
+    producer.start()
+    try:
+        eventually(lambda: slow.metric(SYNCS) >= 200, "node 1 makes 200 commits")
+    finally:
+        done.set()
+    producer.join()
+    threads = writers.read_text().split()
+    assert len(threads) >= 200
+    assert sum(name.startswith(("loop-", "standby-")) for name in threads) == 0

@@ -111,17 +111,17 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="a", le="0.1"}'
+      - series: 'chronik_wal_commit_seconds_bucket{job="chronik", instance="a", le="0.1"}'
         values: 0+50x60
-      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="a", le="1"}'
+      - series: 'chronik_wal_commit_seconds_bucket{job="chronik", instance="a", le="1"}'
         values: 0+100x60
-      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="a", le="+Inf"}'
+      - series: 'chronik_wal_commit_seconds_bucket{job="chronik", instance="a", le="+Inf"}'
         values: 0+100x60
-      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="b", le="0.1"}'
+      - series: 'chronik_wal_commit_seconds_bucket{job="chronik", instance="b", le="0.1"}'
         values: 0+100x60
-      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="b", le="1"}'
+      - series: 'chronik_wal_commit_seconds_bucket{job="chronik", instance="b", le="1"}'
         values: 0+100x60
-      - series: 'chronik_wal_fdatasync_seconds_bucket{job="chronik", instance="b", le="+Inf"}'
+      - series: 'chronik_wal_commit_seconds_bucket{job="chronik", instance="b", le="+Inf"}'
         values: 0+100x60
     alert_rule_test:
       - {alertname: ChronikSlowDisk, eval_time: 9m}
@@ -130,7 +130,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: chronik, instance: a}
             exp_annotations:
-              summary: "An fdatasync on node a takes over 250 ms at the 99th percentile."
+              summary: "A WAL commit on node a takes over 250 ms at the 99th percentile."
               remedy: "Check the device, and what else writes to it."
 
   - interval: 1m

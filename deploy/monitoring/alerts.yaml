@@ -60,12 +60,12 @@ groups:
           remedy: "Find the growing topic in chronik_topic_size_bytes, and shorten its retention."
 
       - alert: ChronikSlowDisk
-        expr: histogram_quantile(0.99, rate(chronik_wal_fdatasync_seconds_bucket[5m])) > 0.25
+        expr: histogram_quantile(0.99, rate(chronik_wal_commit_seconds_bucket[5m])) > 0.25
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "An fdatasync on node {{ $labels.instance }} takes over 250 ms at the 99th percentile."
+          summary: "A WAL commit on node {{ $labels.instance }} takes over 250 ms at the 99th percentile."
           remedy: "Check the device, and what else writes to it."
 
       - alert: ChronikDamagedSegments

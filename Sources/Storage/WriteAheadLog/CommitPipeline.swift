@@ -31,7 +31,7 @@ protocol CommitPipelineOwner: AnyObject, Sendable {
     func commitFoundDiskFull() -> Bool
 }
 
-/// The commits in flight, each on a worker of its own. They end in order.
+/// The commits in flight, each on a worker of its own; they end in order.
 ///
 /// After an error every commit fails that has not been reported, earlier ones too. The write, the
 /// fdatasync and the end of a commit are separate jobs, so that the simulator interleaves them.

@@ -61,6 +61,39 @@ import Testing
         #expect(durableAtOnce() == 3)
     }
 
+    /// Makes so many commits, one after the other, and counts those that ran inside `submit`.
+    private func commitsOnLoop(of count: Int) -> Int {
+        (0..<count).count { _ in
+            let before = harness.log?.metrics.records.current
+            submit(.entry)
+            defer { harness.machine.settle() }
+            return harness.log?.metrics.records.current != before
+        }
+    }
+
+    @Test(arguments: [FaultyFileSystem.Operation.write, .sync])
+    func `no commit runs on the loop when it takes 1 ms`(in slow: FaultyFileSystem.Operation) throws
+    {
+        harness.configuration.inlineSyncNanoseconds =
+            WALConfiguration(directory: "").inlineSyncNanoseconds
+        let log = try harness.open()
+        harness.charge(slow, .milliseconds(1))
+        #expect(commitsOnLoop(of: 100) == 0)
+        #expect(log.metrics.records.current == 100)
+    }
+
+    @Test func `a disk that turns slow gets one more commit on the loop`() throws {
+        harness.configuration.inlineSyncNanoseconds =
+            WALConfiguration(directory: "").inlineSyncNanoseconds
+        try harness.open()
+        harness.charge(.write, .microseconds(50))
+        #expect(commitsOnLoop(of: 20) == 19)
+        harness.charge(.write, .milliseconds(1))
+        #expect(commitsOnLoop(of: 40) == 1)
+        harness.charge(.write, .microseconds(50))
+        #expect(commitsOnLoop(of: 40) >= 30)
+    }
+
     /// Opens a log whose second file has 2 MiB, and returns the path under which that is filled.
     private func openWithLargeNextFile() throws -> String {
         harness.configuration.fileBytes = 2 << 20

@@ -39,6 +39,25 @@ import Testing
         #expect(policy.decide(records: 1, bytes: 10, now: 600) == .write)
     }
 
+    /// The waits among 1,000 groups that begin with half of what is expected.
+    private func waits(timingOut isInVain: (Int) -> Bool) -> Int {
+        var policy = policy()
+        return (0..<1_000).count { round in
+            policy.committed(records: 25, pending: 25, now: 0)
+            guard policy.decide(records: 25, bytes: 100, now: 0) != .write else { return false }
+            if isInVain(round) { policy.timedOut(records: 25) }
+            return true
+        }
+    }
+
+    @Test func `producers that send by a timer are seldom waited for`() {
+        #expect(waits { _ in true } <= 15)
+    }
+
+    @Test func `a timeout now and then does not end the gathering`() {
+        #expect(waits { $0 % 6 == 0 } == 1_000)
+    }
+
     @Test func `after a pause nobody waits`() {
         var policy = policy()
         policy.committed(records: 64, pending: 0, now: 0)

@@ -24,8 +24,9 @@ import Testing
     private static func runLives(seed: UInt64, firstCut: Int) throws {
         var generator = SeededGenerator(seed: seed)
         let harness = LogHarness(seed: generator.next())
-        // Half of the logs are written by the loop that submits.
+        // Half of the logs may be written by the loop that submits, and a third overlap commits.
         harness.configuration.inlineSyncNanoseconds = firstCut % 2 == 0 ? 0 : .max
+        if (firstCut + Int(seed >> 16)) % 3 == 0 { harness.overlapAlways() }
         var released = 0
         for life in 0..<3 {
             harness.files.cutAt = life == 0 ? firstCut : 1 + generator.below(120)

@@ -228,8 +228,9 @@ final class GroupWriter: @unchecked Sendable {
         isEndOverlapped = false
     }
 
-    /// Has the bounds say that the last batches are durable, if their headers leave more than one
-    /// in doubt. Otherwise damage to them would pass for a torn tail after a crash.
+    /// Has the bounds say that the last batches are durable, if they overlapped.
+    ///
+    /// No header says so, and after a crash damage to any of them would pass for a torn tail.
     private func confirmEnd() throws(FileError) {
         guard isEndOverlapped else { return }
         do {

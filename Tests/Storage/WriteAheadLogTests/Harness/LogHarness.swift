@@ -23,6 +23,7 @@ final class LogHarness: @unchecked Sendable {
     private(set) var damage: [(damage: WALDamage, found: Int)] = []
     /// Whether recovery goes on behind damage.
     var survivesDamage = false
+    var allowsOverlap = false
     private var nextRecord = 0
 
     init(seed: UInt64 = 1, _ files: FaultyFileSystem = FaultyFileSystem()) {
@@ -73,6 +74,7 @@ final class LogHarness: @unchecked Sendable {
             found.append(number)
             positions[number] = position
         }
+        if allowsOverlap { opened.allowOverlap { [machine] in machine.makeLane() } }
         log = opened
         submitted = found
         acknowledged = found.count
@@ -111,6 +113,29 @@ final class LogHarness: @unchecked Sendable {
                 }
             }
         )
+    }
+
+    /// Hands over a record whose batch takes one block, and returns its number.
+    @discardableResult
+    func submitSmall() -> Int {
+        while TestRecord.record(nextRecord).payload.count > 1_000 { nextRecord += 1 }
+        submit()
+        return nextRecord - 1
+    }
+
+    /// Lets commits overlap whatever the disk's latency.
+    func overlapAlways() {
+        allowsOverlap = true
+        configuration.overlapNanoseconds = 0
+        configuration.termHeadroom = .max
+    }
+
+    /// Each operation of that kind on a file of the log takes so long from now on.
+    func charge(_ slow: FaultyFileSystem.Operation, _ nanoseconds: Int64) {
+        files.failure = { [unowned self] operation, path in
+            if operation == slow && path.hasSuffix(".wal") { machine.clock.now += nanoseconds }
+            return nil
+        }
     }
 
     /// Hands over and waits.

@@ -7,6 +7,8 @@ final class ManualMachine: @unchecked Sendable {
     let writing: ManualWorker
     let preparing: ManualWorker
     let loop: ManualLoop
+    /// The workers of overlapping commits.
+    private(set) var lanes: [ManualWorker] = []
 
     init() {
         writing = ManualWorker(clock)
@@ -14,9 +16,17 @@ final class ManualMachine: @unchecked Sendable {
         loop = ManualLoop(clock)
     }
 
+    func makeLane() -> Worker {
+        let lane = ManualWorker(clock)
+        lanes.append(lane)
+        return lane
+    }
+
     /// Runs what is ready, one job at a time, until nothing is; time stands still.
     func drain() {
-        while writing.step() || preparing.step() || loop.step() {}
+        while writing.step() || preparing.step() || loop.step()
+            || lanes.contains(where: { $0.step() })
+        {}
     }
 
     /// Runs until nothing is left, timers included.
@@ -26,12 +36,14 @@ final class ManualMachine: @unchecked Sendable {
 
     /// Runs one ready job of a worker drawn at random, or lets time pass; false when all is done.
     func step(_ generator: inout SeededGenerator) -> Bool {
-        let order = generator.below(3)
-        for turn in 0..<3 {
-            switch (order + turn) % 3 {
+        let count = 3 + lanes.count
+        let order = generator.below(count)
+        for turn in 0..<count {
+            switch (order + turn) % count {
             case 0: if writing.step() { return true }
             case 1: if preparing.step() { return true }
-            default: if loop.step() { return true }
+            case 2: if loop.step() { return true }
+            case let place: if lanes[place - 3].step() { return true }
             }
         }
         return advance()
@@ -39,7 +51,7 @@ final class ManualMachine: @unchecked Sendable {
 
     /// Lets time pass until the next timer.
     private func advance() -> Bool {
-        let deadlines = [writing.nextDeadline, preparing.nextDeadline, loop.nextDeadline]
+        let deadlines = ([writing, preparing] + lanes).map(\.nextDeadline) + [loop.nextDeadline]
         guard let next = deadlines.compactMap({ $0 }).min() else { return false }
         clock.now = max(clock.now, next)
         return true
