@@ -169,7 +169,7 @@ def test_a_thousand_stalled_readers_of_ever_newer_records(capped):
         for number in range(READERS // 20):
             capped.stall(fetch("large", capped.end - 1 - number % 15))
         capped.check_memory()
-        # The limit can be passed by the buffers of cold reads and by one response per loop.
+        # The limit can be passed by the cold reads in progress and by one response per loop.
         assert capped.metric("chronik_memory_response_bytes") < RESPONSE_MEMORY + 40 * MIB
     check_others_are_served(capped)
     assert capped.metric("chronik_stalled_readers_closed_total") > 0

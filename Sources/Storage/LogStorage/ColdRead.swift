@@ -3,87 +3,121 @@ import KafkaProtocol
 import Platform
 
 /// A read from a segment for a consumer, to be performed where blocking is allowed.
+///
+/// It goes through the page cache, so that consumers of the same batches share one read of the disk.
+/// Each read checks all that it returns (docs/decisions/0101-cold-reads-share-the-page-cache.md).
 package struct ColdRead: Sendable {
-    /// How far the wanted batch may lie behind where the index leads, as a rule.
-    private static let slackBytes = 64 << 10
-    /// Fewer bytes are copied, rather than hold a buffer or a descriptor while they are sent.
+    /// A read returns no more, unless its first batch is longer.
+    private static let mostBytes = 4 << 20
+    /// Read at once on the way from the index's entry to the first batch.
+    private static let searchBytes = 16 << 10
+    /// Read at once to be checked and dropped; that stays in the processor's cache.
+    private static let checkBytes = 256 << 10
+    /// Fewer bytes are copied, rather than hold a descriptor while they are sent.
     private static let copiedBytes = 64 << 10
 
     package let segment: Segment
+    /// Whether batches may be appended to the segment.
+    let mayGrow: Bool
     let epochs: LeaderEpochs
     let offset: Offset
     /// No batch at or after this offset is returned.
     let end: Offset
     let maxBytes: Int
     let minOneBatch: Bool
-    /// The most that one direct read asks of the disk; whole blocks.
-    package var requestBytes = Int.max
-    /// Whether the records are wanted in memory of their own, by a reader that keeps them.
+    /// Whether the records are wanted in memory, by a reader that keeps or encrypts them.
     package var copies = false
 
-    /// The records of ``read(with:)``.
-    package func perform(with buffers: ReadBuffers? = nil) throws -> ByteRope {
-        try read(with: buffers).records
-    }
+    /// The most that it returns, unless its first batch is longer.
+    package var expectedBytes: Int { min(limit, segment.size) }
+
+    private var limit: Int { min(maxBytes, Self.mostBytes) }
 
     /// Checked batches, from the first that ends at or after the offset.
     ///
-    /// They are in a buffer where one is free; otherwise they are a region of the file, whose pages
-    /// the check has read, so that sending them does not block. Gap batches are left out, unless
-    /// nothing else follows in the segment before `end`. The read ends before a damaged batch.
+    /// They are a region of the file where possible, whose pages the check has just read, so that
+    /// sending them does not block. Gap batches are left out, unless nothing else follows in the
+    /// segment before `end`. The read ends before a damaged batch.
     ///
     /// - Throws: ``SegmentDamage`` or `FileError`, when not even the first batch can be read.
-    package func read(with buffers: ReadBuffers?) throws -> ReadBatches {
-        let limit = min(maxBytes, ReadBuffers.bytes)
-        if let buffer = buffers?.take() {
-            var reader = try SegmentReader(segment, from: offset, epochs: epochs, access: .direct)
-            try reader.fill(buffer, count: limit + Self.slackBytes, requestBytes: requestBytes)
-            if let found = try collect(&reader, limit: limit, withinBuffer: true) {
-                let isWhole = !copies && found.runs.count == 1 && found.count >= Self.copiedBytes
-                return found.result(ByteRope(isWhole ? found.runs[0] : found.copied()))
-            }
-        }
+    package func perform() throws -> ReadBatches {
         var reader = try SegmentReader(
             segment,
             from: offset,
             epochs: epochs,
-            chunkBytes: min(limit + Self.slackBytes, 256 << 10)
+            chunkBytes: Self.searchBytes
         )
-        guard let found = try collect(&reader, limit: limit, withinBuffer: false) else {
-            return ReadBatches(ByteRope(), end: offset)
+        do {
+            let first = try reader.peek()
+            let span = min(max(limit, first?.byteCount ?? 0), segment.size - reader.position)
+            if isFitForRegion(reader.position..<reader.position + span),
+                let found = try region(from: reader)
+            {
+                return found
+            }
+            reader.expect(span, chunkBytes: .max)
+            var runs = BatchRuns()
+            let found = try collect(&reader) { batch, _ in
+                runs.append(batch.bytes)
+                return true
+            }
+            return found.result(
+                ByteRope(runs.joined(unlessAtLeast: max(Self.copiedBytes, span / 2)))
+            )
+        } catch let damage as SegmentDamage {
+            // The disk may read these bytes correctly the next time, and the cache would hide that.
+            let start = damage.position - damage.position % PageCache.unitBytes
+            try? segment.files.log().dropCache(start..<start + 2 * Self.mostBytes)
+            throw damage
+        }
+    }
+
+    /// An append drops the cached pages at the segment's end, which sending would read again unchecked.
+    private func isFitForRegion(_ bytes: Range<Int>) -> Bool {
+        guard !copies, bytes.count >= Self.copiedBytes else { return false }
+        return !mayGrow || bytes.upperBound <= segment.size - segment.size % PageCache.unitBytes
+    }
+
+    /// `nil` if the batches are few or not adjacent, or the file cannot be held for them.
+    private func region(from start: SegmentReader) throws -> ReadBatches? {
+        var reader = start
+        reader.expect(limit, chunkBytes: Self.checkBytes)
+        var isAdjacent = true
+        let found = try collect(&reader) { _, follows in
+            isAdjacent = follows
+            return follows
         }
         // A rewrite or retention may have removed the file since the batches were read.
-        guard !copies, found.count >= Self.copiedBytes, found.end - found.start == found.count,
+        guard isAdjacent, isFitForRegion(found.start..<found.end),
             let file = try? segment.files.leaseLog()
-        else { return found.result(ByteRope(found.copied())) }
+        else { return nil }
         var rope = ByteRope()
         rope.append(ByteRope.FileRegion(file: file, offset: found.start, count: found.count))
         return found.result(rope)
     }
 
-    /// `nil` when the first batch must lie within the reader's buffer, and does not.
+    /// Checks the batches to serve and gives each to `take`, until that returns false.
     private func collect(
         _ reader: inout SegmentReader,
-        limit: Int,
-        withinBuffer: Bool
-    ) throws -> Batches? {
-        var found = Batches(from: offset)
+        take: (RecordBatch, _ followsLast: Bool) -> Bool
+    ) throws -> ServedBatches {
+        var found = ServedBatches(from: offset)
+        let last = min(segment.nextOffset, end)
         do {
-            while !withinBuffer || found.count == 0 || reader.hasBuffered(RecordBatch.headerBytes),
-                let header = try reader.peek()
-            {
+            while let header = try reader.peek() {
                 guard header.isGap || header.nextOffset <= end else { break }
-                let isLast = header.nextOffset >= min(segment.nextOffset, end)
+                let isLast = header.nextOffset >= last
                 let isServed = !header.isGap || found.count == 0 && isLast
                 let fits = found.count + header.byteCount <= limit
                 guard !isServed || fits || found.count == 0 && mustTake(header) else { break }
-                guard !withinBuffer || reader.hasBuffered(header.byteCount) else {
-                    guard found.count > 0 else { return nil }
-                    break
-                }
                 let position = reader.position
                 let batch = try reader.take(header)
-                if isServed { found.append(batch, at: position) }
+                if isServed {
+                    guard take(batch, found.count == 0 || position == found.end) else {
+                        return found
+                    }
+                    found.append(header, at: position)
+                }
                 if isLast { break }
             }
         } catch {
@@ -98,9 +132,13 @@ package struct ColdRead: Sendable {
     }
 }
 
-/// Batches of one read, as runs of adjacent bytes.
-private struct Batches {
-    private(set) var runs: [ByteSlice] = []
+enum PageCache {
+    /// The largest unit of the page cache, which is dropped only as a whole.
+    static let unitBytes = 2 << 20
+}
+
+/// Where the batches of one read lie.
+private struct ServedBatches {
     private(set) var count = 0
     /// Where the first begins and the last ends in the file.
     private(set) var start = 0
@@ -110,29 +148,37 @@ private struct Batches {
 
     init(from offset: Offset) { nextOffset = offset }
 
-    mutating func append(_ batch: RecordBatch, at position: Int) {
-        let bytes = batch.bytes
-        if let last = runs.last, position == end, last.owner === bytes.owner {
-            runs[runs.count - 1] = ByteSlice(
-                owner: last.owner,
-                start: last.start,
-                count: last.count + bytes.count
-            )
-        } else {
-            runs.append(bytes)
-        }
+    mutating func append(_ header: BatchCursor.Header, at position: Int) {
         if count == 0 { start = position }
-        count += bytes.count
-        end = position + bytes.count
-        (nextOffset, isGap) = (batch.nextOffset, batch.isGap)
+        count += header.byteCount
+        end = position + header.byteCount
+        (nextOffset, isGap) = (header.nextOffset, header.isGap)
     }
 
     func result(_ records: ByteRope) -> ReadBatches {
         ReadBatches(records, end: nextOffset, isGap: isGap)
     }
+}
 
-    func copied() -> ByteSlice {
-        var writer = ByteWriter(capacity: max(count, 1))
+/// Batches in memory, as runs of adjacent bytes.
+private struct BatchRuns {
+    private var runs: [ByteSlice] = []
+
+    mutating func append(_ bytes: ByteSlice) {
+        guard let last = runs.last, last.owner === bytes.owner,
+            last.start.map({ $0 + last.count }) == bytes.start
+        else { return runs.append(bytes) }
+        runs[runs.count - 1] = ByteSlice(
+            owner: last.owner,
+            start: last.start,
+            count: last.count + bytes.count
+        )
+    }
+
+    /// A copy, unless one run has so many bytes: a shorter one would hold its whole chunk.
+    func joined(unlessAtLeast least: Int) -> ByteSlice {
+        if runs.count == 1, runs[0].count >= least { return runs[0] }
+        var writer = ByteWriter(capacity: runs.reduce(1) { $0 + $1.count })
         for run in runs { run.withUnsafeBytes { writer.write(contentsOf: $0) } }
         return writer.finishContiguous()
     }

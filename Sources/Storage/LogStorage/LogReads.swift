@@ -40,6 +40,7 @@ extension PartitionLog {
         return .cold(
             ColdRead(
                 segment: segment,
+                mayGrow: segment.files === segments.last?.files,
                 epochs: epochs,
                 offset: offset,
                 end: end ?? logEndOffset,

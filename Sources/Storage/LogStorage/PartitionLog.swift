@@ -340,17 +340,17 @@ package final class PartitionLog: @unchecked Sendable {
         )
     }
 
-    /// Takes in what a flush has done.
+    /// Takes in what a flush has done; its batches stay in memory if they are `wanted` there.
     ///
     /// - Throws: Why it failed; nothing is vouched for that was not before, and another may be
     ///   begun.
-    package func finishFlush(_ result: FlushResult) throws(FileError) {
+    package func finishFlush(_ result: FlushResult, wanted: Bool = true) throws(FileError) {
         writers.finish(result)
         if lifecycle != .discarded {
             manifest.retired += result.retired
             if result.hasRemovedRemains { writtenAhead.remainsRemoved() }
             writtenAhead.lose(result.lost)
-            if let written = result.written { take(written) }
+            if let written = result.written { take(written, wanted: wanted) }
         }
         if let error = result.error {
             needsCheckpoint = true
@@ -360,7 +360,7 @@ package final class PartitionLog: @unchecked Sendable {
     }
 
     /// Segments hold what they hold, whatever the checkpoint says.
-    private func take(_ written: FlushWork.Staged) {
+    private func take(_ written: FlushWork.Staged, wanted: Bool) {
         checkpoint = written.checkpoint
         manifest.apply(.append(written.appended))
         writtenAhead.adopted(before: checkpoint.logEndOffset)
@@ -372,8 +372,8 @@ package final class PartitionLog: @unchecked Sendable {
         retention.unflushedSince = nil
         deferLocalRetention()
         flushedBytes += count
-        let end = flushedOffset
-        cache.flushed(memory - tail.unflushedMemory, of: ObjectIdentifier(self)) { [unowned self] in
+        let (end, id) = (flushedOffset, ObjectIdentifier(self))
+        cache.flushed(memory - tail.unflushedMemory, of: id, wanted: wanted) { [unowned self] in
             tail.evict(through: end)
         }
     }

@@ -15,10 +15,14 @@ package struct SegmentReader {
     private static let block = FileSystem.directAlignment
     /// A greater length is rare, and is confirmed before memory is taken for it.
     static let longestBatch = 16 << 20
+    /// A batch of this length is read by itself: a chunk's unused end would be copied twice.
+    private static let longBatch = 32 << 10
 
     private var cursor: BatchCursor
     private let access: Access
-    private let chunkBytes: Int
+    private var chunkBytes: Int
+    /// Beyond this position, at most a block is read before it is needed.
+    private var readAheadEnd = Int.max
     private var chunk = ByteSlice()
     private var chunkStart = 0
     /// Batches that end before this offset are passed over.
@@ -98,28 +102,28 @@ package struct SegmentReader {
 
     // MARK: Reading the file
 
-    /// Whether so many bytes from ``position`` on were read already.
-    func hasBuffered(_ count: Int) -> Bool {
-        position >= chunkStart && position + count <= chunkStart + chunk.count
+    /// Prepares for reading about so many bytes from ``position`` on, in chunks of a new size.
+    mutating func expect(_ count: Int, chunkBytes: Int) {
+        let wanted = min(count + RecordBatch.headerBytes, cursor.segment.size - position)
+        readAheadEnd = position + wanted
+        self.chunkBytes = chunkBytes
+        // What fits into one chunk comes as one.
+        if wanted <= chunkBytes, !hasBuffered(wanted) { chunk = ByteSlice() }
     }
 
-    /// Reads up to `count` bytes ahead into a buffer, which the batches then keep.
-    mutating func fill(_ buffer: ReadBuffer, count: Int, requestBytes: Int) throws {
-        let (start, wanted) = extent(count)
-        let total = min(wanted, ReadBuffers.bytes)
-        var filled = 0
-        while filled < total {
-            let asked = min(requestBytes, total - filled)
-            let got = try read(asked, at: start + filled, into: buffer.storage.start + filled)
-            filled += got
-            if got < asked { break }
-        }
-        (chunk, chunkStart) = (buffer.slice(0..<filled), start)
+    /// Whether so many bytes from ``position`` on were read already.
+    private func hasBuffered(_ count: Int) -> Bool {
+        position >= chunkStart && position + count <= chunkStart + chunk.count
     }
 
     private mutating func bytes(_ count: Int) throws -> ByteSlice {
         if !hasBuffered(count) {
-            let (start, wanted) = extent(max(count, chunkBytes))
+            let isAlone = access == .cached && count >= Self.longBatch
+            let expected = max(readAheadEnd - position, Self.block)
+            let ahead = isAlone ? 0 : min(chunkBytes, expected)
+            let (start, wanted) = extent(max(count + RecordBatch.headerBytes, ahead))
+            // Freed first, its memory comes back while the processor has it cached.
+            chunk = ByteSlice()
             let storage = ByteStorage(
                 capacity: wanted,
                 alignment: access == .direct ? Self.block : 16

@@ -33,8 +33,16 @@ package final class TailCache: @unchecked Sendable {
     }
 
     /// Batches of a log have reached their segment; `evict` drops them and returns their size.
-    func flushed(_ count: Int, of log: ObjectIdentifier, evict: @escaping () -> Int) {
+    ///
+    /// Unless they are `wanted`, that is at once.
+    func flushed(
+        _ count: Int,
+        of log: ObjectIdentifier,
+        wanted: Bool = true,
+        evict: @escaping () -> Int
+    ) {
         unflushedBytes -= count
+        guard wanted else { return evicted(evict()) }
         evictable.append((log, evict))
         evictIfNeeded()
     }

@@ -189,25 +189,54 @@ import Testing
 
     // MARK: Cold reads
 
-    @Test func `a cold read is a piece of the segment's file, fit for sendfile`() throws {
+    /// Three MiB in one segment that may grow, and none of it in memory.
+    private func coldFixture(valueBytes: Int = 10_000) throws -> LogFixture {
         let fixture = try LogFixture()
-        fixture.append(count: 20, valueBytes: 10_000)
+        fixture.append(count: (3 << 20) / valueBytes, valueBytes: valueBytes)
         try fixture.flush()
         try fixture.reopen()
-        let result = fixture.log.read(from: Offset(3), maxBytes: 1 << 20, minOneBatch: true)
-        guard case .cold(let read) = result else {
-            Issue.record("not in segments")
-            return
-        }
-        let rope = try read.perform()
-        #expect(rope.pieces.count == 1)
-        guard case .file(let region) = rope.pieces[0] else {
+        return fixture
+    }
+
+    private func coldRead(_ fixture: LogFixture, from offset: Int64) throws -> ReadBatches {
+        let result = fixture.log.read(from: Offset(offset), maxBytes: 1 << 20, minOneBatch: true)
+        guard case .cold(let read) = result else { throw NotInSegments() }
+        return try read.perform()
+    }
+
+    private struct NotInSegments: Error {}
+
+    @Test(arguments: [1_000, 10_000, 300_000])
+    func `a cold read is a piece of the segment's file, fit for sendfile`(valueBytes: Int) throws {
+        let fixture = try coldFixture(valueBytes: valueBytes)
+        let found = try coldRead(fixture, from: 3)
+        guard found.records.pieces.count == 1, case .file(let region) = found.records.pieces[0]
+        else {
             Issue.record("no file piece")
             return
         }
         #expect((region.file as? File)?.descriptor != nil)
         #expect(region.offset == fixture.bytes(from: 0, to: 3).count)
-        #expect(try LogFixture.contents(of: rope) == fixture.bytes(from: 3))
+        #expect(found.end.rawValue - 3 == (1 << 20) / fixture.batches[0].bytes.count)
+        let expected = fixture.bytes(from: 3, to: found.end.rawValue)
+        #expect(try LogFixture.contents(of: found.records) == expected)
+    }
+
+    @Test func `a cold read copies the bytes whose cached pages an append would drop`() throws {
+        let fixture = try coldFixture()
+        let found = try coldRead(fixture, from: 200)
+        #expect(found.end > Offset(300))
+        #expect(found.records.contiguous == fixture.bytes(from: 200, to: found.end.rawValue))
+    }
+
+    @Test func `a range that was served is checked again for the next consumer`() throws {
+        let fixture = try coldFixture()
+        #expect(try coldRead(fixture, from: 0).end > Offset(51))
+        let position = fixture.bytes(from: 0, to: 50).count + 5_000
+        try fixture.damage(LogFixture.name(0)) { $0[position] ^= 1 }
+        let found = try coldRead(fixture, from: 0)
+        #expect(found.records.contiguous == nil && found.end == Offset(50))
+        #expect(throws: SegmentDamage.self) { try coldRead(fixture, from: 50) }
     }
 
     @Test func `a cold read ends with its segment, and the next goes on in the next one`() throws {
@@ -256,7 +285,7 @@ import Testing
         }
         fixture.append(count: 10)
         try fixture.flush()
-        #expect(try LogFixture.contents(of: read.perform()) == fixture.bytes(from: 0, to: 10))
+        #expect(try read.perform().records.contiguous == fixture.bytes(from: 0, to: 10))
         try fixture.checkAll()
     }
 

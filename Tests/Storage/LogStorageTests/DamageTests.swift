@@ -80,28 +80,25 @@ import Testing
         let fixture = try flushed(4)
         try fixture.reopen()
         let size = fixture.batches[0].bytes.count
-        let buffers = ReadBuffers(limit: 1)
         for place in 0..<size * 4 {
             let bit = UInt8(1) << UInt8(place % 8)
             try fixture.damage(LogFixture.name(0)) { $0[place] ^= bit }
             let damaged = Int64(place / size)
-            for buffers in [buffers, nil] {
-                for offset in 0...damaged {
-                    let result = fixture.log.read(
-                        from: Offset(offset),
-                        maxBytes: 9_999,
-                        minOneBatch: true
-                    )
-                    guard case .cold(let read) = result else { throw UnexpectedRead() }
-                    if offset < damaged {
-                        let bytes = try LogFixture.contents(of: read.perform(with: buffers))
-                        #expect(bytes == fixture.bytes(from: offset, to: damaged), "byte \(place)")
-                    } else {
-                        let found = #expect(throws: SegmentDamage.self, "byte \(place)") {
-                            try read.perform(with: buffers)
-                        }
-                        #expect(found?.offsets.lowerBound == Offset(damaged), "byte \(place)")
+            for offset in 0...damaged {
+                let result = fixture.log.read(
+                    from: Offset(offset),
+                    maxBytes: 9_999,
+                    minOneBatch: true
+                )
+                guard case .cold(let read) = result else { throw UnexpectedRead() }
+                if offset < damaged {
+                    let bytes = try LogFixture.contents(of: read.perform().records)
+                    #expect(bytes == fixture.bytes(from: offset, to: damaged), "byte \(place)")
+                } else {
+                    let found = #expect(throws: SegmentDamage.self, "byte \(place)") {
+                        try read.perform()
                     }
+                    #expect(found?.offsets.lowerBound == Offset(damaged), "byte \(place)")
                 }
             }
             try fixture.damage(LogFixture.name(0)) { $0[place] ^= bit }

@@ -304,7 +304,7 @@ import Testing
     // MARK: Pacing
 
     @Test func `a paced flush leaves at most half a MiB unsynced`() throws {
-        for (isPaced, expected) in [(false, "ws"), (true, "wwswws")] {
+        for (isPaced, expected) in [(false, "ws"), (true, "wwcwws")] {
             let replica = try DirectlyWrittenLog(segmentBytes: 8 << 20)
             replica.propose(300_000, 300_000, 300_000)
             replica.writeInline()
@@ -313,6 +313,8 @@ import Testing
             replica.disk.failure = { operation, path in
                 if path.hasSuffix(".log"), operation == .write { calls += "w" }
                 if path.hasSuffix(".log"), operation == .sync { calls += "s" }
+                // It empties the disk's cache, and commits no journal.
+                if path.hasSuffix("/partition.metadata"), operation == .sync { calls += "c" }
                 return nil
             }
             try replica.flush(isPaced: isPaced)

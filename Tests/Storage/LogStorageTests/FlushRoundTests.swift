@@ -13,7 +13,10 @@ import Testing
         let openFiles = OpenFileCache(limit: 8)
         private(set) var logs: [PartitionLog] = []
 
-        init(_ count: Int, seed: UInt64 = 1) throws {
+        private let configuration: LogConfiguration
+
+        init(_ count: Int, seed: UInt64 = 1, segmentBytes: Int = 1_000) throws {
+            configuration = LogConfiguration(segmentBytes: segmentBytes)
             disk = SimulatedFileSystem(Simulation(seed: seed))
             try disk.createDirectory("/data/topics")
             try open(count)
@@ -28,7 +31,7 @@ import Testing
                 )
                 return try PartitionLog.open(
                     directory: ClaimedDirectory(place, topicID: "one"),
-                    configuration: LogConfiguration(segmentBytes: 1_000),
+                    configuration: configuration,
                     cache: TailCache(budget: 1)
                 )
             }
@@ -52,11 +55,11 @@ import Testing
 
         /// Returns how many failed.
         @discardableResult
-        func flush() -> Int {
+        func flush(isPaced: Bool = false) -> Int {
             let due = logs.compactMap { log in
                 log.beginFlush(now: 1, membership: ByteSlice()).map { (log: log, work: $0) }
             }
-            return zip(due, FlushRound(due.map(\.work)).perform())
+            return zip(due, FlushRound(due.map(\.work), isPaced: isPaced).perform())
                 .count { (try? $0.log.finishFlush($1)) == nil }
         }
 
@@ -82,6 +85,49 @@ import Testing
         #expect(try partitions.readAll().allSatisfy { $0 == 7 })
     }
 
+    @Test(arguments: [4, 100])
+    func `a flush writes each partition's log and checkpoint once, and makes no file`(
+        count: Int
+    ) throws {
+        let partitions = try Partitions(count, segmentBytes: 1 << 20)
+        for end: Int64 in [2, 4] {
+            partitions.append(until: end, valueBytes: 5_000)
+            partitions.flush()
+        }
+        partitions.append(until: 6, valueBytes: 5_000)
+        let before = partitions.disk.paths.sorted()
+        var calls: [SimulatedFileSystem.Operation] = []
+        partitions.disk.failure = { operation, _ in
+            if [.write, .sync, .rename, .syncDirectory].contains(operation) {
+                calls.append(operation)
+            }
+            return nil
+        }
+        #expect(partitions.flush() == 0)
+        #expect(partitions.disk.paths.sorted() == before && before.count == 6 * count)
+        // No sync lies between two changes of a step, so a journal commits each step once.
+        let steps: [(SimulatedFileSystem.Operation, Int)] =
+            count == 4
+            ? [(.write, 8), (.sync, 8), (.rename, 4), (.syncDirectory, 4)]
+            : [(.write, 200), (.sync, 1), (.rename, 100), (.sync, 1)]
+        #expect(calls == steps.flatMap { Array(repeating: $0.0, count: $0.1) })
+    }
+
+    @Test func `a paced round of many small partitions leaves little in the disk's cache`() throws {
+        let partitions = try Partitions(20, segmentBytes: 1 << 20)
+        partitions.append(until: 1)
+        partitions.flush()
+        partitions.append(until: 2, valueBytes: 200_000)
+        var (writes, most) = (0, 0)
+        partitions.disk.failure = { operation, path in
+            if operation == .sync { writes = 0 }
+            if operation == .write, path.hasSuffix(".log") { writes += 1 }
+            most = max(most, writes)
+            return nil
+        }
+        #expect(partitions.flush(isPaced: true) == 0 && most == 3)
+    }
+
     @Test func `without a sync of the volume a flush costs three`() throws {
         let partitions = try Partitions(20)
         partitions.disk.hasVolumeSync = false
@@ -93,12 +139,12 @@ import Testing
         #expect(partitions.syncs - before == 3 * 20)
     }
 
-    @Test(arguments: [0, 1] as [Int64])
-    func `the power may fail at any moment of a round`(before: Int64) throws {
+    @Test(arguments: [0, 1] as [Int64], [3, 9])
+    func `the power may fail at any moment of a round`(before: Int64, count: Int) throws {
         var (place, isDone, outcomes) = (0, false, Set<Int>())
         while !isDone {
             place += 1
-            let partitions = try Partitions(9, seed: UInt64(place))
+            let partitions = try Partitions(count, seed: UInt64(place))
             partitions.append(until: before)
             partitions.flush()
             partitions.append(until: 3)
@@ -107,11 +153,11 @@ import Testing
             isDone = partitions.disk.isOn
             let vouched = partitions.logs.map { Int($0.flushedRaftIndex) }
             partitions.disk.powerOn()
-            for number in 0..<9 where partitions.disk.exists("/data/topics/t-\(number)/checkpoint")
-            {
+            for number in 0..<count
+            where partitions.disk.exists("/data/topics/t-\(number)/checkpoint") {
                 #expect(partitions.disk.exists("/data/topics/t-\(number)/partition.metadata"))
             }
-            try partitions.open(9)
+            try partitions.open(count)
             let counts = try partitions.readAll()
             #expect(zip(counts, vouched).allSatisfy { $0 >= $1 }, "after \(place) changes")
             outcomes.formUnion(counts)
@@ -139,31 +185,36 @@ import Testing
         #expect(try partitions.readAll().allSatisfy { $0 == 3 })
     }
 
-    @Test(arguments: [false, true])
-    func `a checkpoint that a power cut may leave is never overwritten`(hasFailed: Bool) throws {
+    @Test(arguments: [false, true], [3, 9])
+    func `a checkpoint that a power cut may leave is never overwritten`(
+        hasFailed: Bool,
+        count: Int
+    ) throws {
         var (place, isDone) = (0, false)
         while !isDone {
             place += 1
-            let partitions = try Partitions(9, seed: UInt64(place))
+            let partitions = try Partitions(count, seed: UInt64(place))
             for end in Int64(1)...2 {
                 partitions.append(until: end)
                 partitions.flush()
             }
             #expect(partitions.disk.exists("/data/topics/t-0/checkpoint.tmp"))
-            // The sync that follows the exchange of the names.
-            var syncs = 0
+            // The syncs that follow the exchange of the names.
+            var isExchanged = false
             partitions.disk.failure = { operation, _ in
-                if operation == .sync { syncs += 1 }
-                return hasFailed && operation == .sync && syncs == 2 ? .inputOutput : nil
+                if operation == .rename { isExchanged = true }
+                let isSync = operation == .sync || operation == .syncDirectory
+                return hasFailed && isExchanged && isSync ? .inputOutput : nil
             }
             partitions.append(until: 3)
-            #expect(partitions.flush() == (hasFailed ? 9 : 0))
+            #expect(partitions.flush() == (hasFailed ? count : 0))
+            partitions.disk.failure = nil
             partitions.append(until: 9)
             partitions.disk.changesUntilPowerCut = place
             partitions.flush()
             isDone = partitions.disk.isOn
             partitions.disk.powerOn()
-            try partitions.open(9)
+            try partitions.open(count)
             let possible = hasFailed ? [2, 3, 9] : [3, 9]
             #expect(try partitions.readAll().allSatisfy(possible.contains), "\(place) changes")
         }
@@ -179,12 +230,12 @@ import Testing
 
     @Test func `responses that are never sent hold a bounded number of files`() throws {
         let partitions = try Partitions(40)
-        partitions.append(until: 1, valueBytes: 70_000)
+        partitions.append(until: 2, valueBytes: 70_000)
         partitions.flush()
         var responses: [ByteRope] = []
         for log in partitions.logs {
             let result = log.read(from: .zero, maxBytes: 1 << 20, minOneBatch: true)
-            if case .cold(let read) = result { responses.append(try read.perform()) }
+            if case .cold(let read) = result { responses.append(try read.perform().records) }
             #expect(partitions.openFiles.count <= 16)
         }
         #expect(responses.count == 40 && responses.count { $0.contiguous == nil } == 8)

@@ -39,6 +39,8 @@ import Testing
             try many.flush()
         }
         try one.flush()
+        many.log.completeIndexes()
+        try many.flush()
         for fixture in [one, many] { fixture.log.beginTrim()?() }
         for ending in ["log", "index", "timeindex"] {
             let name = LogFixture.name(0, ending)

@@ -117,7 +117,7 @@ import Testing
             return count
         }
         defer { log.disk.shortRead = nil }
-        let batch = try RecordBatch.framed(try LogFixture.contents(of: read.perform()))
+        let batch = try RecordBatch.framed(try LogFixture.contents(of: read.perform().records))
         #expect(batch.isIntact && Self.logFiles(log).isEmpty)
     }
 

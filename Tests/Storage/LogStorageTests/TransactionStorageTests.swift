@@ -58,7 +58,7 @@ import Testing
             Issue.record("not read from a segment")
             return
         }
-        #expect(try read.read(with: nil).end == Offset(2))
+        #expect(try read.perform().end == Offset(2))
     }
 
     @Test func `the index finds what a search of all entries finds`() {

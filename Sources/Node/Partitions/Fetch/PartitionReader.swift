@@ -6,14 +6,12 @@ import NodeCore
 import Platform
 import Raft
 import RaftRuntime
-import WriteAheadLog
 
 /// The steps of reading one partition for a fetch: from memory, from segments or from the bucket.
 final class PartitionReader {
     let remote: RemoteLogReader
     private let environment: ShardEnvironment
     private let limiter: LogLimiter
-    private var pacing = ColdReadPacing()
 
     init(environment: ShardEnvironment, remote: RemoteLogReader, limiter: LogLimiter) {
         self.environment = environment
@@ -116,12 +114,7 @@ final class PartitionReader {
     ) -> SegmentFetch {
         var cold = cold
         cold.copies = item.copies
-        cold.requestBytes = pacing.requestBytes(
-            commits: environment.wal.commitCount,
-            now: remote.loop.clock.monotonicNanoseconds
-        )
-        let buffers = environment.readBuffers
-        let fetch = SegmentFetch(cold, at: cursor, of: partition, for: item, buffers: buffers)
+        let fetch = SegmentFetch(cold, at: cursor, of: partition, for: item)
         charge?.add(bytes: fetch.chargedBytes)
         fetch.start(on: environment.coldReader(of: item.groupID))
         return fetch
@@ -192,7 +185,7 @@ final class PartitionReader {
         case .offsetOutOfRange: outcome.error = partition.outOfRange
         case .cold(let cold):
             if item.mode.space != nil { return cold }
-            outcome.omission = .deferred(bytes: min(limit, cold.segment.size, ReadBuffers.bytes))
+            outcome.omission = .deferred(bytes: cold.expectedBytes)
         }
         return nil
     }

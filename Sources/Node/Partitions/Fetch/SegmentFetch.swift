@@ -15,31 +15,23 @@ final class SegmentFetch: @unchecked Sendable {
     let aborted: AbortedIndex?
     /// Counted ahead, or all reads that wait for the disk would find the same memory free.
     let chargedBytes: Int
-    private let buffers: ReadBuffers
     private let done = Signal()
     private var found: Found?
 
-    init(
-        _ cold: ColdRead,
-        at cursor: ReadCursor,
-        of partition: Partition,
-        for item: ReadItem,
-        buffers: ReadBuffers
-    ) {
+    init(_ cold: ColdRead, at cursor: ReadCursor, of partition: Partition, for item: ReadItem) {
         self.cold = cold
         self.cursor = cursor
-        self.buffers = buffers
         aborted = item.isReadCommitted ? partition.log.producers.transactions.aborted : nil
         if case .overlapping(let bytes) = item.mode {
             chargedBytes = bytes
         } else {
-            chargedBytes = ConnectionLimits.socketQueueBytes
+            chargedBytes = max(ConnectionLimits.socketQueueBytes, cold.expectedBytes)
         }
     }
 
     func start(on worker: Worker) {
         worker.execute { [self] in
-            found = Result { try cold.read(with: buffers) }
+            found = Result { try cold.perform() }
             done.fire()
         }
     }

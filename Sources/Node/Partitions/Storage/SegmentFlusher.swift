@@ -70,6 +70,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         var mustRelease = false
         /// Its last flush failed, and not for lack of space.
         var hasFailed = false
+        /// What consumers had fetched from this replica at its last flush.
+        var fetchedBytes: Int64 = 0
         /// Callers that wait for the next flush, and for the running one.
         var waiting: [Signal] = []
         var waitingInRound: [Signal] = []
@@ -363,7 +365,8 @@ package final class SegmentFlusher: @unchecked Sendable {
         for signal in entry.waitingInRound { signal.fire() }
         entry.waitingInRound = []
         var failure: FileError?
-        do { try entry.partition.log.finishFlush(result) } catch { failure = error }
+        let wanted = hasReaders(entry)
+        do { try entry.partition.log.finishFlush(result, wanted: wanted) } catch { failure = error }
         guard case .flushing(let isRequestedAgain) = entry.state else { return }
         if let failure { return fail(entry, failure, duration) }
         if let error = result.removalError {
@@ -383,6 +386,14 @@ package final class SegmentFlusher: @unchecked Sendable {
         } else if isRequestedAgain || Self.hasEnoughToFlush(entry.partition) {
             request(entry)
         }
+    }
+
+    /// Whether flushed batches are worth their memory: a follower's only while consumers fetch there.
+    private func hasReaders(_ entry: Entry) -> Bool {
+        let partition = entry.partition
+        let fetched = partition.traffic.current.bytesOut
+        defer { entry.fetchedBytes = fetched }
+        return partition.leaderEpoch != nil || partition.isInternal || fetched != entry.fetchedBytes
     }
 
     private func truncateRaftLog(_ entry: Entry) {

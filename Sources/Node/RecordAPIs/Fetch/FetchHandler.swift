@@ -7,6 +7,7 @@ import KafkaServer
 import NodeCore
 import Partitions
 import Platform
+import Security
 import Synchronization
 
 /// Fetch: reads up to the high watermark, and waits for more when there is too little.
@@ -116,7 +117,8 @@ package struct FetchHandler: CallbackHandler {
     {
         var terms = FetchSession.Terms(
             isReadCommitted: request.isolationLevel == 1,
-            mayFollow: context.apiVersion >= 11 && request.isFromConsumer
+            mayFollow: context.apiVersion >= 11 && request.isFromConsumer,
+            isEncrypted: context.client.listener.securityProtocol.usesTLS
         )
         if terms.mayFollow, !request.rackId.isEmpty {
             terms.nearNodes = nodes(in: request.rackId, for: context.client)

@@ -60,6 +60,8 @@ final class FetchSession: @unchecked Sendable {
         var mayFollow = false
         /// The nodes in its rack that it can reach, unless this is one of them.
         var nearNodes: [Int32] = []
+        /// TLS needs the records in memory, and would read a region of a file again, unchecked.
+        var isEncrypted = false
     }
 
     var usesTopicIDs = false
@@ -327,7 +329,7 @@ extension FetchSession.Entry {
         staysHere: Bool = false,
         waits: Bool = false
     ) -> ReadItem {
-        ReadItem(
+        var item = ReadItem(
             groupID: groupID,
             offset: fetchOffset,
             maxBytes: Int(maxBytes),
@@ -339,5 +341,7 @@ extension FetchSession.Entry {
             isReadCommitted: terms.isReadCommitted,
             waits: waits
         )
+        item.copies = terms.isEncrypted
+        return item
     }
 }

@@ -17,9 +17,6 @@ protocol SegmentOutput: AnyObject {
 
 /// Writes through the page cache, with one system call and no copy of its own.
 final class BufferedOutput: SegmentOutput {
-    /// The largest unit of the page cache, which is dropped only as a whole.
-    private static let cacheUnit = 2 << 20
-
     let file: File
     private let start: Int
     private var end: Int
@@ -49,7 +46,8 @@ final class BufferedOutput: SegmentOutput {
         #endif
         try scope.sync(file)
         // Most consumers read these batches from memory, so the pages would only displace others.
-        file.dropCache((start - start % Self.cacheUnit)..<(end - end % Self.cacheUnit))
+        let unit = PageCache.unitBytes
+        file.dropCache((start - start % unit)..<(end - end % unit))
     }
 }
 

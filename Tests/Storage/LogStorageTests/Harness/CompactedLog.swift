@@ -139,7 +139,7 @@ final class CompactedLog: CleaningHost {
             var rest: ByteSlice
             switch log.read(from: next, maxBytes: maxBytes, minOneBatch: true) {
             case .bytes(let found): rest = try LogFixture.contents(of: found.records)
-            case .cold(let read): rest = try LogFixture.contents(of: read.perform())
+            case .cold(let read): rest = try LogFixture.contents(of: read.perform().records)
             case .offsetOutOfRange: rest = ByteSlice()
             }
             try #require(!rest.isEmpty, "a consumer is stuck at offset \(next)")

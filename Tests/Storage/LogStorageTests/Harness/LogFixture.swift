@@ -137,12 +137,13 @@ final class LogFixture {
         }
     }
 
-    private static let buffers = ReadBuffers(limit: 4)
-
-    /// As the broker reads it, and as it does when no buffer is free.
+    /// A read must find the same in memory of its own as in a region of the file.
     private static func contents(of read: ColdRead) throws -> ByteSlice {
-        _ = try? contents(of: read.perform())
-        return try contents(of: read.perform(with: buffers))
+        var copying = read
+        copying.copies = true
+        let bytes = try contents(of: read.perform().records)
+        #expect(try copying.perform().records.contiguous == bytes)
+        return bytes
     }
 
     /// What a connection would send.

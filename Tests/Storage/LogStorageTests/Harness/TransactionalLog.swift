@@ -107,7 +107,7 @@ extension CompactedLog {
             minOneBatch: true
         ) {
         case .bytes(let read): found = read
-        case .cold(let read): found = try read.read(with: nil)
+        case .cold(let read): found = try read.perform()
         case .offsetOutOfRange: found = ReadBatches(ByteRope(), end: offset)
         }
         let aborted = transactions.aborted.overlapping(offset..<found.end)

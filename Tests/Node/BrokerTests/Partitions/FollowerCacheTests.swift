@@ -1,0 +1,28 @@
+import KafkaProtocol
+import LogStorage
+import Testing
+
+@testable import Partitions
+
+@Suite struct FollowerCacheTests {
+    @Test func `a follower keeps flushed batches only while consumers fetch from it`() throws {
+        let cluster = try PartitionCluster()
+        let leader = try cluster.leader()
+        let nodes = [leader] + cluster.followers(of: leader)
+        /// Which nodes have the new batch in memory after their flush.
+        func produceAndFlush() throws -> [Bool] {
+            let offset = Offset(try leader.produce(.of("record")).baseOffset)
+            try cluster.settle()
+            return try nodes.map { node in
+                try node.flush()
+                return try #require(node.partition).log.isInMemory(offset)
+            }
+        }
+        #expect(try produceAndFlush() == [true, false, false])
+        let served = try nodes[1].read(from: 0)
+        try #require(served.source).traffic.fetched(records: 1, bytes: served.records.count)
+        #expect(try produceAndFlush() == [true, true, false])
+        #expect(try produceAndFlush() == [true, false, false])
+        #expect(try nodes[2].content() == leader.content())
+    }
+}
