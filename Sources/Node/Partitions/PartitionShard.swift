@@ -438,6 +438,7 @@ package actor PartitionShard: LoopActor {
         let mostFirst = partitions.values.sorted {
             ($1.log.unflushedBytes, $0.groupID) < ($0.log.unflushedBytes, $1.groupID)
         }
+        for partition in mostFirst { partition.log.completeIndexes() }
         await flusher.flushAndWait(mostFirst, within: nanoseconds)
         await withUnsafeContinuation { continuation in
             // Begun and queued in one step, so that no later flush gets ahead of them.
