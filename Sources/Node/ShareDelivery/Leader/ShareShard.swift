@@ -187,7 +187,7 @@ extension ShareShard: CommitObserver {
     }
 
     package nonisolated func committed(_ partition: Partition) {
-        guard partition.log.shares.byteCount > 0 else { return }
+        guard partition.hasFeatureState else { return }
         onLoop { for group in $0.led[partition.groupID]?.active ?? [] { group.logChanged() } }
     }
 

@@ -5,7 +5,10 @@ import WriteAheadLog
 /// What a replica takes from the others and says to them, and what it leaves out while it has no room.
 extension PartitionReplica {
     /// Takes a message of another replica; one that makes no sense is counted and forgotten.
-    package func step(_ message: Message) {
+    package func step(_ message: Message) { step(message, under: manager.pressure) }
+
+    /// The same for one of a frame's messages, for all of which the pressure is read once.
+    func step(_ message: Message, under pressure: LoopPressure) {
         guard !isStopped && !hasFailed, !isFromStaleReplica(message) else { return }
         switch message.body {
         case .propose(let proposals) where proposals.isEmpty:
@@ -27,7 +30,7 @@ extension PartitionReplica {
         case .append(let append):
             if message.term >= node.term { leadersCommit = append.commit }
             // One without entries too: its answer would bring all that there are.
-            if isFull { return }
+            if isFull(under: pressure) { return }
         default: break
         }
         if isEcho(message) { return }
@@ -108,16 +111,16 @@ extension PartitionReplica {
     ///
     /// Held back it is only once the leader has committed something of its own term: before that it
     /// could not serve, and nobody could be read from.
-    private var isFull: Bool {
-        mustWait && (try? storage.term(at: node.commit)) == node.term
+    private func isFull(under pressure: LoopPressure) -> Bool {
+        mustWait(under: pressure) && (try? storage.term(at: node.commit)) == node.term
             || waitsForRoom && (walStorage?.staged.payloadBytes ?? 0) >= Self.waitingBytes
     }
 
     private static let waitingBytes = 1 << 20
 
     /// It is held back for its own sake, or its node is overloaded.
-    private var mustWait: Bool {
-        let shared = walStorage == nil ? .accept : manager.admission(of: writeKind)
+    private func mustWait(under pressure: LoopPressure) -> Bool {
+        let shared = walStorage == nil ? .accept : pressure.admission(of: writeKind)
         return max(flushPressure.admission(of: writeKind), shared) == .wait
     }
 
@@ -126,7 +129,7 @@ extension PartitionReplica {
     ///
     /// Some are, for the leader needs to hear of a majority.
     private func staysSilent() -> Bool {
-        guard mustWait || waitsForRoom else { return false }
+        guard mustWait(under: manager.pressure) || waitsForRoom else { return false }
         let silence = UInt64(manager.config.electionTicks) / 2
         guard manager.ticks >= lastAnswer + silence else { return true }
         lastAnswer = manager.ticks

@@ -13,9 +13,8 @@ extension RaftReplicaManager {
         reclaimBacklog.reclaim(below: file, report: report)
     }
 
-    /// What the WAL and this loop's memory allow.
-    func admission(of kind: WriteKind) -> WriteAdmission {
-        max(wal.pressure.admission(of: kind), memory?.pressure.admission(of: kind) ?? .accept)
+    var pressure: LoopPressure {
+        LoopPressure(wal: wal.pressure, memory: memory?.pressure ?? .normal)
     }
 
     // MARK: A full disk
@@ -47,5 +46,15 @@ extension RaftReplicaManager {
             waitingForRoom.removeFirst(count)
             if !waitingForRoom.isEmpty { lookForRoom(after: Self.roomNanoseconds / 10) }
         }
+    }
+}
+
+/// How far the WAL and one loop's memory limit writes at one moment.
+struct LoopPressure {
+    let wal: WritePressure
+    let memory: WritePressure
+
+    func admission(of kind: WriteKind) -> WriteAdmission {
+        max(wal.admission(of: kind), memory.admission(of: kind))
     }
 }

@@ -199,6 +199,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
     /// Takes what one frame brought for the groups of this loop.
     package func receive(_ messages: [GroupMessage], from peer: ReplicaID) {
         precondition(loop.isCurrent, "messages taken outside the loop")
+        let pressure = pressure
         for message in messages where message.message.from == peer {
             resignations.heard(message.group, message.message.term)
             guard let replica = replicas[message.group] else {
@@ -208,7 +209,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
                 onUnknownGroup?(message.group, message.message)
                 continue
             }
-            replica.step(message.message)
+            replica.step(message.message, under: pressure)
         }
     }
 
@@ -444,7 +445,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         into storage: WALRaftStorage,
         for replica: PartitionReplica
     ) {
-        guard admission(of: .replay) == .accept else {
+        guard pressure.admission(of: .replay) == .accept else {
             _ = loop.schedule(after: Self.throttleNanoseconds) { [self] in
                 fetch(range, positions, into: storage, for: replica)
             }

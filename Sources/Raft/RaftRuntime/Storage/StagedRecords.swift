@@ -45,7 +45,7 @@ struct StagedRecords {
         records.contains { $0.kind == .entry && $0.payload.count > Self.shortBytes }
     }
 
-    mutating func append(_ record: WALRecord) { records.append(record) }
+    mutating func append(_ record: consuming WALRecord) { records.append(record) }
 
     mutating func letRest() { resting = records.count }
 
@@ -63,8 +63,12 @@ struct StagedRecords {
     mutating func takeAll(into batch: inout [WALRecord]) -> Int {
         guard hasPending else { return 0 }
         let count = records.count
-        batch.append(contentsOf: records)
-        records.removeAll(keepingCapacity: count <= Self.keptCapacity)
+        if count == 1 {
+            batch.append(records.removeLast())
+        } else {
+            batch.append(contentsOf: records)
+            records.removeAll(keepingCapacity: count <= Self.keptCapacity)
+        }
         resting = 0
         storeWrite = .idle
         hasMovedEntries = false
