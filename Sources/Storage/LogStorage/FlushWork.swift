@@ -11,6 +11,8 @@ package struct FlushWork: Sendable {
     let stored: Checkpoint
     var batches: [RecordBatch] = []
     /// For each batch, the segment that ends with it if a direct write has put it there.
+    ///
+    /// It ends where no more can be in place: the loop is not to pay for thousands of small batches.
     var places: [Segment?] = []
     var remains: WrittenAhead.Remains?
     /// Whether live batches may lie beyond the newest segment's size.
@@ -41,7 +43,11 @@ package struct FlushWork: Sendable {
     package var byteCount: Int { byteCount(without: places) }
 
     private func byteCount(without places: [Segment?]) -> Int {
-        zip(batches, places).reduce(0) { $0 + ($1.1 == nil ? $1.0.bytes.count : 0) }
+        var bytes = 0
+        for index in batches.indices where index >= places.count || places[index] == nil {
+            bytes += batches[index].bytes.count
+        }
+        return bytes
     }
 
     private var storedAborted: AbortedIndex { stored.transactions.aborted }
@@ -146,8 +152,8 @@ package struct FlushWork: Sendable {
         let newest = checkpoint.segments.last
         // The segment that the next batch follows, while the writer has none open.
         var last = newest.map { AdoptedIndexes(after: $0) }
-        for (batch, place) in zip(batches, places) {
-            if let place {
+        for (index, batch) in batches.enumerated() {
+            if index < places.count, let place = places[index] {
                 if last?.segment.files !== place.files {
                     // After a restart a flush may have written and padded the segment before it.
                     if let last { SegmentWriter.trim(last.segment) }

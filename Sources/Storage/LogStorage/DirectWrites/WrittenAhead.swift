@@ -125,13 +125,14 @@ struct WrittenAhead: Sendable {
         return missing.reversed()
     }
 
-    /// For each batch of a flush, its segment if it is in place; cuts those that cannot commit.
+    /// Returns ``FlushWork/places`` for the batches of a flush; cuts those that cannot commit.
     ///
     /// What is applied is durable in the write-ahead log, so no recovery reaches their references.
     mutating func planFlush(of committed: [RecordBatch], _ checkpoint: Checkpoint) -> [Segment?] {
         var head = 0
-        let places = committed.map { batch -> Segment? in
-            guard head < batches.count else { return nil }
+        var places: [Segment?] = []
+        for batch in committed {
+            guard head < batches.count else { break }
             let next = batches[head]
             var isInPlace = next.matches(batch)
             #if CHRONIK_PLANT
@@ -141,17 +142,18 @@ struct WrittenAhead: Sendable {
                     && next.segment.nextOffset == batch.nextOffset
             }
             #endif
+            places.append(isInPlace ? next.segment : nil)
             if isInPlace {
                 head += 1
                 #if CHRONIK_PLANT
-                if PlantedMistake.inForce == .flushPadsWrittenAhead { return nil }
+                if PlantedMistake.inForce == .flushPadsWrittenAhead {
+                    places[places.count - 1] = nil
+                }
                 #endif
-                return next.segment
-            }
-            if next.baseOffset < batch.nextOffset || next.epoch < batch.partitionLeaderEpoch {
+            } else if next.baseOffset < batch.nextOffset || next.epoch < batch.partitionLeaderEpoch
+            {
                 cut(from: head, newest: checkpoint.segments.last)
             }
-            return nil
         }
         // Otherwise a truncated tail would hold the segment of an idle partition for ever.
         if head < batches.count, batches[head].epoch < checkpoint.raftTerm {
