@@ -74,7 +74,8 @@ extension ServerSettings {
                     0,
                     allowed: "a size such as 65536, 64KiB or 1GiB, 1 to 1TiB, or -1 for no limit"
                 ),
-                "Rate at which a node sends snapshots, to all followers together."
+                "Rate at which a node sends snapshots, to all followers together; what their "
+                    + "partitions grow by meanwhile is sent on top."
             ),
             Setting(
                 "raft.snapshot.max.transfers",

@@ -192,7 +192,7 @@ final class SnapshotSenders: @unchecked Sendable {
         sendChunk(of: transfer)
     }
 
-    /// Takes a response that the replica's core has seen, and has gone on from.
+    /// Ends a transfer once the core counts on the snapshot's index; it needs no report then.
     func received(
         _ response: Message.AppendResponse,
         from peer: ReplicaID,
@@ -200,7 +200,7 @@ final class SnapshotSenders: @unchecked Sendable {
     ) {
         guard let transfer = started(to: peer, of: replica), response.rejection == nil,
             let index = transfer.content?.metadata.index, response.index >= index,
-            !replica.wantsSnapshot(peer, in: transfer.message.term)
+            replica.node.status.peers.contains(where: { $0.id == peer && $0.match >= index })
         else { return }
         end(transfer)
         CoverageMark.snapshotSent.hit()
