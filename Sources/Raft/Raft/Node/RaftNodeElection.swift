@@ -71,7 +71,12 @@ extension RaftNode {
 
     func hasVoted(_ id: ReplicaID) -> Bool { ballots[id] != nil }
 
-    var ownVote: Ballots.Vote { isAbstaining ? .conditional : .granted }
+    /// Two voters elect only together, so there the condition just shows who may lack entries.
+    var ownVote: Ballots.Vote {
+        guard isAbstaining else { return .granted }
+        let isConditional = abstainersChoice == .longestLog || membership.allVoters.count == 2
+        return isConditional ? .conditional : .granted
+    }
 
     /// Counts a vote, the first of each replica, and acts on the outcome.
     mutating func record(_ vote: Ballots.Vote, of voter: ReplicaID) {
@@ -103,7 +108,7 @@ extension RaftNode {
             electionElapsed = 0
             vote = message.from
         }
-        let commit = grants && !isAbstaining ? nil : commitPoint
+        let commit = grants && ownVote == .granted ? nil : commitPoint
         send(
             isPreVote
                 ? .preVoteResponse(granted: grants, commit: commit)

@@ -43,7 +43,7 @@ extension Ballots.Vote {
     }
 }
 
-/// Who gets the conditional vote of a replica that abstains.
+/// Who gets the vote of a replica that abstains.
 enum AbstainersChoice: Equatable {
     case nobody
     /// The other of two voters, which has everything that was ever committed.
