@@ -103,6 +103,9 @@ package final class Partition: @unchecked Sendable {
         return knownRules
     }
 
+    /// Whether a feature's state has grown beyond a fixed size; cheap enough to ask at every commit.
+    package var hasFeatureState: Bool { rules.stateBytes > 0 }
+
     private func updateRules() {
         stateMachine.haveFeaturesChanged = false
         let cachedWrites = knownRules.cachesWrites
@@ -132,7 +135,6 @@ package final class Partition: @unchecked Sendable {
     /// than commit it, "committed" is when they do.
     func append(
         _ batch: RecordBatch,
-        maxBytes: Int = .max,
         firstNewProducerID: Int64 = 0,
         bumpsEpoch: Bool = false,
         until point: AppendPoint = .committed,
@@ -142,35 +144,36 @@ package final class Partition: @unchecked Sendable {
         let isDemanding = demand > 0 && point == .committed
         do {
             if isDemanding { try checkInSync(batch) }
-            try append(
+            let (result, place) = try propose(
                 batch,
-                maxBytes: maxBytes,
+                at: wait.arrival.cluster,
                 firstNewProducerID: firstNewProducerID,
                 bumpsEpoch: bumpsEpoch
-            ) {
-                result,
-                lastOffset,
-                index in
-                #if CHRONIK_PLANT
-                if PlantedMistake.inForce == .acknowledgedAtAppend {
-                    return wait.settle(slot, result)
-                }
-                #endif
-                let produce = expect(result, lastOffset: lastOffset, until: point, wait, slot)
-                if isDemanding { return awaitDemand(produce, through: index) }
-                guard let index else { return purgatory.awaitCommit(ofRetry: produce) }
-                if point == .written && !replica.isAlone {
-                    purgatory.awaitDisk(produce, at: index)
-                } else {
-                    purgatory.awaitCommit(produce)
-                }
-            } duplicate: { result in
-                guard isDemanding else { return wait.settle(slot, result) }
-                awaitDemand(expect(result, lastOffset: -1, until: point, wait, slot), through: nil)
+            )
+            if place == .committed, !isDemanding { return wait.settle(slot, result) }
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .acknowledgedAtAppend { return wait.settle(slot, result) }
+            #endif
+            let last = place == .committed ? -1 : result.baseOffset + Int64(batch.lastOffsetDelta)
+            let produce = expect(result, lastOffset: last, until: point, wait, slot)
+            switch place {
+            case .proposed(let index) where isDemanding: awaitDemand(produce, through: index)
+            case .proposed(let index) where point == .written && !replica.isAlone:
+                purgatory.awaitDisk(produce, at: index)
+            case .proposed: purgatory.awaitCommit(produce)
+            case .uncommitted where !isDemanding: purgatory.awaitCommit(ofRetry: produce)
+            case .uncommitted, .committed: awaitDemand(produce, through: nil)
             }
         } catch {
             wait.settle(slot, error.result)
         }
+    }
+
+    /// Where a batch is in the log; the index of one that was sent before is not known any more.
+    private enum Place: Equatable {
+        case proposed(LogIndex)
+        case uncommitted
+        case committed
     }
 
     private func expect(
@@ -195,21 +198,19 @@ package final class Partition: @unchecked Sendable {
         )
     }
 
-    private func append(
+    private func propose(
         _ batch: RecordBatch,
-        maxBytes: Int,
+        at now: Int64,
         firstNewProducerID: Int64,
-        bumpsEpoch: Bool,
-        appended: (AppendResult, _ lastOffset: Int64, LogIndex?) -> Void,
-        duplicate: (AppendResult) -> Void
-    ) throws(AppendProblem) {
+        bumpsEpoch: Bool
+    ) throws(AppendProblem) -> (AppendResult, Place) {
         guard !hasFailed else { throw AppendProblem(failure) }
         // Before the sequence is looked at: of several batches of a producer the first would not be
         // taken, and the others called out of order.
         guard let epoch = leaderEpoch, replica.takesProposals(in: Term(UInt64(epoch))) else {
             throw AppendProblem(.notLeaderOrFollower)
         }
-        let maxBytes = min(maxBytes, RecordRules.longestBatch)
+        let maxBytes = RecordRules.longestBatch
         guard batch.bytes.count <= maxBytes else {
             throw AppendProblem(
                 .messageTooLarge,
@@ -220,7 +221,6 @@ package final class Partition: @unchecked Sendable {
             log.producers.refuse(batch)
             throw problem
         }
-        let now = clock.now
         switch log.producers.check(
             batch,
             now: now,
@@ -230,21 +230,15 @@ package final class Partition: @unchecked Sendable {
         case .new: break
         case .duplicate(let offset, let time):
             CoverageMark.duplicateAnswered.hit()
-            duplicate(result(baseOffset: offset.rawValue, logAppendTime: time))
-            return
+            return (result(baseOffset: offset.rawValue, logAppendTime: time), .committed)
         case .duplicatePending(let offset, let time):
             CoverageMark.duplicatePendingAnswered.hit()
-            appended(
-                result(baseOffset: offset.rawValue, logAppendTime: time),
-                offset.rawValue + Int64(batch.lastOffsetDelta),
-                nil
-            )
-            return
+            return (result(baseOffset: offset.rawValue, logAppendTime: time), .uncommitted)
         case .sendAgain:
             // Every client retries this error, and takes it to mean that nothing was written.
             throw AppendProblem(
                 .notEnoughReplicas,
-                "the topic was recreated and does not know this producer; send the batch again"
+                "the partition lacks earlier batches of this producer; send the batch again"
             )
         case .overLimit(let message):
             log.producers.refuse(batch)
@@ -269,7 +263,7 @@ package final class Partition: @unchecked Sendable {
         }
         let base = nextOffset
         nextOffset += Int64(batch.lastOffsetDelta) + 1
-        appended(result(baseOffset: base, logAppendTime: time), nextOffset - 1, index)
+        return (result(baseOffset: base, logAppendTime: time), .proposed(index))
     }
 
     private func result(baseOffset: Int64, logAppendTime: Int64) -> AppendResult {

@@ -51,6 +51,7 @@ final class LossRecorder: LeadershipGate {
         if PlantedMistake.inForce == .cacheLossUnreported { return nil }
         #endif
         if section.suspectsLoss {
+            CoverageMark.cacheLoss.hit(partition.groupID, UInt64(end))
             let loss = CachedWriteLoss(
                 time: max(0, clock.now),
                 offsets: end..<end + CachedPartition.maxOffsets
@@ -70,7 +71,6 @@ final class LossRecorder: LeadershipGate {
 
     private func report(_ partition: Partition) {
         guard let skipped = partition.log.writeCaching.loss?.offsets else { return }
-        CoverageMark.cacheLoss.hit(partition.groupID)
         logger.error(
             "a partition with write.caching may have lost its last records, because most of its"
                 + " replicas stopped uncleanly; it skips their offsets",

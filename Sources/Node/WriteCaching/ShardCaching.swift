@@ -1,4 +1,5 @@
 import ClusterMetadata
+import KafkaProtocol
 import LogStorage
 import Partitions
 import Platform
@@ -41,6 +42,9 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
 
     package func leadershipChanged(of partition: Partition, to epoch: Int32?) {
         proposed[partition.groupID] = nil
+        if let skipped = partition.log.writeCaching.loss?.offsets {
+            partition.log.producers.lostBefore = Offset(skipped.upperBound)
+        }
         configurationChanged(of: partition)
     }
 

@@ -94,7 +94,7 @@ package struct ProducerTable: Sendable, Equatable {
         /// Appended before at this offset, and not yet committed.
         case duplicatePending(Offset, logAppendTime: Int64 = RecordBatch.noTimestamp)
         case rejected(ErrorCode)
-        /// The producer may have outlived an earlier topic: the batch is taken if it comes again.
+        /// The producer may have outlived an earlier topic, or lost batches: this one is taken if it comes again.
         case sendAgain
         /// The batch would begin a transaction beyond a limit, which the text names.
         case overLimit(String)
@@ -133,6 +133,10 @@ package struct ProducerTable: Sendable, Equatable {
     /// A producer that has not written since may have used its sequence numbers on another topic of
     /// the name.
     package var resumedAt = Offset.zero
+    /// Where the log went on after it may have lost cached batches; only a leader sets it.
+    ///
+    /// A producer that has not written since may be ahead of the log, or unknown to it.
+    package var lostBefore = Offset.zero
 
     package init() {}
 
@@ -263,7 +267,7 @@ package struct ProducerTable: Sendable, Equatable {
             // Its first batch was sent and is not here: what was sent behind it must not be first.
             if batch.producerID > forgottenThrough {
                 if batch.baseSequence == 0 || isLongStrange(batch, now: now) { return .new }
-                guard batch.producerID < firstNewProducerID else {
+                guard batch.producerID < firstNewProducerID || lostBefore(batch) > .zero else {
                     return .rejected(.outOfOrderSequenceNumber)
                 }
                 return checkOutliving(batch)
@@ -296,9 +300,15 @@ package struct ProducerTable: Sendable, Equatable {
 
     private mutating func checkGap(before batch: RecordBatch) -> Verdict {
         guard staged[batch.producerID] == nil, let known = producers[batch.producerID],
-            let last = known.recent.last?.baseOffset ?? known.lastMarker?.offset, last < resumedAt
+            let last = known.recent.last?.baseOffset ?? known.lastMarker?.offset,
+            last < max(resumedAt, lostBefore(batch))
         else { return .rejected(.outOfOrderSequenceNumber) }
         return checkOutliving(batch)
+    }
+
+    /// Transactional batches are never cached.
+    private func lostBefore(_ batch: RecordBatch) -> Offset {
+        batch.isTransactional ? .zero : lostBefore
     }
 
     /// Clients retry from their oldest batch on, so the lowest batch that comes twice is their first.

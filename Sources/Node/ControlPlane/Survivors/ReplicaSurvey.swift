@@ -112,14 +112,19 @@ struct ReplicaSurvey: Sendable {
         return plan
     }
 
-    /// Whether some replica would get the votes of its majority.
+    /// Whether some replica would get the votes of its majority, or conditional ones of all voters.
     private static func canElect(_ found: [(node: Int32, replica: SurvivingReplica)]) -> Bool {
         found.contains { node, candidate in
             let voters = found.filter { _, voter in
                 voter.votesFor == node
                     || (voter.votesFor == SurvivingReplica.anyone && voter.end <= candidate.end)
             }.map(\.node)
-            return voters.contains(node) && candidate.hasMajority(voters.contains)
+            if voters.contains(node), candidate.hasMajority(voters.contains) { return true }
+            let conditional = found.filter { _, voter in
+                voter.votesFor == SurvivingReplica.longestLog && voter.end <= candidate.end
+            }
+            let all = candidate.members.voters + candidate.members.outgoing
+            return all.contains(node) && Set(voters + conditional.map(\.node)).isSuperset(of: all)
         }
     }
 

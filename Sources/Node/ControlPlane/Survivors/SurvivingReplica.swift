@@ -27,11 +27,13 @@ struct SurvivingReplica: Sendable, Equatable {
     static let maxPerRequest = 5_000
     static let anyone: Int32 = -1
     static let nobody: Int32 = -2
+    /// Anyone for whom all other voters vote too; from feature level 4 on.
+    static let longestLog: Int32 = -3
 
     var groupID: UInt64
     var state = State.offline
     var isDamaged = false
-    /// The node that can get its vote, or ``anyone``, or ``nobody``.
+    /// The node that can get its vote, or ``anyone``, ``longestLog`` or ``nobody``.
     var votesFor = nobody
     var term: UInt64 = 0
     var end = LogPosition.zero
@@ -80,7 +82,9 @@ extension SurvivingReplica {
         #endif
         if !replica.canForceLeadership { state = .cannotLead }
         votesFor =
-            replica.storage.abstention.map { $0.votesFor?.node ?? Self.nobody } ?? Self.anyone
+            replica.storage.abstention.map {
+                $0.mayLackSyncedEntries ? $0.votesFor?.node ?? Self.nobody : Self.longestLog
+            } ?? Self.anyone
         term = info.term.rawValue
         let last = replica.lastIndex
         end = LogPosition(term: (try? replica.storage.term(at: last)) ?? .zero, index: last)

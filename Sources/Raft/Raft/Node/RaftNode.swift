@@ -251,7 +251,10 @@ public struct RaftNode: ~Copyable {
     mutating func becomeLeader() {
         precondition(role == .candidate, "a \(role) of term \(term) became the leader")
         precondition(durableTerm == term && durableVote == id, "its vote in \(term) is not durable")
-        let firstEntry = ballots.mayMissCommittedEntries(in: membership) ? lossNotice : .empty
+        let mayMissEntries =
+            isForcingLeadership
+            ? abstainersChoice == .longestLog : ballots.mayMissCommittedEntries(in: membership)
+        let firstEntry = mayMissEntries ? lossNotice : .empty
         reset(to: term)
         role = .leader
         leader = id

@@ -11,6 +11,8 @@ extension RaftNode {
         precondition(membership.contains(id), "replica \(id) is not in \(membership)")
         wake()
         becomeFollower(term: max(self.term, term), leader: nil)
+        // What is left of the choice tells the new leader that it may lack cached entries.
+        if !isAbstaining { abstainersChoice = .nobody }
         (abstainUntil, abstainUntilTerm) = (nil, nil)
         isForcingLeadership = true
         becomeCandidate()

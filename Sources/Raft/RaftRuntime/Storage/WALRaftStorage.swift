@@ -415,7 +415,7 @@ package final class WALRaftStorage: RaftLogStorage, @unchecked Sendable {
     /// The core abstains no longer: what was missing was repaired from a leader.
     package func endAbstention() {
         guard abstention != nil else { return }
-        CoverageMark.abstentionEnded.hit()
+        CoverageMark.abstentionEnded.hit(group)
         abstention = nil
         stageState()
     }
