@@ -70,6 +70,12 @@ struct ClusterSettings: Equatable {
         "Whether an operator destroys data and undoes that; without it one does in half of the "
             + "seeds, unless --faults is given."
     )
+    private static let writeCaching = Option(
+        "--write-caching",
+        yesOrNo,
+        "Whether some topics have write.caching; without it they do in a third of the seeds, "
+            + "unless --faults is given."
+    )
     private static let plant = Option<PlantedClusterBug>.plant(
         "Makes a mistake on purpose: docs/internals/cluster-simulation.md."
     )
@@ -88,7 +94,8 @@ struct ClusterSettings: Equatable {
 
     static let parameters: [any Parameter] = [
         SeedOptions.seed, SeedOptions.seeds, endless, nodes, minutes, seconds, faults, store,
-        security, shareGroups, registry, streamsGroup, undo, plant, processes, tell, tally, history,
+        security, shareGroups, registry, streamsGroup, undo, writeCaching, plant, processes, tell,
+        tally, history,
     ]
 
     private static let cutOver = Option(
@@ -159,6 +166,7 @@ struct ClusterSettings: Equatable {
         plan.hasRegistry = arguments[Self.registry]
         plan.hasStreamsGroup = arguments[Self.streamsGroup]
         plan.hasUndo = arguments[Self.undo]
+        plan.hasWriteCaching = arguments[Self.writeCaching]
         plan.plant = arguments[Self.plant]
         if let plant = plan.plant, !plant.isAvailable {
             throw .usage("--plant \(plant.rawValue) needs a build with -Xswiftc -DCHRONIK_PLANT")

@@ -7,6 +7,9 @@ import KafkaProtocol
 package struct HistoryChecker {
     private static let maxViolations = 100
 
+    private let allEvents: [HistoryEvent]
+    private let losses: CacheLosses
+    /// Without the records that `losses` excuse.
     private let events: [HistoryEvent]
     private let compacted: Set<String>
     private var ledger: ProduceLedger
@@ -18,12 +21,13 @@ package struct HistoryChecker {
     package private(set) var violations: [HistoryViolation] = []
 
     private init(_ events: [HistoryEvent]) {
-        self.events = events
         var compacted: Set<String> = []
         for event in events {
             if case .compacted(let topic, _) = event.what { compacted.insert(topic) }
         }
         self.compacted = compacted
+        losses = CacheLosses(events, compacted: compacted)
+        (allEvents, self.events) = (events, losses.withoutLostRecords(events))
         ledger = ProduceLedger(compacted: compacted)
     }
 
@@ -68,11 +72,14 @@ package struct HistoryChecker {
                     violate(.damagedBatch, "\(replica.name): \(damage)")
                 }
                 report { replica.checkDense($0) }
+                report { replica.checkSkipped($0) }
                 report { replica.checkEpochs($0) }
                 report { replica.checkMarkers($0) }
             }
             for other in all.dropFirst() { report { all[0].checkEqual(other, $0) } }
         }
+        let (losses, allEvents) = (losses, allEvents)
+        report { losses.check(allEvents, $0) }
         checkAcknowledged()
         for place in places where !compacted.contains(place.topic) {
             for replica in replicas[place] ?? [] {
@@ -108,7 +115,15 @@ package struct HistoryChecker {
             case .replica(let node, let place, let low, let high, let batches):
                 let isCompacted = compacted.contains(place.topic)
                 replicas[place, default: []].append(
-                    ReplicaContent(node, place, low, high, batches, isCompacted: isCompacted)
+                    ReplicaContent(
+                        node,
+                        place,
+                        low,
+                        high,
+                        batches,
+                        isCompacted: isCompacted,
+                        skipped: losses.skipped(in: place)
+                    )
                 )
             default: break
             }
@@ -271,7 +286,7 @@ package struct HistoryChecker {
                 known[place, default: [:]][offset] = Known(key: key, how: how)
             }
         }
-        for event in events {
+        for event in allEvents {
             switch event.what {
             case .sent(.ok, let process, let id, let partition, let offset) where offset >= 0:
                 guard let produce = ledger.produce(process, id),

@@ -69,6 +69,8 @@ package struct HistoryEvent: Sendable {
         case compacted(topic: String, CompactionDelays)
         /// The replicas that follow have had the time to clean everything below this offset.
         case cleaned(TopicPartition, offset: Int64)
+        /// The partition skips these offsets, and may have lost what was acknowledged from `since` on.
+        case cacheLoss(TopicPartition, offsets: Range<Int64>, since: Int64)
         case topics([(name: String, partitions: Int)])
         case commit(Phase, process: String, group: String, TopicPartition, offset: Int64)
         case committed(process: String, group: String, TopicPartition, offset: Int64)

@@ -37,6 +37,8 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     private(set) var startedAt: Int64 = 0
     /// Called each time it begins to serve.
     var onUp: (() -> Void)?
+    /// Called each time its process ends.
+    var onEnd: ((_ isClean: Bool) -> Void)?
     /// Why it did not start.
     private(set) var problem: String?
     private(set) var isWiped = false
@@ -189,10 +191,10 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         state = .stopping
         let life = incarnation
         Task(executorPreference: platform.loops[0]) { [self] in
-            var word = "stopped"
-            do { try await node.stop() } catch { word = "stopped with \(error)" }
+            var failure: (any Error)?
+            do { try await node.stop() } catch { failure = error }
             guard incarnation == life else { return }
-            end(word)
+            end(failure.map { "stopped with \($0)" } ?? "stopped", isClean: failure == nil)
         }
     }
 
@@ -217,7 +219,8 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         (isWiped, isReplaced, state) = (false, true, .down)
     }
 
-    private func end(_ how: String) {
+    private func end(_ how: String, isClean: Bool = false) {
+        onEnd?(isClean)
         platform?.end()
         (node, platform) = (nil, nil)
         state = isWiped ? .lost : .down

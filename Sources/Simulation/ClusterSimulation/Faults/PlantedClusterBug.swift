@@ -14,6 +14,7 @@ import RaftRuntime
 import Registry
 import ShareDelivery
 import WriteAheadLog
+import WriteCaching
 #endif
 
 /// Mistakes that can be made on purpose, to see that they are found.
@@ -133,6 +134,11 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case overlapNotCompared = "overlap-not-compared"
     case conflictNotReported = "conflict-not-reported"
     case startOutrunsPositions = "start-outruns-positions"
+    case cacheUnmarked = "cache-unmarked"
+    case cachedReplicaVotes = "cached-replica-votes"
+    case cacheLossUnreported = "cache-loss-unreported"
+    case transactionCached = "transaction-cached"
+    case cachedOffsetsReused = "cached-offsets-reused"
     case keptTopicRemoved = "kept-topic-removed"
     case keptRecordsDropped = "kept-records-dropped"
     case positionsNotSaved = "positions-not-saved"
@@ -278,6 +284,11 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .overlapNotCompared: .overlapNotCompared
         case .conflictNotReported: .conflictNotReported
         case .startOutrunsPositions: .startOutrunsPositions
+        case .cacheUnmarked: .cacheUnmarked
+        case .cachedReplicaVotes: .cachedReplicaVotes
+        case .cacheLossUnreported: .cacheLossUnreported
+        case .transactionCached: .transactionCached
+        case .cachedOffsetsReused: .cachedOffsetsReused
         case .keptTopicRemoved: .keptTopicRemoved
         case .keptRecordsDropped: .keptRecordsDropped
         case .positionsNotSaved: .positionsNotSaved

@@ -76,6 +76,9 @@ final class Troubles {
 
     /// A node has come by a mark.
     func met(_ mark: CoverageMark, _ a: UInt64, _ b: UInt64) {
+        if let caching = world.caching, let node = world.reachableNodes.first(where: \.isInTurn) {
+            caching.met(mark, at: node, group: a, b)
+        }
         if mark == .electionWon, let guest = world.guest, guest.isInTurn {
             world.electionWon(by: guest, group: a, term: b)
         }

@@ -10,6 +10,7 @@ import Registry
 import ShareDelivery
 import Simulator
 import WriteAheadLog
+import WriteCaching
 
 /// Strikes just when something happens that is over in a moment.
 ///
@@ -39,6 +40,10 @@ final class Upsets {
     ]
     /// The same in a run with the schema registry.
     private static let registryMoments: [CoverageMark] = [.schemasAppended, .schemasAppendOutdated]
+    /// The same in a run with cached topics.
+    private static let cachingMoments: [CoverageMark] = [
+        .entriesCached, .cacheAbstention, .abstentionEnded, .cacheLoss,
+    ]
     /// The same while a cluster is restored.
     private static let restoreMoments: [CoverageMark] = [
         .restoreClaimed, .prefixClaimed, .partitionRestored, .restoredTransactionAborted,
@@ -81,6 +86,7 @@ final class Upsets {
         if world.shares != nil, generator.chance(1, in: 2) { kinds = Self.shareMoments }
         if world.shape.hasRegistry, generator.chance(1, in: 3) { kinds = Self.registryMoments }
         if world.plan.link != nil, generator.chance(1, in: 2) { kinds = Self.linkMoments }
+        if world.caching != nil, generator.chance(1, in: 2) { kinds = Self.cachingMoments }
         watched = []
         for _ in 0..<1 + generator.below(3) { watched.insert(kinds[generator.below(kinds.count)]) }
         left = 1 + generator.below(6)

@@ -23,6 +23,8 @@ package struct ClusterPlan: Sendable, Equatable {
     package var hasStreamsGroup: Bool?
     /// The same of an operator who destroys and undoes.
     package var hasUndo: Bool?
+    /// The same of topics with `write.caching`.
+    package var hasWriteCaching: Bool?
     /// `nil` for a run of one cluster.
     package var link: LinkChoices?
     /// For scripted runs; `nil`: the seed draws them.
@@ -61,6 +63,7 @@ package struct ClusterPlan: Sendable, Equatable {
         plan.hasRegistry = hasRegistry ?? draw(0x5C4E_3A55_C4E3_A500)
         plan.hasStreamsGroup = hasStreamsGroup ?? draw(0x574E_A355_74EA_3500)
         plan.hasUndo = hasUndo ?? draw(UndoWorkload.salt, oneIn: 2)
+        plan.hasWriteCaching = hasWriteCaching ?? draw(CachingWorkload.salt)
         return plan
     }
 
@@ -79,6 +82,7 @@ package struct ClusterPlan: Sendable, Equatable {
         let choices = [
             ("--store", hasStore), ("--security", isSecured), ("--share-groups", hasShareGroups),
             ("--registry", hasRegistry), ("--streams-group", hasStreamsGroup), ("--undo", hasUndo),
+            ("--write-caching", hasWriteCaching),
         ]
         for case (let option, let isOn?) in choices {
             words.append("\(option) \(isOn ? "yes" : "no")")

@@ -270,6 +270,11 @@ package final class ClusterRun {
         for places in [compacted, world.widePlaces] where !places.isEmpty {
             producers.append(SimulatedProducer(producers.count + 1, in: world, assigned: places))
         }
+        let caching = CachingWorkload(in: world)
+        if let places = caching?.mixedPlaces, !places.isEmpty {
+            producers.append(SimulatedProducer(producers.count + 1, in: world, assigned: places))
+        }
+        for task in caching?.tasks ?? [] { administer(task) }
         // Other consumers stay near the end, and would seldom meet the damage.
         let damagesSegments = !world.faults.isDisjoint(with: [.segmentDamage, .indexDamage])
         let places = world.places + world.transactionalPlaces
@@ -387,7 +392,7 @@ package final class ClusterRun {
         }
         outcome.secondsToHeal =
             (world.simulation.clock.monotonicNanoseconds - mended) / 1_000_000_000
-        guard waitForSoundFiles() else { return }
+        guard waitForSoundFiles(), waitForLossReports() else { return }
         guard wait("consumers are done", seconds: 60, { consumers.allSatisfy(\.hasEnded) }) else {
             for consumer in consumers where !consumer.hasEnded {
                 world.tell("\(consumer.name) is at \(consumer.position) of \(consumer.place)")
@@ -428,6 +433,11 @@ package final class ClusterRun {
         return perform("all nodes have and serve a new user", seconds: 120) {
             await security.awaitConvergence(of: nodes)
         }
+    }
+
+    private func waitForLossReports() -> Bool {
+        guard let caching = CachingWorkload(in: world) else { return true }
+        return perform("losses are reported", seconds: 30) { await caching.awaitReports() }
     }
 
     /// Nobody ends the transactions of crashed producers but their coordinators.

@@ -87,6 +87,8 @@ final class ClusterWorld: @unchecked Sendable {
     let transactions: TransactionPlan?
     /// `nil` in a run without share groups.
     private(set) var shares: SharePlan?
+    /// `nil` in a run without cached topics.
+    private(set) var caching: CachingLedger?
     let simulation: Simulation
     let clients: SimulatedPlatform
     private(set) var nodes: [SimulatedNode] = []
@@ -167,10 +169,8 @@ final class ClusterWorld: @unchecked Sendable {
         var generator = simulation.makeGenerator()
         var storeGenerator = ObjectStoragePlan.generator(for: plan)
         let storeFaults = ObjectStoragePlan.drawFaults(plan, &storeGenerator)
-        faults = (plan.faults?.withImplied.subtracting(.ofStore) ?? ClusterFaults.draw(&generator))
-            .union(
-                storeFaults ?? []
-            )
+        let drawn = plan.faults?.withImplied.subtracting(.ofStore) ?? ClusterFaults.draw(&generator)
+        faults = CachingWorkload.narrow(drawn, for: plan).union(storeFaults ?? [])
         faultSeconds = faults.contains(.restores) ? plan.seconds - plan.seconds / 3 : plan.seconds
         var shape = ClusterShape.draw(&generator, for: plan)
         // A partition waits for a lost node if its leader is trimmed and its third replica lags.
@@ -202,6 +202,7 @@ final class ClusterWorld: @unchecked Sendable {
             topics[index].tiering = TieringPlan.draw(faults, &storeGenerator)
         }
         if plan.hasShareGroups == true { shares = SharePlan(for: self) }
+        caching = CachingLedger(in: self)
     }
 
     /// A new cluster on other machines, with the topics and kinds of clients of `old`.
@@ -246,8 +247,10 @@ final class ClusterWorld: @unchecked Sendable {
             unrecorded: [SharePlan.queue, SharePlan.deadLetters, SchemasTopic.name]
         )
         .map { HistoryEvent(time: 0, $0) }
-        restoredEvents = history.count
         makeNodes()
+        caching = CachingLedger(in: self)
+        caching?.restore(state, of: old)
+        restoredEvents = history.count
     }
 
     /// One of the two clusters of a run with a link.
@@ -512,7 +515,7 @@ final class ClusterWorld: @unchecked Sendable {
         counts.acknowledged += 1
         guard producer.acks == .all, retention > 3_600_000, probeGenerator.chance(1, in: 10),
             !faults.contains(.wipes), damagedNodes.isEmpty, compaction(of: place.topic) == nil,
-            !hasChangedDisks, staysPut(place.topic),
+            !hasChangedDisks, staysPut(place.topic), caching?.topics.contains(place.topic) != true,
             topics.contains(where: { $0.name == place.topic })
         else { return }
         // The CRC and the header fields it covers identify the batch, in the codec it is stored in.

@@ -39,7 +39,7 @@ struct ReaderChecks {
                 }
             case .finished(let process, let place) where !compacted.contains(place.topic):
                 let position = positions[Reader(process: process, place: place)] ?? 0
-                guard let final = finals[place], position < final.high,
+                guard let final = finals[place], final.nextOffset(from: position) < final.high,
                     !transactional.contains(place.topic)
                 else { continue }
                 violate(
@@ -57,7 +57,8 @@ struct ReaderChecks {
         _ violate: (HistoryViolation.Rule, String) -> Void
     ) {
         let maySkip = transactional.contains(reader.place.topic)
-        if let expected = positions[reader],
+        let position = positions[reader]
+        if let expected = position.map({ finals[reader.place]?.nextOffset(from: $0) ?? $0 }),
             maySkip ? entry.offset < expected : entry.offset != expected
         {
             violate(

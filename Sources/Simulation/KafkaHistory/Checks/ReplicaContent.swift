@@ -9,6 +9,8 @@ struct ReplicaContent {
     let high: Int64
     /// Offsets may then be without records, and replicas may be cleaned to different points.
     let isCompacted: Bool
+    /// The offsets that the partition has given up after a possible loss of cached writes.
+    private let skipped: [Range<Int64>]
     private(set) var batches: [RecordBatch] = []
     /// By offset, from `low` to below `high`; if it is compacted, without uncommitted records.
     private(set) var records: [Int64: HistoryEvent.Entry] = [:]
@@ -22,8 +24,10 @@ struct ReplicaContent {
         _ low: Int64,
         _ high: Int64,
         _ raw: [ByteSlice],
-        isCompacted: Bool
+        isCompacted: Bool,
+        skipped: [Range<Int64>] = []
     ) {
+        self.skipped = skipped
         self.isCompacted = isCompacted
         self.node = node
         self.place = place
@@ -79,9 +83,15 @@ struct ReplicaContent {
         let first = max(low, batch.baseOffset.rawValue)
         let due = max(0, batch.lastOffset.rawValue + 1 - first)
         return batch.lastOffsetDelta >= 0
-            && (isCompacted || offsets.count { $0.rawValue >= first } == due)
+            && (isCompacted || offsets.count { $0.rawValue >= first } == due
+                || offsets.isEmpty && nextOffset(from: first) > batch.lastOffset.rawValue)
             && zip(offsets, offsets.dropFirst()).allSatisfy { $0 < $1 }
             && offsets.allSatisfy { batch.baseOffset <= $0 && $0 <= batch.lastOffset }
+    }
+
+    /// The first offset from this one on that is not skipped.
+    func nextOffset(from offset: Int64) -> Int64 {
+        skipped.first { $0.contains(offset) }.map { nextOffset(from: $0.upperBound) } ?? offset
     }
 
     var sortedRecords: [HistoryEvent.Entry] { records.values.sorted { $0.offset < $1.offset } }
@@ -114,6 +124,12 @@ struct ReplicaContent {
         if end < high {
             violate(.gapInOffsets, "\(name) ends at \(end), below its high watermark \(high)")
         }
+    }
+
+    /// A consumer may have read another record at a skipped offset, so none is used again.
+    func checkSkipped(_ violate: (HistoryViolation.Rule, String) -> Void) {
+        guard let used = records.keys.filter({ nextOffset(from: $0) != $0 }).min() else { return }
+        violate(.inconsistentOffset, "\(name) has a record at \(used), which it skips")
     }
 
     /// At rest, a marker follows every transactional record.

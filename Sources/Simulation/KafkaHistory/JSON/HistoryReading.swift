@@ -93,6 +93,11 @@ package enum HistoryReading {
             )
             return .compacted(topic: try fields.text("topic"), delays)
         case "cleaned": return .cleaned(try fields.place(), offset: try fields.number("offset"))
+        case "cache_loss":
+            let (first, end) = (try fields.number("from"), try fields.number("offset"))
+            guard first <= end else { throw fields.wrong("offset") }
+            let since = fields.optional("since") ?? .min
+            return .cacheLoss(try fields.place(), offsets: first..<end, since: since)
         case "topics": return .topics(try topics(fields))
         case "commit", "committed", "asks_committed": return try commit(fields)
         case "fault": return .fault(fields.word("fault") ?? "fault")

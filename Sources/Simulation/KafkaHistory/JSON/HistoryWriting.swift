@@ -176,6 +176,11 @@ extension HistoryEvent {
             )
         case .cleaned(let place, let offset):
             return ("cleaned", members(place) + [("offset", .integer(offset))])
+        case .cacheLoss(let place, let offsets, let since):
+            let range: Members = [
+                ("from", .integer(offsets.lowerBound)), ("offset", .integer(offsets.upperBound)),
+            ]
+            return ("cache_loss", members(place) + range + [("since", .integer(since))])
         case .topics(let topics):
             return (
                 "topics",

@@ -33,6 +33,7 @@ package struct RecoveryPointChecker {
     private static let maxViolations = 20
 
     private let compacted: Set<String>
+    private let losses: CacheLosses
     private var produces: ProduceLedger
     private var transactions = TransactionLedger()
     /// By ascending offset.
@@ -50,7 +51,8 @@ package struct RecoveryPointChecker {
         self.compacted = compacted
         produces = ProduceLedger(compacted: compacted)
         var readers: Set<Reader> = []
-        for (now, event) in events.enumerated() {
+        losses = CacheLosses(events, compacted: compacted)
+        for (now, event) in losses.withoutLostRecords(events).enumerated() {
             _ = produces.take(event)
             _ = transactions.take(event, at: now)
             switch event.what {
@@ -96,13 +98,18 @@ package struct RecoveryPointChecker {
             found.append(HistoryViolation(rule, "\(point.name): \(what)"))
         }
         let logs = point.logs.map {
-            SavedRecords($0, isCompacted: compacted.contains($0.place.topic))
+            SavedRecords(
+                $0,
+                isCompacted: compacted.contains($0.place.topic),
+                skipped: losses.skipped(in: $0.place)
+            )
         }
         var evidence = Array(repeating: Evidence(), count: transactions.transactions.count)
         for log in logs {
             for damage in log.content.damage { violate(.damagedBatch, damage) }
             // The gap batches of a compacted log may overlap where two extents meet.
             if !log.content.isCompacted { log.content.checkDense(violate) }
+            log.content.checkSkipped(violate)
             checkRecords(log, point, &evidence, violate)
         }
         for log in logs where log.content.isCompacted { checkKeys(log, point, evidence, violate) }

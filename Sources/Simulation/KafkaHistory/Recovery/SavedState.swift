@@ -65,9 +65,17 @@ struct SavedRecords {
     /// By offset, the records of transactions, and whether a commit marker follows each.
     private(set) var transactional: [Int64: (entry: HistoryEvent.Entry, isCommitted: Bool)] = [:]
 
-    init(_ log: SavedState.Log, isCompacted: Bool) {
+    init(_ log: SavedState.Log, isCompacted: Bool, skipped: [Range<Int64>] = []) {
         let (low, high) = (log.offsets.lowerBound, log.offsets.upperBound)
-        content = ReplicaContent(0, log.place, low, high, log.batches, isCompacted: isCompacted)
+        content = ReplicaContent(
+            0,
+            log.place,
+            low,
+            high,
+            log.batches,
+            isCompacted: isCompacted,
+            skipped: skipped
+        )
         for (entry, marker) in content.transactional {
             transactional[entry.offset] = (entry, marker == .commit)
         }

@@ -107,6 +107,11 @@ package struct ShareChecker {
                 check(attempt, after: other, record)
             }
         }
+        if sources.losses.covers(record.offset, of: place),
+            record.attempts.contains(where: { $0.outcome != nil })
+        {
+            violate(.acknowledgedRecordLost, record, "is lost after its group acknowledged it")
+        }
         for letter in letters[record.offset] ?? [] { check(letter, record) }
         if record.isRetained, record.offset < history.settledEnds[place] ?? 0 {
             checkSettled(record)

@@ -13,6 +13,7 @@ package struct ShareSources {
     private let events: [HistoryEvent]
     private let queued: [TopicPartition: [String: Record]]
     private let compacted: Set<String>
+    let losses: CacheLosses
     private let produces: ProduceLedger
     private let outcomes: TransactionOutcomes
     /// By offset, the records that no retention or cleaning can have taken from any leader.
@@ -48,10 +49,12 @@ package struct ShareSources {
         }
         (self.events, self.queued) = (events, queued)
         (self.compacted, self.produces) = (compacted, produces)
+        losses = CacheLosses(events, compacted: compacted)
         outcomes = TransactionOutcomes(events, transactions, produces, replicas)
         for (place, all) in Dictionary(grouping: replicas, by: \.place) { take(all, of: place) }
         for (place, records) in queued where retained[place] == nil {
-            for record in records.values where record.offset.rawValue >= 0 {
+            for record in records.values
+            where record.offset.rawValue >= 0 && !losses.covers(record.offset.rawValue, of: place) {
                 retained[place, default: [:]][record.offset.rawValue] = record
             }
         }

@@ -1,0 +1,128 @@
+import ClusterMetadata
+import KafkaHistory
+import KafkaProtocol
+import NodeCore
+import Platform
+import RaftRuntime
+import Simulator
+import WriteCaching
+
+/// Knows which replicas have crashed with cached writes, and so whether a partition may record a loss.
+///
+/// Invariant: it may only after a majority of its voters has stopped uncleanly, with none of them
+/// having caught up in between. The history excuses the records of such a loss, and no others.
+final class CachingLedger {
+    private enum Replica {
+        case caching
+        /// At this time, and it has not caught up since.
+        case crashed(at: Int64, isAbstaining: Bool)
+    }
+
+    /// For a clock that runs slow, and for the disk.
+    private static let slack = Int64.milliseconds(700)
+    /// They can keep a node from syncing in time.
+    private static let stalls: ClusterFaults = [.pauses, .upsets, .fullDisks, .syncErrors]
+
+    /// Those that get `write.caching`; at least one other stays without, unless there is only one.
+    let topics: [String]
+    private(set) var lastLosses: [TopicPartition: Range<Int64>] = [:]
+    private unowned let world: ClusterWorld
+    /// Remembered, since no node has metadata while all of them start.
+    private var places: [UInt64: TopicPartition] = [:]
+    /// By Raft group and node.
+    private var replicas: [UInt64: [Int32: Replica]] = [:]
+    /// By Raft group, when the last of a majority crashed at the earliest, for an election since.
+    private var majorityCrashes: [UInt64: Int64] = [:]
+
+    /// `nil` in a run without cached topics.
+    init?(in world: ClusterWorld) {
+        guard world.plan.hasWriteCaching == true else { return nil }
+        self.world = world
+        var seeded = ClusterGenerator(seed: world.plan.seed &+ CachingWorkload.salt)
+        var generator = seeded.fork()
+        var names = world.topics.map(\.name) + (world.shares == nil ? [] : [SharePlan.queue])
+        names.shuffle(using: &generator)
+        topics = Array(names.prefix(max(1, names.count - 1 - generator.below(2))))
+        for node in world.reachableNodes {
+            node.onEnd = { [unowned self, unowned node] in ended(node, isClean: $0) }
+        }
+    }
+
+    /// Takes over the losses whose skipped offsets a recovery point has.
+    func restore(_ state: SavedState, of old: ClusterWorld) {
+        for event in old.history {
+            guard case .cacheLoss(let place, let offsets, _) = event.what,
+                offsets.lowerBound < state.offsets(of: place)?.upperBound ?? 0
+            else { continue }
+            world.record(.cacheLoss(place, offsets: offsets, since: .max))
+        }
+    }
+
+    private func ended(_ node: SimulatedNode, isClean: Bool) {
+        // A node that cannot write cannot clear its marks.
+        let isClean =
+            isClean && !world.filledDisks.contains(node.id) && !world.faults.contains(.syncErrors)
+        let crash = Replica.crashed(
+            at: world.simulation.clock.monotonicNanoseconds,
+            isAbstaining: false
+        )
+        for group in replicas.keys {
+            guard case .caching = replicas[group]?[node.id] else { continue }
+            replicas[group]?[node.id] = isClean ? nil : crash
+        }
+    }
+
+    /// The node whose turn it is has come by a mark.
+    func met(_ mark: CoverageMark, at node: SimulatedNode, group: UInt64, _ number: UInt64) {
+        switch (mark, replicas[group]?[node.id]) {
+        case (.entriesCached, .crashed(_, isAbstaining: true)), (.entriesCached, .caching): break
+        case (.entriesCached, _):
+            replicas[group, default: [:]][node.id] = .caching
+            guard let place = place(of: group), !topics.contains(place.topic) else { return }
+            world.report(.acknowledgedBeforeDurable, "node \(node.id) caches writes of \(place)")
+        case (.abstentionEnded, .crashed): replicas[group]?[node.id] = .caching
+        case (.cacheAbstention, .crashed(let time, _)):
+            replicas[group]?[node.id] = .crashed(at: time, isAbstaining: true)
+        case (.cacheAbstention, _):
+            world.report(
+                .wrongAnswer,
+                "node \(node.id) stopped cleanly, and group \(group) abstains"
+            )
+        case (.electionWon, _): elected(in: group)
+        case (.cacheLoss, _): lost(from: Int64(number), in: group)
+        default: break
+        }
+    }
+
+    private func place(of group: UInt64) -> TopicPartition? {
+        places[group] =
+            places[group] ?? world.nodes.lazy.compactMap { $0.image.name(ofGroup: group) }.first
+        return places[group]
+    }
+
+    private func elected(in group: UInt64) {
+        let times: [Int64] = (replicas[group] ?? [:]).values.compactMap {
+            if case .crashed(let time, _) = $0 { time } else { nil }
+        }
+        guard !times.isEmpty, let place = place(of: group) else { return }
+        let topic = world.topics.first { $0.name == place.topic }
+        // Moves may leave a topic with one replica.
+        let voters =
+            topic.map { $0.keepsReplicas ? Int($0.replicas) : 1 } ?? min(3, world.nodes.count)
+        guard 2 * times.count > voters else { return }
+        majorityCrashes[group] = min(times.sorted()[voters / 2], majorityCrashes[group] ?? .max)
+    }
+
+    private func lost(from offset: Int64, in group: UInt64) {
+        guard let place = place(of: group), lastLosses[place]?.lowerBound != offset else { return }
+        guard let crash = majorityCrashes.removeValue(forKey: group) else {
+            return world.report(.wrongAnswer, "\(place) records a loss, and no majority crashed")
+        }
+        world.tell("\(place) may have lost records from \(offset) on")
+        let offsets = offset..<offset + TopicWriteCaching.flushMessages
+        let age = .milliseconds(TopicWriteCaching.syncMilliseconds) + Self.slack
+        let since = world.faults.isDisjoint(with: Self.stalls) ? crash - age : .min
+        lastLosses[place] = offsets
+        world.record(.cacheLoss(place, offsets: offsets, since: since))
+    }
+}
