@@ -94,6 +94,7 @@ def test_the_page_of_topic_keys_has_every_key_and_says_which_have_no_effect():
         "acceptsDeadLetters": "errors.deadletterqueue.group.enable",
         "minInSyncReplicas": "min.insync.replicas",
         "SchemasTopic.key": "schema.registry.enable",
+        "TopicWriteCaching.key": "write.caching",
     }
     validation = [
         f"confluent.{part}.{name}"

@@ -169,6 +169,7 @@ def test_the_document_describes_the_server(tmp_path):
                    "node 3 is fenced")
         plans = caller.request("GET", "/admin/cluster/survivors")[1]["partitions"]
         assert ("shop.orders", 2) in [(plan["topic"], plan["partition"]) for plan in plans]
+        assert caller.request("GET", "/admin/cluster/cached-writes") == (200, {"partitions": []})
         for route in ["elect-survivor", "elect-unclean"]:
             assert caller.request("POST", f"/admin/cluster/{route}/shop.orders/2/1")[0] == 409
         assert caller.request("POST", "/admin/cluster/remove-node/9")[0] == 404

@@ -222,6 +222,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: 'chronik_cached_write_loss_timestamp_seconds{job="chronik", instance="a", topic="clicks", partition="0"}'
+        values: _x10 600x80
+    alert_rule_test:
+      - {alertname: ChronikCachedWritesLost, eval_time: 9m}
+      - alertname: ChronikCachedWritesLost
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, topic: clicks}
+            exp_annotations:
+              summary: "Topic clicks may have lost acknowledged records, because of write.caching."
+              remedy: "chronik topic describe names the offsets; produce those records again."
+      - {alertname: ChronikCachedWritesLost, eval_time: 75m}
+
+  - interval: 1m
+    input_series:
       - series: 'raft_tls_certificate_expiry_timestamp_seconds{job="chronik", instance="a"}'
         values: 86400x60
       - series: 'chronik_admin_tls_certificate_expiry_timestamp_seconds{job="chronik", instance="a"}'

@@ -109,7 +109,7 @@ groups:
       # Every error of the health that has no alert of its own.
       - alert: ChronikUnhealthy
         expr: >-
-          max by (job, kind) (chronik_health_errors{kind!~"leaderless|under_replicated|damaged|link_failed"}) > 0
+          max by (job, kind) (chronik_health_errors{kind!~"leaderless|awaits_replicas|under_replicated|damaged|link_failed"}) > 0
         for: 5m
         labels:
           severity: critical
@@ -154,6 +154,14 @@ groups:
         annotations:
           summary: "Something does not follow the source of link {{ $labels.link }}."
           remedy: "Run chronik link status; it lists what a cut-over would not carry."
+
+      - alert: ChronikCachedWritesLost
+        expr: time() - max by (job, topic) (chronik_cached_write_loss_timestamp_seconds) < 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "Topic {{ $labels.topic }} may have lost acknowledged records, because of write.caching."
+          remedy: "chronik topic describe names the offsets; produce those records again."
 
       - alert: ChronikUndoYielded
         expr: max by (job) (increase(chronik_undo_yielded_total[1h])) > 0

@@ -14,8 +14,11 @@ package enum TopicWriteCaching: Sendable, Equatable {
     /// A lower `flush.messages` turns caching off.
     package static let flushMessages: Int64 = 1_000_000
 
-    /// - Parameter value: The effective value of a topic's key.
-    package init(_ value: (String) -> String?) {
+    /// - Parameter spelled: The effective value of a topic's key, in any spelling that is accepted.
+    package init(_ spelled: (String) -> String?) {
+        func value(_ key: String) -> String? {
+            spelled(key).flatMap(TopicConfigurationKey.known(key).type.canonical)
+        }
         self = value(Self.key) == "true" ? .on : .off
         guard self == .on else { return }
         for (key, least) in [
@@ -24,6 +27,33 @@ package enum TopicWriteCaching: Sendable, Equatable {
             guard let asked = value(key).flatMap({ Int64($0) }), asked < least else { continue }
             self = .overridden(key: key, value: asked)
             return
+        }
+    }
+
+    /// What plans and descriptions say of it; `nil` if it is off.
+    ///
+    /// - Parameters:
+    ///   - replicas: The fewest of any partition; `nil` if that is not known.
+    ///   - value: As for ``init(_:)``.
+    package static func risk(replicas: Int?, _ value: (String) -> String?) -> String? {
+        let letterKey = TopicConfigurationKey.known(TopicConfigurationKey.acceptsDeadLetters)
+        let acceptsDeadLetters = value(letterKey.name).flatMap(letterKey.type.canonical) == "true"
+        switch Self(value) {
+        case .off: return nil
+        case .overridden(let key, let value):
+            return "\(Self.key) is not in effect: \(key)=\(value) asks for earlier syncs, so every"
+                + " acknowledged record is synced."
+        case .on:
+            let cause =
+                replicas == 1
+                ? "it has one replica, so any crash or power cut of that node"
+                : "a crash or power cut of a majority of a partition's replicas"
+            let wait = replicas == 1 ? "" : ", and the partition then waits for all its replicas"
+            let letters =
+                acceptsDeadLetters
+                ? " That includes dead letters, whose records are not delivered again." : ""
+            return "\(Self.key) acknowledges records before they are synced: \(cause) can lose"
+                + " those of the last \(Self.syncMilliseconds / 1000) seconds\(wait).\(letters)"
         }
     }
 

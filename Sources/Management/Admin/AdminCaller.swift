@@ -39,7 +39,8 @@ struct AdminCaller: Sendable {
         return problems.filter { problem in
             switch problem {
             case .leaderless(let topic, _), .underReplicated(let topic, _, _),
-                .offline(_, let topic, _), .twoReplicas(let topic):
+                .offline(_, let topic, _), .twoReplicas(let topic), .awaitsReplicas(let topic, _),
+                .cachedWriteLoss(let topic, _, _):
                 mayDescribe(topic: topic)
             case .damaged(_, let records): mayDescribe(topic: records.topic)
             case .condition(_, let kind, _)

@@ -9,7 +9,7 @@ import Synchronization
 /// | `/livez`, `/readyz`, `/readyz/replicas` | GET | no credentials |
 /// | `/metrics`, `/admin/cluster/members`, `…/partitions`, `…/health` | GET | Describe |
 /// | `/admin/cluster/transfer-leader/{topic}/{partition}/{to_node}` | POST | Alter |
-/// | `/admin/cluster/survivors` | GET | Describe |
+/// | `/admin/cluster/survivors`, `…/cached-writes` | GET | Describe |
 /// | `/admin/cluster/elect-survivor/…`, `…/elect-unclean/…`, with the parts of a transfer | POST | Alter |
 /// | `/admin/cluster/replace-node/{node}`, `…/remove-node/{node}` | POST | Alter |
 /// | `/admin/cluster/drain-node/{node}`, `…/undrain-node/{node}` | POST | Alter |
@@ -23,7 +23,7 @@ import Synchronization
 /// | `/admin/undo/restore`, `…/purge` | POST | Describe; the node checks the topic or group |
 package final class AdminRoutes: Sendable {
     private enum Route {
-        case live, metrics, members, partitions, health
+        case live, metrics, members, partitions, health, cachedWrites
         case ready(withReplicas: Bool)
         case recoveryPoints, takeRecoveryPoint, takeOverBucket
         case verifyRecoveryPoint(String, Int32)
@@ -41,7 +41,9 @@ package final class AdminRoutes: Sendable {
             switch self {
             case .live, .ready: nil
             case .verifyRecoveryPoint, .takeOverBucket: .alter
-            case .metrics, .members, .partitions, .health, .survivors, .recoveryPoints: .describe
+            case .metrics, .members, .partitions, .health, .survivors, .recoveryPoints,
+                .cachedWrites:
+                .describe
             case .transfer, .elect, .replace, .remove, .drain, .takeRecoveryPoint: .alter
             case .link(.change): .alter
             case .link(.list), .link(.status), .link(.compare), .undo: .describe
@@ -89,6 +91,7 @@ package final class AdminRoutes: Sendable {
             ("/readyz/replicas", .ready(withReplicas: true)), ("/metrics", .metrics),
             ("/admin/cluster/members", .members), ("/admin/cluster/partitions", .partitions),
             ("/admin/cluster/survivors", .survivors),
+            ("/admin/cluster/cached-writes", .cachedWrites),
             ("/admin/cluster/health", .health), ("/admin/cluster/recovery-points", .recoveryPoints),
             ("/admin/cluster/recovery-point", .takeRecoveryPoint),
             ("/admin/cluster/take-over-bucket", .takeOverBucket),
@@ -346,6 +349,14 @@ package final class AdminRoutes: Sendable {
             .asking {
                 let health = await node.health()
                 return { .json(health.json(for: caller)) }
+            }
+        case .cachedWrites:
+            .asking {
+                let partitions = await node.health().cachedWrites
+                return {
+                    let visible = partitions.filter { caller.mayDescribe(topic: $0.topic) }
+                    return .json(.object(["partitions": .array(visible.map(\.json))]))
+                }
             }
         case .recoveryPoints:
             .askingStore {

@@ -245,6 +245,9 @@ package struct ClusterHealth: Sendable, Equatable {
         case condition(node: Int32, kind: String, message: String)
         /// Partitions of the topic have two replicas, and so need both.
         case twoReplicas(topic: String)
+        /// It has no leader, and a replica that lost cached writes votes only together with all others.
+        case awaitsReplicas(topic: String, partition: Int32)
+        case cachedWriteLoss(topic: String, partition: Int32, CachedWrites.Losses)
         /// What has no name of its own, as a sentence.
         case other(String)
     }
@@ -254,6 +257,8 @@ package struct ClusterHealth: Sendable, Equatable {
     package var warnings: [Problem]
     /// Damaged ranges beyond those that each node lists.
     package var unlistedDamage: Int
+    /// Of each partition that has recorded a loss, or whose topic sets `write.caching`.
+    package var cachedWrites: [CachedWrites] = []
 
     package init(_ problems: [Problem] = [], warnings: [Problem] = [], unlistedDamage: Int = 0) {
         self.warnings = warnings

@@ -11,6 +11,9 @@ struct HealthCause {
     static let twoReplicas =
         "two replicas, which tolerate no failure because a majority is both; add a third with"
         + " `chronik cluster reassign`"
+    static let awaitedReplicas =
+        "all replicas, because some stopped uncleanly with cached writes; start their nodes, or"
+        + " give them up with `chronik cluster elect --accept-data-loss`"
 
     /// Never empty.
     private var problems: [Problem]
@@ -62,8 +65,8 @@ extension ClusterHealth.Problem {
     /// Records that cannot be read come first, then what threatens records, then lost redundancy.
     fileprivate var rank: Int {
         switch self {
-        case .leaderless: 0
-        case .damaged: 1
+        case .leaderless, .awaitsReplicas: 0
+        case .damaged, .cachedWriteLoss: 1
         case .condition: 2
         case .offline: 3
         case .diskFull: 4
@@ -81,7 +84,8 @@ extension ClusterHealth.Problem {
             .damaged(let node, _), .condition(let node, _, _):
             node
         case .objectStore(let node, _): node
-        case .leaderless, .underReplicated, .twoReplicas, .other: nil
+        case .leaderless, .underReplicated, .twoReplicas, .awaitsReplicas, .cachedWriteLoss, .other:
+            nil
         }
     }
 
@@ -101,6 +105,13 @@ extension ClusterHealth.Problem {
             let name = "\(records.topic)-\(records.partition) at \(records.offsets.lowerBound)"
             return ("ranges of records are damaged on node \(node)", name)
         case .twoReplicas(let topic): return ("topics have \(HealthCause.twoReplicas)", topic)
+        case .awaitsReplicas(let topic, let partition):
+            return ("partitions wait for \(HealthCause.awaitedReplicas)", "\(topic)-\(partition)")
+        case .cachedWriteLoss(let topic, let partition, let losses):
+            return (
+                "partitions may have lost cached records",
+                "\(topic)-\(partition) \(losses.place)"
+            )
         case .nodeDown, .diskFull, .objectStore, .condition, .other: return nil
         }
     }

@@ -43,6 +43,8 @@ extension ClusterHealth.Problem {
         case .objectStore: "object_store"
         case .condition(_, let kind, _): kind
         case .twoReplicas: "two_replicas"
+        case .awaitsReplicas: "awaits_replicas"
+        case .cachedWriteLoss: "cached_write_loss"
         case .other: "other"
         }
     }
@@ -50,7 +52,8 @@ extension ClusterHealth.Problem {
     var json: JSONValue {
         var members: [(name: String, value: JSONValue)] = [("kind", .string(kind))]
         switch self {
-        case .leaderless(let topic, let partition):
+        case .leaderless(let topic, let partition), .awaitsReplicas(let topic, let partition),
+            .cachedWriteLoss(let topic, let partition, _):
             members += [("topic", .string(topic)), ("partition", .integer(partition))]
         case .underReplicated(let topic, let partition, let missing):
             members += [
@@ -96,6 +99,10 @@ extension ClusterHealth.Problem {
         case .objectStore(let node, let text): node.map { "node \($0): \(text)" } ?? text
         case .condition(let node, _, let text): "node \(node): \(text)"
         case .twoReplicas(let topic): "topic \(topic) has \(HealthCause.twoReplicas)"
+        case .awaitsReplicas(let topic, let partition):
+            "\(topic)-\(partition) waits for \(HealthCause.awaitedReplicas)"
+        case .cachedWriteLoss(let topic, let partition, let losses):
+            "\(topic)-\(partition) may have lost cached records \(losses.place)"
         case .other(let text): text
         }
     }

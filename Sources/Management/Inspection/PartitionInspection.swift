@@ -79,7 +79,7 @@ struct PartitionInspection {
         self.survey = survey
         self.log = log
         endOffset = survey.logEndOffset
-        isEndKnown = walKnowsEnd
+        isEndKnown = walKnowsEnd && log?.mayLackCachedEntries != true
         for state in survey.segments where !survey.isRepairedFromBucket(state) {
             for range in state.damage { addLosses(in: range.offsets, of: state.segment) }
         }
@@ -264,9 +264,11 @@ struct PartitionInspection {
 
     // MARK: Findings
 
-    /// Whether the WAL lacks entries that the checkpoint has, which only a snapshot explains.
+    /// Whether the WAL lacks entries that the checkpoint has, and they were not cached.
     var isAheadOfWAL: Bool {
-        guard let log, survey.checkpointState == .intact else { return false }
+        guard let log, !log.mayLackCachedEntries, survey.checkpointState == .intact else {
+            return false
+        }
         return survey.raftIndex > max(log.last.index, GroupLog.foundingIndex)
     }
 
@@ -311,6 +313,12 @@ struct PartitionInspection {
                 "a batch beyond the checkpoint cannot be read: \(lost.reason)",
                 lost.offsets
             )
+        }
+        if log?.mayLackCachedEntries == true {
+            let message =
+                "the node stopped uncleanly with write.caching; acknowledged records from offset"
+                + " \(endOffset) on may be missing here"
+            all.append(Finding(.note, directory.path, message, partition: id))
         }
         let reason =
             identity == .foreign

@@ -49,6 +49,8 @@ struct GroupLog {
     private(set) var members: [ReplicaID] = []
     /// Whether an earlier start went on without entries that it may have acknowledged.
     private(set) var abstains = false
+    /// Whether it stopped uncleanly while it acknowledged entries from memory, and has not caught up.
+    private(set) var mayLackCachedEntries = false
     /// How many damaged places precede the group's last record.
     fileprivate var damageBefore = 0
 
@@ -81,6 +83,7 @@ struct GroupLog {
         last = (state.last, state.lastTerm)
         members = state.members
         abstains = state.abstains
+        mayLackCachedEntries = state.mayLackCachedEntries
     }
 
     /// Where the first entry at or after `index` is.

@@ -12,6 +12,9 @@ import Bytes
 ///     damaged ranges: count u32, each topic, partition i32, file, first offset i64, end offset i64
 ///     failures of the object store: count u8, a text each
 ///     conditions, which release 0.2.0 neither sends nor reads: count u8, each severity u8, kind, text
+///     only if there are any, and so from feature level 4 on:
+///         groups that lost cached writes: count u32, group u64 each
+///         recorded losses: count u32, each group u64, count u32, time i64, first and end offset i64
 ///
 /// Texts, topic and file are a u16 length and bytes.
 package struct ReplicaReport: Sendable, Equatable {
@@ -28,6 +31,10 @@ package struct ReplicaReport: Sendable, Equatable {
     /// Why the node cannot use the object store.
     package var objectStore: [String] = []
     package var conditions: [NodeCondition] = []
+    /// The Raft groups whose replica stopped uncleanly with cached writes, and has not caught up.
+    package var lackingCachedWrites: Set<UInt64> = []
+    /// By Raft group, of those that it leads.
+    package var losses: [UInt64: CachedWrites.Losses] = [:]
 
     package init(led: Set<UInt64>, offline: Set<UInt64>, damage: [DamagedRecords]) {
         self.led = led
@@ -37,10 +44,8 @@ package struct ReplicaReport: Sendable, Equatable {
     }
 
     func write(to writer: inout ByteWriter) {
-        for groups in [led, offline] {
-            writer.write(UInt32(groups.count))
-            for group in groups.sorted() { writer.write(group) }
-        }
+        Self.write(led, to: &writer)
+        Self.write(offline, to: &writer)
         writer.write(UInt32(clamping: unlistedDamage))
         writer.write(UInt32(damage.count))
         for range in damage {
@@ -59,6 +64,21 @@ package struct ReplicaReport: Sendable, Equatable {
             writer.write(shortText: condition.kind)
             writer.write(shortText: condition.message)
         }
+        guard !lackingCachedWrites.isEmpty || !losses.isEmpty else { return }
+        Self.write(lackingCachedWrites, to: &writer)
+        writer.write(UInt32(losses.count))
+        for (group, recorded) in losses.sorted(by: { $0.key < $1.key }) {
+            writer.write(group)
+            writer.write(UInt32(clamping: recorded.count))
+            writer.write(recorded.time)
+            writer.write(recorded.offsets.lowerBound)
+            writer.write(recorded.offsets.upperBound)
+        }
+    }
+
+    private static func write(_ groups: Set<UInt64>, to writer: inout ByteWriter) {
+        writer.write(UInt32(groups.count))
+        for group in groups.sorted() { writer.write(group) }
     }
 
     init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -88,6 +108,15 @@ package struct ReplicaReport: Sendable, Equatable {
             let kind = try reader.readShortText()
             let message = try reader.readShortText()
             conditions.append(NodeCondition(severity: severity, kind: kind, message: message))
+        }
+        guard reader.remaining > 0 else { return }
+        lackingCachedWrites = try Self.readGroups(&reader)
+        for _ in 0..<(try reader.readUInt32()) {
+            let (group, count) = (try reader.read(UInt64.self), Int(try reader.readUInt32()))
+            let time = try reader.readInt64()
+            let (first, end) = (try reader.readInt64(), try reader.readInt64())
+            guard time >= 0, 0 <= first, first <= end else { throw .invalidLength(end) }
+            losses[group] = CachedWrites.Losses(count: count, time: time, offsets: first..<end)
         }
     }
 

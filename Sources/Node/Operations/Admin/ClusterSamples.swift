@@ -22,6 +22,8 @@ final class ClusterSamples: Sendable {
         /// Only partitions that have such a transaction.
         var transactionAges: [(id: TopicPartition, seconds: Double)] = []
         var aborted: [(id: TopicPartition, count: Int)] = []
+        /// Only partitions that may have lost cached writes.
+        var lossTimes: [(id: TopicPartition, milliseconds: Int64)] = []
     }
 
     private let values = Mutex(Values())
@@ -100,6 +102,16 @@ final class ClusterSamples: Sendable {
         ) { [self] in
             values.withLock { $0.lags }.map {
                 .init([$0.id.topic, "\($0.id.partition)"], Double($0.nanoseconds) / 1e9)
+            }
+        }
+        registry.collected(
+            "chronik_cached_write_loss_timestamp_seconds",
+            "When a partition last recorded a possible loss of cached writes, per replica of this node.",
+            kind: .gauge,
+            labels: ["topic", "partition"]
+        ) { [self] in
+            values.withLock { $0.lossTimes }.map {
+                .init([$0.id.topic, "\($0.id.partition)"], Double($0.milliseconds / 1_000))
             }
         }
         registerTransactions(in: registry)

@@ -91,13 +91,21 @@ final class HealthCheck: NodeCallHandler {
             problems += report.objectStore.map { .objectStore(node: id, $0) }
         }
         problems += await ofPoints.map { .objectStore(node: nil, $0) }
-        problems += await worker.run { [view] in view.replicaProblems + view.problems(readings) }
+        problems += await worker.run { [view] in
+            let ofPartitions = view.problems(readings)
+            return view.replicaProblems + ofPartitions + view.awaitingReplicas(among: ofPartitions)
+        }
         problems += view.conditions(.error)
-        let warnings = await worker.run { [view] in
-            view.conditions(.warning) + view.twoReplicas + view.keptTopicWarnings
+        let now = cluster.loop.clock.wallMilliseconds
+        let (warnings, cachedWrites) = await worker.run { [view] in
+            let cached = view.cachedWrites
+            let others = view.conditions(.warning) + view.twoReplicas + view.keptTopicWarnings
+            return (cached.compactMap { $0.warning(at: now) } + others, cached)
         }
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }
-        return ClusterHealth(problems, warnings: warnings, unlistedDamage: unlisted)
+        var health = ClusterHealth(problems, warnings: warnings, unlistedDamage: unlisted)
+        health.cachedWrites = cachedWrites
+        return health
     }
 
     /// Only a node that leads the metadata, or knows no leader, asks all the others for a scrape.
@@ -120,6 +128,9 @@ final class HealthCheck: NodeCallHandler {
         var report = ReplicaReport(led: groups.led, offline: groups.abandoned, damage: damage)
         report.objectStore = await objectStore.failures(in: cluster.image)
         report.conditions = cluster.shards[0].environment.conditions.all
+        let cached = await CachedWritesReport(of: cluster.shards)
+        report.lackingCachedWrites = cached.lacking
+        report.losses = cached.losses.filter { groups.led.contains($0.key) }
         return report
     }
 

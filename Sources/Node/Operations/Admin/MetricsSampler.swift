@@ -54,6 +54,7 @@ final class MetricsSampler: Sendable {
         let now = cluster.loop.clock.monotonicNanoseconds
         let view = await cluster.view()
         let damage = await DamagedRecords.all(on: cluster.shards)
+        let losses = await CachedWritesReport(of: cluster.shards).losses
         let (groups, space, errors) = await (lags, disk, health)
         await worker.run { [self] in
             let statuses = view.statuses(readings)
@@ -79,6 +80,9 @@ final class MetricsSampler: Sendable {
                     ReplicaReport.maxListedDamage
                 )
             )
+            values.lossTimes = losses.sorted { $0.key < $1.key }.compactMap { group, recorded in
+                view.image.name(ofGroup: group).map { ($0, recorded.time) }
+            }
             samples.set(values)
             clientSeries.update()
         }

@@ -95,7 +95,7 @@ enum ConfigSubscriptions: Command {
 /// What `set` and `unset` share.
 enum ConfigUpdate {
     static let details =
-        "Keys of retention, cleanup and tiering can delete records, so they ask first."
+        "Keys of retention, cleanup, tiering and write caching can lose records, so they ask first."
 
     static func canDeleteRecords(_ key: String) -> Bool {
         key.split(separator: ".").contains { ["retention", "cleanup", "remote"].contains($0) }
@@ -118,17 +118,15 @@ enum ConfigUpdate {
         }
         let isRisky = changes.contains { canDeleteRecords($0.key) }
         var undo: UndoHint?
-        if isRisky || context.arguments[Plan.dryRun] {
+        let client = BatchClient(context, cluster)
+        let caching = await CachingRisk(after: changes, to: resource, entries, client)
+        if isRisky || caching?.isInEffect == true || context.arguments[Plan.dryRun] {
             try await resource.alter(changes, validateOnly: true, in: cluster)
-            let effect = await ConfigEffect(
-                of: changes,
-                to: resource,
-                entries,
-                BatchClient(context, cluster)
-            )
+            let effect = await ConfigEffect(of: changes, to: resource, entries, client)
             undo = effect.undo
             let plan = Plan(
-                "Change \(resource)" + (isRisky ? "; this can delete records." : ".") + effect.text,
+                "Change \(resource)" + (isRisky ? "; this can delete records." : ".") + effect.text
+                    + (caching.map { " " + $0.text } ?? ""),
                 steps: table {
                     guard let value = $0.value else { return Cell(text: "(default)", json: .null) }
                     return .text(
@@ -140,6 +138,7 @@ enum ConfigUpdate {
             guard try await plan.confirm(context) else { return }
         }
         try await resource.alter(changes, validateOnly: false, in: cluster)
+        if let caching, !caching.isInEffect, !isRisky { context.output.note(caching.text) }
         func pending(in entries: [ConfigEntry]) -> [String] {
             changes.filter { !resource.shows($0, in: entries) }.map(\.key)
         }

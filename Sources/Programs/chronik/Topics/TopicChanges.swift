@@ -31,12 +31,13 @@ enum TopicCreate: Command {
     static let spec = CommandSpec(
         "create",
         "Creates topics.",
-        parameters: [names, partitions, replicas, config, ifNotExists]
+        parameters: [names, partitions, replicas, config, ifNotExists, Plan.dryRun]
     )
 
     static func run(_ context: CommandContext) async throws {
         let arguments = context.arguments
         let names = arguments.all(names).distinct
+        let isDryRun = arguments[Plan.dryRun]
         var template = CreateTopicsRequest.CreatableTopic()
         template.numPartitions = arguments[partitions] ?? -1
         template.replicationFactor = arguments[replicas] ?? -1
@@ -55,6 +56,7 @@ enum TopicCreate: Command {
                 inFlight: TopicBatch.inFlight
             ) {
                 var request = CreateTopicsRequest()
+                request.validateOnly = isDryRun
                 request.timeoutMs = BatchClient.changeTimeoutMilliseconds
                 request.topics = $0.map { name in
                     var topic = template
@@ -75,6 +77,7 @@ enum TopicCreate: Command {
             }
             var table = Table(["topic", "partitions", "replicas", "status"])
             var pairs: [String] = []
+            var risk: CachingRisk?
             let mayExist = arguments[ifNotExists]
             for name in names {
                 if mayExist, results[name]?.error?.code == .topicAlreadyExists {
@@ -82,9 +85,13 @@ enum TopicCreate: Command {
                 } else if let topic = client.failures.value(of: results[name]) {
                     table.append([
                         .name(name), .known(topic.numPartitions), .known(topic.replicationFactor),
-                        "created",
+                        isDryRun ? "new" : "created",
                     ])
                     if topic.replicationFactor == 2 { pairs.append(name) }
+                    risk = CachingRisk(replicas: Int(topic.replicationFactor), context) { key in
+                        topic.configs?.first { $0.name == key }?.value
+                            ?? template.configs.last { $0.name == key }?.value
+                    }
                 }
             }
             if !pairs.isEmpty, context.target.isChronik {
@@ -92,6 +99,11 @@ enum TopicCreate: Command {
                     "Two replicas tolerate no failure, since a majority is both: \(abridged(pairs))."
                 )
             }
+            guard !isDryRun else {
+                let summary = "Create the new topics." + (risk.map { " " + $0.text } ?? "")
+                return context.output.print(Plan(summary, steps: table))
+            }
+            if let risk { context.output.warn(risk.text) }
             context.output.print(changes: table)
         }
     }

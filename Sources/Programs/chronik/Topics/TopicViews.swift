@@ -72,6 +72,13 @@ enum TopicDescribe: Command {
             do {
                 let entries = try await ConfigResource.topic(topic.name).read(from: client.cluster)
                 details.tables.append(("configs", ConfigEntry.table(entries.filter(\.isChanged))))
+                await CachingRisk.describe(
+                    topic.name,
+                    replicas: topic.replicaSets.map(\.replicaNodes.count).min(),
+                    entries,
+                    in: &details,
+                    context
+                )
             } catch {
                 client.failures.add(error)
             }

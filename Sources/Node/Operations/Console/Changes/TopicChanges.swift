@@ -61,10 +61,14 @@ struct TopicCreation: ConsoleChange {
             result.numPartitions > 0
             ? " with \(counted(result.numPartitions, "partition")) of "
                 + counted(result.replicationFactor, "replica") : ""
+        let risk = TopicWriteCaching.risk(replicas: Int(result.replicationFactor)) { key in
+            edits.last { $0.name == key }?.value ?? result.configs?.first { $0.name == key }?.value
+        }
         plan = ChangePlan(
             resource: "topic:\(topic.name)",
             summary: "Create the topic \(topic.name)\(size).",
-            details: edits.map(\.description)
+            details: edits.map(\.description),
+            warnings: risk.map { [$0] } ?? []
         )
     }
 
@@ -140,6 +144,12 @@ struct TopicReconfiguration: ConsoleChange {
             },
             basis: "\(topic.id) \(steps)"
         )
+        let replicas = topic.partitions.map(\.replicas.count).min()
+        if let risk = TopicWriteCaching.risk(replicas: replicas, { new[$0] ?? old[$0] }),
+            risk != TopicWriteCaching.risk(replicas: replicas, { old[$0] })
+        {
+            plan.warnings.append(risk)
+        }
         if try parameters.flag("dry_run"), let change = RetentionChange(from: old, applying: new) {
             let loss = await Self.loss(of: topic, under: change, client)
             plan.warnings.append(

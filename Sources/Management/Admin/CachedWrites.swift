@@ -1,0 +1,58 @@
+import Platform
+
+/// What `write.caching` may have cost one partition.
+package struct CachedWrites: Sendable, Equatable {
+    /// The possible losses that a partition has recorded.
+    package struct Losses: Sendable, Equatable {
+        package let count: Int
+        /// When the last one was recorded, in milliseconds since 1970.
+        package let time: Int64
+        /// The offsets that the log skips for the last one; each record that it lost had one of them.
+        package let offsets: Range<Int64>
+
+        package init(count: Int, time: Int64, offsets: Range<Int64>) {
+            self.count = count
+            self.time = time
+            self.offsets = offsets
+        }
+
+        var place: String {
+            "from offset \(offsets.lowerBound) (recorded \(UTCText.iso8601(milliseconds: time)))"
+        }
+    }
+
+    package enum State: Sendable, Equatable {
+        /// No leader has reported.
+        case unknown
+        case intact
+        case mayHaveLost(Losses)
+    }
+
+    /// How long the health warns of a loss.
+    package static let warningMilliseconds: Int64 = 86_400_000
+
+    package let topic: String
+    package let partition: Int32
+    package let state: State
+
+    package init(topic: String, partition: Int32, state: State) {
+        self.topic = topic
+        self.partition = partition
+        self.state = state
+    }
+
+    package var losses: Losses? {
+        guard case .mayHaveLost(let losses) = state else { return nil }
+        return losses
+    }
+
+    var json: JSONValue {
+        .object([
+            "topic": .string(topic), "partition": .integer(partition),
+            "losses": .optional(state == .unknown ? nil : Int64(losses?.count ?? 0)),
+            "time_ms": .optional(losses?.time),
+            "first_offset": .optional(losses?.offsets.lowerBound),
+            "next_offset": .optional(losses?.offsets.upperBound),
+        ])
+    }
+}

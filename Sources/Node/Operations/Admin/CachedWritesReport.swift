@@ -1,0 +1,82 @@
+import Admin
+import ClusterMetadata
+import ControlPlane
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import RaftRuntime
+import WriteCaching
+
+/// What this node's replicas know about cached writes that a crash may have taken.
+struct CachedWritesReport: Sendable {
+    /// The Raft groups whose replica has not caught up since.
+    private(set) var lacking: Set<UInt64> = []
+    private(set) var losses: [UInt64: CachedWrites.Losses] = [:]
+
+    init(of shards: [PartitionShard]) async {
+        for shard in shards { self = await adding(shard) }
+    }
+
+    private func adding(_ shard: isolated PartitionShard) -> Self {
+        var report = self
+        for partition in shard.partitions.values {
+            if partition.replica.storage.abstention?.reason == .cachedEntries {
+                report.lacking.insert(partition.groupID)
+            }
+            let section = partition.log.writeCaching
+            guard let last = section.loss else { continue }
+            report.losses[partition.groupID] = CachedWrites.Losses(
+                count: section.lossCount,
+                time: last.time,
+                offsets: last.offsets
+            )
+        }
+        return report
+    }
+}
+
+extension ClusterView {
+    /// Of each partition that has recorded a loss, or whose topic sets `write.caching`.
+    var cachedWrites: [CachedWrites] {
+        var all: [CachedWrites] = []
+        let hasLosses = reports.values.contains { !$0.losses.isEmpty }
+        for topic in image.sortedTopics {
+            let isSet = topic.configs[TopicWriteCaching.key] != nil
+            guard isSet || hasLosses else { continue }
+            for partition in topic.partitions {
+                let group = partition.groupID
+                // A deposed leader may not know that yet.
+                let leaders = reports.values.filter { $0.led.contains(group) }
+                let losses = leaders.compactMap { $0.losses[group] }.max { $0.count < $1.count }
+                guard isSet || losses != nil else { continue }
+                let state =
+                    losses.map(CachedWrites.State.mayHaveLost)
+                    ?? (leaders.isEmpty ? .unknown : .intact)
+                all.append(
+                    CachedWrites(topic: topic.name, partition: partition.index, state: state)
+                )
+            }
+        }
+        return all
+    }
+
+    /// Those of the leaderless partitions that need the votes of all their replicas.
+    func awaitingReplicas(among problems: [ClusterHealth.Problem]) -> [ClusterHealth.Problem] {
+        problems.compactMap { problem in
+            guard case .leaderless(let topic, let index) = problem,
+                let group = image.topic(topic)?.partitions[checked: index]?.groupID,
+                reports.values.contains(where: { $0.lackingCachedWrites.contains(group) })
+            else { return nil }
+            return .awaitsReplicas(topic: topic, partition: index)
+        }
+    }
+}
+
+extension CachedWrites {
+    /// `nil` unless a loss was recorded lately; `now` is in milliseconds since 1970.
+    func warning(at now: Int64) -> ClusterHealth.Problem? {
+        guard let losses, losses.time > now - Self.warningMilliseconds else { return nil }
+        return .cachedWriteLoss(topic: topic, partition: partition, losses)
+    }
+}
