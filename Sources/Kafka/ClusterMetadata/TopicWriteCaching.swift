@@ -32,9 +32,7 @@ package enum TopicWriteCaching: Sendable, Equatable {
 
     /// What plans and descriptions say of it; `nil` if it is off.
     ///
-    /// - Parameters:
-    ///   - replicas: The fewest of any partition; `nil` if that is not known.
-    ///   - value: As for ``init(_:)``.
+    /// `replicas` are the fewest of any partition, if known; `value` is as for ``init(_:)``.
     package static func risk(replicas: Int?, _ value: (String) -> String?) -> String? {
         let letterKey = TopicConfigurationKey.known(TopicConfigurationKey.acceptsDeadLetters)
         let acceptsDeadLetters = value(letterKey.name).flatMap(letterKey.type.canonical) == "true"
