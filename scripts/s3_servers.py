@@ -1,4 +1,4 @@
-"""S3 servers on loopback, for the tests and the benchmark: moto, SeaweedFS and MinIO."""
+"""S3 servers on loopback, for the tests: moto, SeaweedFS and MinIO."""
 
 import contextlib
 import json

@@ -28,7 +28,7 @@ NOT_RUN_COMMANDS = [
     "make build-sim",
     "chronik dev -n 3",
     "echo hello | chronik produce greetings",
-    "scripts/benchmark cluster",
+    ".venv/bin/python scripts/benchmark cluster",
     '    --broker "kafka=$KAFKA_ADDRESS" --pids "kafka=$KAFKA_PID"'
     ' --log-dirs "kafka=$KAFKA_LOG_DIR"',
     ".build/release/chronik-bench raft-wire",

@@ -24,28 +24,30 @@ class Script:
 
     def __init__(self, outcome=lambda name, turn: 1_000):
         self.outcome, self.events, self.saved = outcome, [], []
-        self.generator = SimpleNamespace(rate=lambda load: load.rate, sync_limit=lambda _: 0.25)
+        self.generator = SimpleNamespace(sync_limit=lambda _: 0.25)
         self.results = Results(3, ["a", "b"])
 
     @contextlib.contextmanager
     def between(self, first, last):
         self.events.append(first)
         try:
-            yield
+            yield first
         finally:
             self.events.append(last)
+
+    def shortened(self, seconds):
+        return self
 
     def topic(self, deployment, load, configs):
         return self.between(f"create {deployment.name}", f"delete {deployment.name}")
 
     def run(self, deployment, load, topic):
         self.events.append(deployment.name)
-        return Sample(self.outcome(deployment.name, self.events.count(deployment.name)), 1.0)
+        records = self.outcome(deployment.name, self.events.count(deployment.name))
+        return Sample(records, 1.0, target_rate=load.rate)
 
     def contender(self, name):
-        contender = ForeignBroker(name, "", node_commands=("", ""))
-        contender.without_one_node = lambda: self.between(f"stop {name}", f"start {name}")
-        return contender
+        return ForeignBroker(name, "")
 
     def measure(self, load, names="ab", runs=3):
         def save():
@@ -63,7 +65,7 @@ def no_sync(monkeypatch):
 
 def test_contenders_take_turns_in_rotating_order_and_the_warm_up_does_not_count():
     script = Script(lambda name, turn: turn)
-    result = script.measure(Load("load", "basic", limit=Limit.SYNC))
+    result = script.measure(Load("load", "bursts", limit=Limit.SYNC))
     assert "".join(event for event in script.events if event in "ab") == "ba" + "ab" + "ba" + "ab"
     assert [sample.records for sample in result.samples("a")] == [2, 3, 4]
     assert [it.limit for it in result.rounds] == [0.25] * 3
@@ -76,13 +78,13 @@ def test_a_contender_that_fails_leaves_the_load_and_the_others_go_on():
         return 1
 
     script = Script(outcome)
-    result = script.measure(Load("load", "basic"))
+    result = script.measure(Load("load", "bursts"))
     assert (len(result.samples("a")), len(result.samples("b"))) == (3, 1)
     assert result.failed == {"b": "no leader"}
     assert script.events.count("create b") == script.events.count("delete b") == 3
 
 
-def test_an_interruption_keeps_the_finished_rounds_deletes_the_topics_and_starts_the_node():
+def test_an_interruption_keeps_the_finished_rounds_and_deletes_the_topic():
     def outcome(name, turn):
         if turn == 3:
             raise KeyboardInterrupt
@@ -90,37 +92,46 @@ def test_an_interruption_keeps_the_finished_rounds_deletes_the_topics_and_starts
 
     script = Script(outcome)
     with pytest.raises(KeyboardInterrupt):
-        script.measure(Load("load", "scenarios", Scenario.NODE_DOWN), "a")
+        script.measure(Load("load", "users", Scenario.KEYED), "a")
     assert len(script.saved[-1].loads[0].rounds) == 1
-    assert script.events == [
-        *["create a"] * 4,
-        "stop a",
-        *["a", "delete a"] * 3,
-        *("start a", "delete a"),
+    assert script.events == ["create a", *"aaa", "delete a"]
+
+
+def test_each_contender_gets_half_of_its_own_top_rate():
+    script = Script(lambda name, turn: {"a": 1_000, "b": 300}[name])
+    half = Load("half", "users", half_of="top")
+    assert list(script.measure(half).skipped) == ["a", "b"]
+    script.measure(Load("top", "users"))
+    result = script.measure(half)
+    assert [result.samples(name)[0].target_rate for name in "ab"] == [500, 150]
+
+
+def test_a_backlog_is_written_once_and_read_in_every_round():
+    script = Script()
+    script.topic = lambda *_: contextlib.nullcontext("topic")
+    script.write_backlog = lambda topic, load: script.events.append("backlog")
+    script.measure(Load("", "", Scenario.READ_BACK), runs=1)
+    assert script.events == ["backlog", "backlog", *"baab"]
+
+
+def test_a_foreign_broker_skips_the_loads_that_need_more_than_its_address():
+    broker = ForeignBroker("kafka", "kafka.invalid:1")
+    assert [load.name for load in catalog("cluster") if broker.reason_to_skip(load)] == [
+        "librdkafka with TLS and lz4",
+        "keyed, on a slow volume",
+        "failover and rejoin",
     ]
 
 
-def test_a_contender_that_fell_behind_gets_no_higher_rate_of_the_curve():
-    script = Script(lambda name, turn: {"a": 1_000, "b": 900}[name])
-    assert script.measure(Load("slow", "curve", rate=1_000)).skipped == {}
-    assert list(script.measure(Load("fast", "curve", rate=2_000)).skipped) == ["b"]
-    assert script.measure(Load("other", "basic")).skipped == {}
+def test_a_warm_up_lasts_while_records_get_cheaper_and_says_if_its_time_ran_out():
+    costs = iter([80, 40, 50, 20, 10, 10, 11, 10, 7])
 
+    def one_pass():
+        return [Sample(1_000, 10.0, processor_seconds=[next(costs)])]
 
-def test_a_backlog_is_written_once_with_the_contenders_own_partitions_and_read_in_every_round():
-    script = Script()
-    script.topic = lambda *_: contextlib.nullcontext("topic")
-    script.write_backlog = lambda topic, load: script.events.append(load.partitions)
-    comparison = rounds.Comparison(script, 2, 0, script.results, lambda: None, partitions={"b": 9})
-    comparison.measure(Load("", "", Scenario.READ_BACK), [script.contender(it) for it in "ab"])
-    assert script.events == [4, 9, *"abba"]
-
-
-def test_a_warm_up_lasts_while_the_rate_rises_and_says_if_its_time_ran_out():
-    rates = iter([10, 20, 40, 30, 80, 100, 101, 99, 102, 100, 7])
-    assert warmup.until_steady(lambda: next(rates), 3_600).startswith("steady")
-    assert list(rates) == [7]
-    assert warmup.until_steady(lambda: 1, 0).startswith("NOT steady")
+    assert warmup.until_steady(one_pass, 3_600).startswith("steady")
+    assert list(costs) == [7]
+    assert warmup.until_steady(lambda: [Sample(1, 1.0)], 0).startswith("NOT steady")
 
 
 def parse(*arguments):
@@ -128,33 +139,27 @@ def parse(*arguments):
     return options.make_parser(None).parse_args([*programs, *arguments])
 
 
-def test_the_command_line_of_the_first_release_measures_the_current_build_alone():
-    wanted = parse("cluster", "--runs", "2", "--seconds", "0.5", "--only", "one record")
+def test_by_default_the_current_build_alone_gets_the_users_loads():
+    wanted = parse("cluster")
     assert [it.name for it in options.contenders(wanted)] == ["chronik"]
-    names = [load.name for load in options.loads(wanted)]
-    assert names == ["32 producers, one record each", "one producer, one record"]
+    assert {load.suite for load in options.loads(wanted)} == {"users"}
 
 
-def test_skipped_loads_are_left_out():
-    wanted = parse("cluster", "--suite", "kafka", "--skip", "batches", "--skip", "partitions")
-    names = [load.name for load in options.loads(wanted)]
-    assert names == ["single records, 32 producers", "single records, one producer", "reading back"]
-
-
-def test_the_comparison_has_seven_loads_of_which_several_can_be_chosen():
-    assert len(options.loads(parse("cluster", "--suite", "comparison"))) == 7
-    wanted = parse("cluster", "--suite", "comparison", "--only", "equal", "--only", "back")
-    assert [load.name for load in options.loads(wanted)] == ["reading back", "at an equal rate"]
+def test_loads_are_chosen_and_skipped_by_words():
+    words = ["--only", "single", "--only", "back", "--skip", "32"]
+    names = [load.name for load in options.loads(parse("cluster", "--suite", "bursts", *words))]
+    assert names == ["single records, one producer", "reading back"]
 
 
 def test_options_go_to_the_contender_that_they_name():
     wanted = parse(
         *("standalone", "--build", f"old={sys.executable}", "--set", "old=event.loops=2"),
         *("--broker", "kafka=kafka.invalid:1", "--pids", f"kafka={os.getpid()}"),
-        *("--topic-config", "kafka=flush.messages=1"),
+        *("--topic-config", "kafka=flush.messages=1", "--topic-config", "old=write.caching=true"),
     )
     current, old, kafka = options.contenders(wanted)
     assert (current.settings, current.topic_configs, old.settings) == ([], [], ["event.loops=2"])
+    assert old.topic_configs == ["write.caching=true"]
     assert kafka == ForeignBroker("kafka", "kafka.invalid:1", [os.getpid()], ["flush.messages=1"])
 
 
@@ -168,6 +173,7 @@ def test_options_go_to_the_contender_that_they_name():
         ("--broker k=kafka.invalid:1 --pids k=0", "not a running process"),
         ("--broker k=kafka.invalid:1 --stop-node k=true", "one --start-node"),
         ("--broker k=kafka.invalid:1 --log-dirs k=/missing", "not a directory"),
+        ("--broker k=kafka.invalid:1 --tls-listener k=kafka.invalid:2", "one --tls-ca"),
         ("--build old=/missing", "is not a program"),
     ],
 )

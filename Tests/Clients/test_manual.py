@@ -39,40 +39,33 @@ def test_the_index_lists_every_decision_by_its_title():
     assert listed == [(path.read_text().split("\n")[0][2:], path.name) for path in records]
 
 
-@pytest.mark.parametrize(
-    ("kind", "heading", "suites"),
-    [
-        ("standalone", "One broker", ["comparison", "sustained"]),
-        ("cluster", "Three nodes", ["comparison"]),
-    ],
-)
-def test_the_benchmark_tables_have_the_rows_that_the_script_prints(kind, heading, suites):
-    printed = [load for load in loads.catalog(kind) if any(map(load.is_in, suites))]
-    # A table of rates, in which a load at a fixed rate has no row, and one of latency and cost.
-    expected = [load.name for load in printed if not load.rate] + [load.name for load in printed]
-    shown = [row[0] for row in rows("docs/reference/benchmarks.md", heading) if len(row) > 4]
-    assert shown == expected
+BENCHMARKS = "docs/reference/benchmarks.md"
+
+
+@pytest.mark.parametrize(("heading", "suite"), [("One broker", "users"), ("Bursts", "bursts")])
+def test_the_benchmark_page_has_figures_for_every_load_of_a_suite(heading, suite):
+    shown = [row[0] for row in rows(BENCHMARKS, heading) if len(row) == 10 and row[1] == "chronik"]
+    assert shown == [load.name for load in loads.catalog("standalone") if load.suite == suite]
 
 
 def test_the_benchmark_page_describes_every_load():
-    offered = {
-        (re.sub(r"curve at .*", "curve at a fixed rate", load.name), f"`{load.suite}`")
-        for kind in loads.NODES
-        for load in loads.catalog(kind)
-    }
-    assert {(row[0], row[1]) for row in rows("docs/reference/benchmarks.md", "Loads")} == offered
+    offered = {(it.name, f"`{it.suite}`", f"{it.partitions:,}") for it in loads.catalog("cluster")}
+    assert {tuple(row[:3]) for row in rows(BENCHMARKS, "Loads")} == offered
 
 
 def test_the_figures_of_the_readme_are_the_medians_of_the_benchmarks():
-    headline = rows("README.md", "Performance")
-    assert headline
-    for load, *shown in headline:
-        expected = []
-        for heading in ("One broker", "Three nodes"):
-            table = rows("docs/reference/benchmarks.md", heading)
-            row = next(row for row in table if row[0] == load)
-            expected += [row[column].split(" (")[0] for column in (1, 3)]
-        assert shown == expected, load
+    expected = {}
+    for heading, suffix in (("One broker", ""), ("Three nodes", ", three nodes")):
+        figures = {tuple(row[:2]): row for row in rows(BENCHMARKS, heading) if len(row) == 10}
+        for (load, broker), kafka in figures.items():
+            if broker == "kafka":
+                # The rate, p99 and processor time.
+                pairs = [(figures[load, "chronik"][it], kafka[it]) for it in (2, 5, 6)]
+                expected[load + suffix] = [" / ".join(it) if all(it) else "" for it in pairs]
+    for label, *cells in rows(BENCHMARKS, "Three nodes"):
+        if len(cells) == 2:
+            expected[label] = [cell.split(" (")[0] for cell in cells]
+    assert expected and {row[0]: row[1:] for row in rows("README.md", "Performance")} == expected
 
 
 def test_the_tables_of_modules_have_every_library_module_in_its_area():

@@ -4,15 +4,23 @@ import contextlib
 import subprocess
 import time
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol
 
-from benchmarks.harness import BenchmarkError, Broker, directory, running, running_cluster
+from benchmarks.harness import BenchmarkError, Broker, Launch, directory, run_tool, running
 from benchmarks.loads import Load, Scenario
-from benchmarks.usage import is_running, open_files
+from benchmarks.usage import open_files
 
 TIMEOUT_SECONDS = 120
+
+
+@dataclass(frozen=True)
+class TLSListener:
+    address: str
+    # The certificate that a client trusts.
+    authority: Path
 
 
 class Deployment(Protocol):
@@ -21,14 +29,15 @@ class Deployment(Protocol):
     @property
     def bootstrap(self) -> str: ...
 
-    def pids(self) -> list[int]: ...
+    @property
+    def tls(self) -> TLSListener | None: ...
 
-    def wal_syncs(self) -> list[float]:
-        """The fdatasyncs of each node's WAL so far; empty if they are unknown."""
+    def pids(self) -> list[int]: ...
 
     def wait_until_deleted(self, topic: str) -> None: ...
 
-    def without_one_node(self) -> contextlib.AbstractContextManager[None]: ...
+    def without_one_node(self) -> AbstractContextManager[None]:
+        """Kills a node other than the bootstrap one, and starts it again after the block."""
 
 
 class Contender(Protocol):
@@ -42,22 +51,20 @@ class Contender(Protocol):
 
     def reason_to_skip(self, load: Load) -> str | None: ...
 
-    def deployed(self, nodes: int, load: Load) -> contextlib.AbstractContextManager[Deployment]: ...
+    def deployed(self, nodes: int, loads: list[Load]) -> AbstractContextManager[Deployment]: ...
 
 
 @dataclass
 class LocalNodes:
     brokers: list[Broker]
+    tls: TLSListener | None
 
     @property
     def bootstrap(self) -> str:
-        return f"127.0.0.1:{self.brokers[0].port}"
+        return self.brokers[0].address
 
     def pids(self) -> list[int]:
         return [broker.process.pid for broker in self.brokers]
-
-    def wal_syncs(self) -> list[float]:
-        return [broker.metric("chronik_wal_fdatasyncs_total") for broker in self.brokers]
 
     def wait_until_deleted(self, topic: str) -> None:
         wait_until_gone(topic, [it.data / "topics" for it in self.brokers])
@@ -69,11 +76,13 @@ class LocalNodes:
 
     @contextlib.contextmanager
     def without_one_node(self) -> Iterator[None]:
-        """The node stays down: this load is the last that these nodes serve."""
-        process = self.brokers.pop().process
-        process.kill()
-        process.wait()
-        yield
+        broker = self.brokers[-1]
+        broker.process.kill()
+        broker.process.wait()
+        try:
+            yield
+        finally:
+            broker.start()
 
 
 @dataclass
@@ -93,17 +102,33 @@ class Build:
         return None
 
     @contextlib.contextmanager
-    def deployed(self, nodes: int, load: Load) -> Iterator[Deployment]:
-        settings = list(self.settings)
-        if load.scenario is Scenario.RETENTION:
+    def deployed(self, nodes: int, loads: list[Load]) -> Iterator[Deployment]:
+        scenarios, settings = {load.scenario for load in loads}, list(self.settings)
+        if Scenario.RETENTION in scenarios:
             settings.insert(0, "log.retention.check.interval.ms=1000")
         with directory() as data:
-            if nodes == 1:
-                with running(data, *settings, server=self.server) as broker:
-                    yield LocalNodes([broker])
-            else:
-                with running_cluster(data, *settings, server=self.server) as brokers:
-                    yield LocalNodes(list(brokers))
+            is_slow = any(load.on_slow_volume for load in loads)
+            environment = {"LD_PRELOAD": str(build_slow_volume(data))} if is_slow else {}
+            certificate = make_certificate(data) if Scenario.TLS in scenarios else None
+            launch = Launch(self.server, settings, environment, certificate)
+            with running(launch, data, nodes) as brokers:
+                tls = TLSListener(brokers[0].tls_address, certificate) if certificate else None
+                yield LocalNodes(brokers, tls)
+
+
+def build_slow_volume(folder: Path) -> Path:
+    source, library = Path(__file__).with_name("slow_volume.c"), folder / "slow_volume.so"
+    run_tool(["cc", "-O2", "-shared", "-fPIC", "-o", str(library), str(source), "-ldl"])
+    return library
+
+
+def make_certificate(folder: Path) -> Path:
+    """A self-signed certificate for 127.0.0.1, in one file with its key."""
+    path = folder / "broker.pem"
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    subject = "-subj /CN=broker -addext subjectAltName=IP:127.0.0.1"
+    run_tool([*request.split(), *subject.split(), "-keyout", str(path), "-out", str(path)])
+    return path
 
 
 @dataclass
@@ -114,26 +139,28 @@ class ForeignBroker:
     bootstrap: str
     process_ids: list[int] = field(default_factory=list)
     topic_configs: list[str] = field(default_factory=list)
-    # The user's shell commands that stop one node, and start it again.
+    # The user's shell commands that kill one node, and start it again.
     node_commands: tuple[str, str] | None = None
     log_dirs: list[Path] = field(default_factory=list)
+    tls: TLSListener | None = None
 
     def description(self) -> str:
         return ", ".join([f"the broker at {self.bootstrap}", *self.topic_configs])
 
     def reason_to_skip(self, load: Load) -> str | None:
-        if load.scenario is Scenario.NODE_DOWN and not self.node_commands:
+        if load.scenario is Scenario.FAILOVER and not self.node_commands:
             return "it needs --stop-node and --start-node"
+        if load.scenario is Scenario.TLS and not self.tls:
+            return "it needs --tls-listener and --tls-ca"
+        if load.on_slow_volume:
+            return "only a broker that the script starts gets the slow volume"
         return None
 
-    def deployed(self, nodes: int, load: Load) -> contextlib.AbstractContextManager[Deployment]:
+    def deployed(self, nodes: int, loads: list[Load]) -> AbstractContextManager[Deployment]:
         return contextlib.nullcontext(self)
 
     def pids(self) -> list[int]:
         return self.process_ids
-
-    def wal_syncs(self) -> list[float]:
-        return []
 
     def wait_until_deleted(self, topic: str) -> None:
         """Kafka's protocol does not say when the files are gone."""
@@ -146,11 +173,6 @@ class ForeignBroker:
         stop, start = self.node_commands
         run_command(stop)
         try:
-            wait_until(
-                lambda: not self.process_ids or not all(map(is_running, self.process_ids)),
-                "--stop-node has ended none of --pids",
-            )
-            self.process_ids = [pid for pid in self.process_ids if is_running(pid)]
             yield
         finally:
             run_command(start)
@@ -179,9 +201,9 @@ def wait_until_gone(topic: str, folders: list[Path]) -> None:
     )
 
 
-def wait_until(condition: Callable[[], bool], otherwise: str) -> None:
+def wait_until(condition: Callable[[], bool], otherwise: str, interval: float = 0.02) -> None:
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while not condition():
         if time.monotonic() > deadline:
             raise BenchmarkError(f"{otherwise} after {TIMEOUT_SECONDS} s")
-        time.sleep(0.02)
+        time.sleep(interval)

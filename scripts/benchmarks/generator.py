@@ -1,16 +1,19 @@
 """Turns loads into command lines of chronik-bench, and its reports into samples."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from benchmarks.harness import directory, run_bench
-from benchmarks.loads import Load
+from benchmarks.harness import BenchmarkError, directory, run_bench
+from benchmarks.loads import Load, Scenario
 from benchmarks.results import Sample
 from benchmarks.topics import Topic
 
 MAX_APPEND_BYTES = 1 << 20
 SYNC_LIMIT_SECONDS = 1
+# The defaults of Kafka's Java clients, but for a shorter linger.
+JAVA_PRODUCER = "--batch-bytes 16KiB --linger 1ms --in-flight 5"
+JAVA_CONSUMER = "--max-bytes 50MiB --max-partition-bytes 1MiB"
 
 
 def duration(seconds: float) -> str:
@@ -23,14 +26,13 @@ def sample(report: dict[str, Any], latency: str | None) -> Sample:
         records=report["records"],
         seconds=report["seconds"],
         produced_bytes=report["records"] * report.get("record_bytes", 0),
-        requests=report["requests"],
-        latency_ms={it: times[it] / 1e3 for it in ("p50", "p99", "p99.9", "max") if it in times},
+        latency_ms={it: times[it] / 1e3 for it in ("p50", "p99") if it in times},
     )
 
 
 def append_bytes(load: Load) -> int:
     """What a partition has in flight is the most that a broker could write with one sync."""
-    in_flight = load.producers * load.in_flight * load.request_bytes
+    in_flight = load.producers * load.in_flight * load.records_per_request * load.record_bytes
     return min(MAX_APPEND_BYTES, in_flight // load.partitions)
 
 
@@ -44,15 +46,11 @@ class Generator:
 
     def run(self, topic: Topic, arguments: str) -> dict[str, Any]:
         target = ["--bootstrap", topic.bootstrap, "--topic", topic.name, "--quiet"]
+        target += ["--retry-timeout", "120s"]
         return run_bench([*arguments.split(), *target], self.program)
 
-    def shape(self, load: Load) -> str:
-        size = f"--batch-bytes {load.batch_bytes}"
-        if load.records_per_request:
-            size = f"--records-per-request {load.records_per_request}"
-        rate = f"--rate {self.rate(load)}" if self.rate(load) else ""
-        connections = f"--producers {load.producers} --in-flight {load.in_flight}"
-        return f"{connections} --record-bytes {load.record_bytes} {size} {rate}"
+    def pace(self, load: Load) -> str:
+        return f"--rate {self.rate(load)}" if self.rate(load) else ""
 
     def touch_partitions(self, topic: Topic, load: Load) -> None:
         """Returns once every partition has a leader that acknowledges."""
@@ -60,20 +58,40 @@ class Generator:
         self.run(topic, f"produce {records} --records-per-request 1 --in-flight 64")
 
     def fill(self, topic: Topic, load: Load, records: int) -> None:
-        shape = f"--producers 4 --record-bytes {load.record_bytes} --records-per-request 250"
-        self.run(topic, f"produce --records {records} {shape}")
+        amount = f"--records {records} --record-bytes {load.record_bytes}"
+        if load.scenario is Scenario.READ_BACK:
+            self.run(topic, f"produce {amount} --producers 4 --records-per-request 250")
+        else:
+            self.run(topic, f"keyed {amount} {JAVA_PRODUCER} --consumer-groups 0")
 
     def produce(self, topic: Topic, load: Load, seconds: float) -> Sample:
-        report = self.run(topic, f"produce {self.shape(load)} {duration(seconds)}")
-        return sample(report, "latency_us")
+        size = (
+            f"--record-bytes {load.record_bytes} --records-per-request {load.records_per_request}"
+        )
+        shape = f"--producers {load.producers} --in-flight {load.in_flight} {self.pace(load)}"
+        return sample(self.run(topic, f"produce {size} {shape} {duration(seconds)}"), "latency_us")
 
-    def round_trip(self, topic: Topic, load: Load, seconds: float) -> Sample:
-        arguments = f"{self.shape(load)} --consumers {load.partitions} {duration(seconds)}"
-        return sample(self.run(topic, f"round-trip {arguments}"), "end_to_end_us")
+    def keyed_report(self, topic: Topic, load: Load, seconds: float) -> dict[str, Any]:
+        shape = f"--record-bytes {load.record_bytes} {self.pace(load)} {duration(seconds)}"
+        return self.run(topic, f"keyed {shape} {JAVA_PRODUCER} {JAVA_CONSUMER}")
+
+    def keyed(self, topic: Topic, load: Load, seconds: float) -> Sample:
+        return sample(self.keyed_report(topic, load, seconds), "end_to_end_us")
+
+    def stalled(self, topic: Topic, load: Load, seconds: float) -> Sample:
+        """The keyed load during a failure: the stall is the longest wait for an acknowledgement."""
+        report = self.keyed_report(topic, load, seconds)
+        if not report["retries"]:
+            raise BenchmarkError("the producer met no failure: no node was killed during its run")
+        return replace(sample(report, None), stall_seconds=report["latency_us"]["max"] / 1e6)
 
     def consume(self, topic: Topic, consumers: int) -> Sample:
         """Without latency: that of a fetch depends on how much each broker puts into it."""
         return sample(self.run(topic, f"consume --consumers {consumers}"), None)
+
+    def consume_in_groups(self, topic: Topic, groups: int) -> Sample:
+        arguments = f"consume --consumer-groups {groups} --threads {groups} {JAVA_CONSUMER}"
+        return sample(self.run(topic, arguments), None)
 
     def limits(self, arguments: str) -> dict[str, Any]:
         with directory() as data:

@@ -1,18 +1,17 @@
-"""What the benchmarks share: a broker per run, and tables of medians with their ranges."""
+"""Starts brokers and the load generator."""
 
 import contextlib
 import importlib
 import json
 import os
-import re
 import shutil
-import statistics
 import subprocess
 import sys
 import tempfile
 import time
 import urllib.request
 from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -21,10 +20,6 @@ SERVER = ROOT / ".build/release/chronik-server"
 BENCH = ROOT / ".build/release/chronik-bench"
 DATA = ROOT / "data"
 MIN_FREE_BYTES = 1 << 30
-PLAIN_LOADS = {
-    "single records": "--partitions 4 --producers 8 --in-flight 16 --records-per-request 1",
-    "16 KiB batches": "--partitions 4 --producers 4 --record-bytes 1024 --batch-bytes 16KiB",
-}
 
 sys.path.append(str(ROOT / "Tests/Clients"))
 
@@ -38,17 +33,12 @@ def free_port() -> int:
     return int(importlib.import_module("ports").free_port())
 
 
-def processor_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def check_free_space() -> None:
     if shutil.disk_usage(DATA).free < MIN_FREE_BYTES:
         raise BenchmarkError(f"less than 1 GiB is free under {DATA}: free space, or run shorter")
 
 
-def run_bench(arguments: list[str], program: Path = BENCH) -> dict[str, Any]:
+def run_bench(arguments: list[str], program: Path) -> dict[str, Any]:
     """The report of chronik-bench, which is stopped before it fills the disk."""
     command = [str(program), *arguments, "--json"]
     pipe = subprocess.PIPE
@@ -66,27 +56,48 @@ def run_bench(arguments: list[str], program: Path = BENCH) -> dict[str, Any]:
     return dict(json.loads(output))
 
 
-class Broker:
-    def __init__(
-        self, server: Path, data: Path, settings: tuple[str, ...], mode: str = "standalone"
-    ) -> None:
-        self.port, self.admin = free_port(), f"127.0.0.1:{free_port()}"
-        command = [str(server), mode, "--listen-addr", f"127.0.0.1:{self.port}"]
-        command += ["--admin-addr", self.admin, "--data-dir", str(data)]
-        command += [part for setting in settings for part in ("--set", setting)]
-        self.data, self.log = data, tempfile.TemporaryFile("a+", errors="replace")
-        self.process = subprocess.Popen(command, stderr=self.log)
+def run_tool(command: list[str]) -> None:
+    ended = subprocess.run(command, capture_output=True, text=True)
+    if ended.returncode != 0:
+        raise BenchmarkError(f"{command[0]} failed: {ended.stderr}")
 
-    def get(self, path: str) -> str:
-        with urllib.request.urlopen(f"http://{self.admin}{path}", timeout=10) as response:
-            return str(response.read().decode())
+
+@dataclass(frozen=True)
+class Launch:
+    """How to start a node."""
+
+    server: Path
+    settings: list[str]
+    environment: dict[str, str] = field(default_factory=dict)
+    # With one, the node has a TLS listener too. The file also holds the key.
+    certificate: Path | None = None
+
+
+class Broker:
+    def __init__(self, launch: Launch, data: Path, mode: str) -> None:
+        self.address, self.tls_address, self.admin = (f"127.0.0.1:{free_port()}" for _ in range(3))
+        listeners, settings = self.address, launch.settings
+        if pem := launch.certificate:
+            listeners = f"PLAINTEXT://{self.address},SSL://{self.tls_address}"
+            settings = [f"ssl.cert.file={pem}", f"ssl.key.file={pem}", *settings]
+        self.command = [str(launch.server), mode, "--listen-addr", listeners]
+        self.command += ["--admin-addr", self.admin, "--data-dir", str(data)]
+        self.command += [part for setting in settings for part in ("--set", setting)]
+        # A variable of that prefix would be a setting which the report does not show.
+        inherited = {key: it for key, it in os.environ.items() if not key.startswith("CHRONIK_")}
+        self.environment = inherited | launch.environment
+        self.data, self.log = data, tempfile.TemporaryFile("a+", errors="replace")
+        self.start()
+
+    def start(self) -> None:
+        self.process = subprocess.Popen(self.command, stderr=self.log, env=self.environment)
 
     def wait_until_ready(self) -> None:
         for _ in range(15_000):
             if self.process.poll() is not None:
                 raise BenchmarkError(f"the server has ended: {self.log_tail()}")
             with contextlib.suppress(OSError):
-                self.get("/readyz")
+                urllib.request.urlopen(f"http://{self.admin}/readyz", timeout=10).close()
                 return
             time.sleep(0.002)
         raise BenchmarkError(f"the server is not ready after 30 s: {self.log_tail()}")
@@ -95,18 +106,9 @@ class Broker:
         self.log.seek(0)
         return "".join(self.log.readlines()[-5:])
 
-    def metric(self, name: str) -> float:
-        return float(re.findall(rf"^{name} (\S+)$", self.get("/metrics"), re.M)[0])
-
-    def bench(self, arguments: str) -> dict[str, Any]:
-        return run_bench([*arguments.split(), "--quiet", "--bootstrap", f"127.0.0.1:{self.port}"])
-
-    def stop(self) -> float:
-        """Returns the seconds from SIGTERM to the exit."""
-        began = time.monotonic()
+    def stop(self) -> None:
         self.process.terminate()
         self.process.wait()
-        return time.monotonic() - began
 
 
 @contextlib.contextmanager
@@ -114,44 +116,20 @@ def directory() -> Iterator[Path]:
     DATA.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(dir=DATA) as data:
         yield Path(data)
-    # The next run must not pay for the removal.
-    subprocess.run(["sync", "--file-system", str(DATA)], check=True)
 
 
 @contextlib.contextmanager
-def running(data: Path, *settings: str, server: Path = SERVER) -> Iterator[Broker]:
-    broker = Broker(server, data, settings)
-    try:
-        broker.wait_until_ready()
-        yield broker
-    finally:
-        broker.stop()
-
-
-@contextlib.contextmanager
-def running_cluster(data: Path, *settings: str, server: Path = SERVER) -> Iterator[list[Broker]]:
-    addresses = {node: f"127.0.0.1:{free_port()}" for node in (1, 2, 3)}
+def running(launch: Launch, data: Path, nodes: int) -> Iterator[list[Broker]]:
+    addresses = {node: f"127.0.0.1:{free_port()}" for node in range(1, nodes + 1)}
     with contextlib.ExitStack() as stack:
-        nodes = []
+        brokers = []
         for node, address in addresses.items():
             peers = ",".join(f"{other}@{addresses[other]}" for other in addresses if other != node)
-            own = (f"node.id={node}", f"raft.addr={address}", f"peers={peers}")
-            nodes.append(Broker(server, data / str(node), settings + own, "cluster"))
-            stack.callback(nodes[-1].stop)
-        for broker in nodes:
+            own = [f"node.id={node}", f"raft.addr={address}", f"peers={peers}"] if peers else []
+            mode = "cluster" if peers else "standalone"
+            settings = launch.settings + own
+            brokers.append(Broker(replace(launch, settings=settings), data / str(node), mode))
+            stack.callback(brokers[-1].stop)
+        for broker in brokers:
             broker.wait_until_ready()
-        yield nodes
-
-
-def spread(values: list[float], digits: int = 2) -> str:
-    low, middle, high = min(values), statistics.median(values), max(values)
-    return f"{middle:,.{digits}f} ({low:,.{digits}f}–{high:,.{digits}f})"
-
-
-def ratios(values: list[float], others: list[float]) -> str:
-    return spread([value / other for value, other in zip(values, others, strict=True)])
-
-
-def table(columns: list[str], rows: list[list[str]]) -> None:
-    print("| " + " | ".join(columns) + " |\n" + "|---" * len(columns) + "|")
-    print("".join("| " + " | ".join(row) + " |\n" for row in rows), flush=True)
+        yield brokers

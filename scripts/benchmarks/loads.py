@@ -4,18 +4,18 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 NODES = {"standalone": 1, "cluster": 3}
-SUITES = ("basic", "comparison", "kafka", "scenarios", "curve", "sustained")
-CURVE_RATES = (10_000, 25_000, 50_000, 100_000, 200_000, 400_000, 800_000)
+SUITES = ("users", "bursts", "sustained")
 KIB = 1024
 
 
 class Scenario(Enum):
+    KEYED = auto()
+    LAGGING_GROUPS = auto()
+    TLS = auto()
+    TRANSACTIONS = auto()
+    FAILOVER = auto()
     PRODUCE = auto()
     READ_BACK = auto()
-    END_TO_END = auto()
-    CATCH_UP = auto()
-    LIBRDKAFKA = auto()
-    NODE_DOWN = auto()
     RETENTION = auto()
 
 
@@ -35,99 +35,56 @@ class Load:
     producers: int = 4
     in_flight: int = 5
     record_bytes: int = KIB
-    # A request has this many records, or else about `batch_bytes`.
-    records_per_request: int | None = None
-    batch_bytes: int = 64 * KIB
-    rate: int | None = None
-    codec: str = "none"
+    records_per_request: int = 250
+    rate: float | None = None
+    # Each contender's rate is half of what it reached in the load of this name.
+    half_of: str | None = None
+    on_slow_volume: bool = False
     limit: Limit | None = None
-    # The current build also takes turns with a copy of itself that syncs nothing.
-    beside_unsynced: bool = False
-
-    def is_in(self, suite: str) -> bool:
-        """The suite `comparison` also has those loads of `kafka` that do not vary partitions."""
-        is_compared = self.suite == "kafka" and not self.name.endswith("partitions")
-        return suite in ("all", self.suite) or (suite == "comparison" and is_compared)
 
     @property
-    def request_bytes(self) -> int:
-        if self.records_per_request is None:
-            return self.batch_bytes
-        return self.records_per_request * self.record_bytes
+    def keeps_topic(self) -> bool:
+        """Whether all rounds use one topic; otherwise each has a new one."""
+        kept = (Scenario.KEYED, Scenario.TLS, Scenario.TRANSACTIONS, Scenario.READ_BACK)
+        return self.scenario in kept
 
 
-def single_records(name: str, suite: str, producers: int, partitions: int) -> Load:
-    return Load(
-        name,
-        suite,
-        partitions=partitions,
-        producers=producers,
-        in_flight=1,
-        record_bytes=100,
-        records_per_request=1,
-        limit=Limit.SYNC if producers == 1 else None,
-    )
-
-
-def basic(kind: str) -> list[Load]:
-    large = Load("1 KiB records", "basic", batch_bytes=256 * KIB, limit=Limit.APPEND)
-    small = Load("100-byte records", "basic", record_bytes=100)
-    if kind == "standalone":
-        return [
-            replace(large, producers=8),
-            replace(small, producers=8),
-            replace(large, name="50 producers", producers=50, limit=None, beside_unsynced=True),
-            single_records("32 producers, one record each", "basic", 32, 1),
-            single_records("64 producers on 64 partitions, one record each", "basic", 64, 64),
-            single_records("one producer, one record", "basic", 1, 1),
-        ]
+def users(kind: str) -> list[Load]:
+    """Many partitions, small batches, and consumers."""
+    keyed = Load("", "users", Scenario.KEYED, partitions=100)
+    # On two cores, the low rate leaves Kafka processor time to spare, and the high one does not.
+    low, high = (10_000, 25_000) if kind == "standalone" else (1_000, 5_000)
+    top = replace(keyed, name="keyed, unthrottled")
     return [
-        replace(small, partitions=12, producers=6),
-        replace(large, partitions=12, producers=6),
-        single_records("32 producers, one record each", "basic", 32, 12),
-        single_records("one producer, one record", "basic", 1, 12),
-        # A thousand requests per second: full batches would be too few for a p99.9.
-        replace(small, name="20,000 records/s", partitions=12, rate=20_000, records_per_request=20),
+        replace(keyed, name="keyed, at a low rate", rate=low),
+        replace(keyed, name="keyed, at a high rate", rate=high),
+        top,
+        replace(keyed, name="keyed, at half of the top rate", half_of=top.name),
+        replace(keyed, name="four lagging groups", scenario=Scenario.LAGGING_GROUPS),
+        Load("librdkafka with TLS and lz4", "users", Scenario.TLS, partitions=16, rate=10_000),
+        Load("transactions over 10 partitions", "users", Scenario.TRANSACTIONS, partitions=10),
+        replace(keyed, name="one consumer on 2,000 partitions", partitions=2_000, rate=2_000),
+        replace(keyed, name="keyed, on a slow volume", rate=high, on_slow_volume=True),
     ]
 
 
-def kafka() -> list[Load]:
-    """The loads by which Chronik is compared with Apache Kafka."""
-    batches = Load("", "kafka", limit=Limit.APPEND)
-    many = Load("", "kafka", producers=8, in_flight=16, batch_bytes=16 * KIB)
+def bursts() -> list[Load]:
+    """One batch per request on four partitions: the disk against Kafka's page cache."""
+    batches = Load("", "bursts", limit=Limit.APPEND)
+    single = Load("", "bursts", in_flight=1, record_bytes=100, records_per_request=1)
     return [
-        replace(batches, name="batches of 250 × 1 KiB", records_per_request=250),
+        replace(batches, name="batches of 250 × 1 KiB"),
         replace(batches, name="batches of 600 × 100 B", records_per_request=600, record_bytes=100),
         replace(batches, name="batches of 16 × 1 KiB", records_per_request=16),
-        single_records("single records, 32 producers", "kafka", 32, 4),
-        single_records("single records, one producer", "kafka", 1, 4),
-        Load("reading back", "kafka", Scenario.READ_BACK, records_per_request=250),
-        *(replace(many, name=f"{n:,} partitions", partitions=n) for n in (4, 1_000, 4_000)),
+        replace(single, name="single records, 32 producers", producers=32),
+        replace(single, name="single records, one producer", producers=1, limit=Limit.SYNC),
+        Load("reading back", "bursts", Scenario.READ_BACK),
     ]
 
 
-def scenarios() -> list[Load]:
-    steady = Load("", "scenarios", rate=20_000, records_per_request=16)
-    compressed = Load("", "scenarios", Scenario.LIBRDKAFKA, producers=1)
-    return [
-        *(replace(compressed, name=f"librdkafka, {it}", codec=it) for it in ("lz4", "zstd")),
-        replace(steady, name="end to end", scenario=Scenario.END_TO_END),
-        replace(steady, name="catching up beside producers", scenario=Scenario.CATCH_UP),
-    ]
-
-
-def catalog(kind: str, curve_rates: tuple[int, ...] = CURVE_RATES) -> list[Load]:
+def catalog(kind: str) -> list[Load]:
     """All loads of one broker or of three nodes, in the order in which they run."""
-    curve = [
-        Load(f"curve at {rate:,}/s", "curve", batch_bytes=16 * KIB, rate=rate)
-        for rate in sorted(set(curve_rates))
-    ]
-    retention = Load("sustained, with retention", "sustained", Scenario.RETENTION)
-    equal = Load("at an equal rate", "comparison", rate=20_000, records_per_request=16)
-    loads = [*basic(kind), *kafka(), equal, *scenarios(), *curve]
-    loads.append(replace(retention, records_per_request=250))
-    if kind == "cluster":
-        # Last, because a foreign node that was started again has another process id.
-        down = Load("one node down", "scenarios", Scenario.NODE_DOWN, records_per_request=250)
-        loads.append(down)
-    return loads
+    sustained = Load("sustained, with retention", "sustained", Scenario.RETENTION)
+    # Last, because a foreign node that was started again has another process id.
+    failover = Load("failover and rejoin", "users", Scenario.FAILOVER, partitions=100, rate=1_000)
+    return [*users(kind), *bursts(), sustained, *([failover] if kind == "cluster" else [])]

@@ -7,21 +7,13 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from benchmarks.contenders import Build, Contender, ForeignBroker
+from benchmarks.contenders import Build, Contender, ForeignBroker, TLSListener
 from benchmarks.harness import BENCH, SERVER
-from benchmarks.loads import CURVE_RATES, NODES, SUITES, Load, catalog
+from benchmarks.loads import NODES, SUITES, Load, catalog
 from benchmarks.usage import is_running
 
-CURRENT, UNSYNCED = "chronik", "nothing synced"
+CURRENT = "chronik"
 MEMORY_MIB = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20
-# Each is the `main` of the module of that name.
-FEATURES = {
-    "codecs": "the cost of each compression codec",
-    "transactions": "the cost of transactions",
-    "storage": "many partitions, background work and cold reads",
-    "security": "the cost of ACLs and TLS",
-    "object-storage": "uploads, remote reads and restores; takes 30 GB",
-}
 
 
 def positive(text: str) -> float:
@@ -37,10 +29,6 @@ def at_least(minimum: int) -> Callable[[str], int]:
         return int(text)
 
     return whole_number
-
-
-def numbers(text: str) -> tuple[int, ...]:
-    return tuple(map(at_least(1), text.split(",")))
 
 
 def named(value: str, pattern: str = ".+") -> Callable[[str], tuple[str, str]]:
@@ -63,11 +51,12 @@ def add_contender_options(parser: argparse.ArgumentParser) -> None:
         ("--set", "KEY=VALUE", ".+=.*", "a setting of a build"),
         ("--broker", "HOST:PORT", r"[^\s,]+:\d{1,5}", "a running broker of Kafka's protocol"),
         ("--pids", "PID,...", r"\d+(?:,\d+)*", "its processes on this machine, one per node"),
+        ("--tls-listener", "HOST:PORT", r"[^\s,]+:\d{1,5}", "its TLS listener"),
+        ("--tls-ca", "FILE", ".+", "the certificate that clients of that listener trust"),
         ("--log-dirs", "DIR,...", ".+", "its log.dirs, to wait until a deleted topic is gone"),
-        ("--stop-node", "COMMAND", ".+", "stops one of its nodes, not the one at HOST:PORT"),
+        ("--stop-node", "COMMAND", ".+", "kills one of its nodes, not the one at HOST:PORT"),
         ("--start-node", "COMMAND", ".+", "starts that node again, and returns"),
         ("--topic-config", "KEY=VALUE", ".+=.*", "a configuration of a contender's topics"),
-        ("--partitions", "N", r"[1-9]\d{0,4}", "of a contender's topics, instead of the load's"),
     ]:
         group.add_argument(
             flag,
@@ -81,17 +70,16 @@ def add_contender_options(parser: argparse.ArgumentParser) -> None:
 
 def add_run_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
-    add("--suite", choices=[*SUITES, "all"], action="append", help="may be repeated [basic]")
+    add("--suite", choices=[*SUITES, "all"], action="append", help="may be repeated [users]")
     add("--only", action="append", metavar="WORDS", help="loads with this in the name; repeatable")
     add("--skip", action="append", default=[], metavar="WORDS", help="but not these; repeatable")
     add("--runs", type=at_least(1), default=5, metavar="N", help="measured rounds [5]")
-    warming = parser.add_mutually_exclusive_group().add_argument
-    warming("--warm-ups", type=at_least(0), default=1, metavar="N", help="rounds before them [1]")
-    warming(
+    add("--warm-ups", type=at_least(0), default=1, metavar="N", help="short rounds before them [1]")
+    add(
         "--warm-until-steady",
         type=positive,
         metavar="S",
-        help="instead warm up once, each --broker for up to S seconds, and keep all nodes running",
+        help="first warm each --broker for up to S seconds, and keep all nodes running",
     )
     add("--limit-seconds", type=positive, metavar="S", help="of a limit's turn [--seconds]")
     add("--seconds", type=positive, default=5, metavar="S", help="of a run [5]")
@@ -103,46 +91,25 @@ def add_run_options(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="what all replicas of the sustained load retain [the machine's memory]",
     )
-    add("--curve-rates", type=numbers, default=CURVE_RATES, metavar="N,...", help="in records/s")
     add("--max-rate", type=positive, metavar="N", help="caps each load's records/s, for a trial")
     add("--server", type=Path, default=SERVER, help="the current build [that of make build]")
     add("--bench", type=Path, default=BENCH, help="the load generator [that of make build]")
-    add("--results", type=Path, metavar="FILE", help="a new JSON file [under data/benchmark]")
+    add(
+        "--results",
+        type=Path,
+        action="append",
+        default=[],
+        metavar="FILE",
+        help="a new JSON file [under data/benchmark]; for report, the files to print",
+    )
     add_contender_options(parser)
 
 
 def make_parser(description: str | None) -> argparse.ArgumentParser:
     formatter = argparse.RawDescriptionHelpFormatter
     parser = argparse.ArgumentParser(description=description, formatter_class=formatter)
-    parser.epilog = "subcommands for single features, each with its own --help:\n"
-    parser.epilog += "".join(f"  {name:16}{summary}\n" for name, summary in FEATURES.items())
     parser.add_argument("kind", choices=[*NODES, "report"])
-    parser.add_argument("--svg", type=Path, metavar="FILE", help="the chart [beside the results]")
     add_run_options(parser)
-    return parser
-
-
-def make_feature_parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser()
-    commands = parser.add_subparsers(dest="kind", required=True)
-
-    def feature(name: str, runs: int, seconds: int) -> Callable[..., object]:
-        add = commands.add_parser(name, description=FEATURES[name]).add_argument
-        add("--runs", type=at_least(1), default=runs, metavar="N", help=f"[{runs}]")
-        add("--seconds", type=at_least(1), default=seconds, metavar="S", help=f"[{seconds}]")
-        return add
-
-    codecs = feature("codecs", 5, 2)
-    transactions = feature("transactions", 5, 3)
-    storage = feature("storage", 3, 10)
-    storage("--only", default="", help="partitions, background or cold")
-    for add in (codecs, transactions, storage):
-        add("--against", type=Path, metavar="SERVER", help="another build, which takes turns")
-    feature("security", 5, 3)("--only", choices=["acls", "tls"])
-    add = feature("object-storage", 3, 3)
-    add("--server", choices=["moto", "seaweedfs", "minio"], help="the S3 server [one on the PATH]")
-    add("--megabytes", type=at_least(1), default=1000, help="of the smaller bucket [1000]")
-    add("--only", choices=["produce", "reads", "restore", "requests"])
     return parser
 
 
@@ -153,17 +120,18 @@ def values(pairs: list[tuple[str, str]], name: str) -> list[str]:
 def check_names(options: argparse.Namespace) -> None:
     builds = [CURRENT, *(name for name, _ in options.build)]
     brokers = [name for name, _ in options.broker]
-    for name in (names := [*builds, *brokers, UNSYNCED]):
+    for name in (names := [*builds, *brokers]):
         if names.count(name) > 1:
             raise ValueError(f"the name {name!r} is taken: choose another")
     for flag, pairs, known, kind in [
         ("--set", options.set, builds, "--build"),
         ("--pids", options.pids, brokers, "--broker"),
+        ("--tls-listener", options.tls_listener, brokers, "--broker"),
+        ("--tls-ca", options.tls_ca, brokers, "--broker"),
         ("--log-dirs", options.log_dirs, brokers, "--broker"),
         ("--stop-node", options.stop_node, brokers, "--broker"),
         ("--start-node", options.start_node, brokers, "--broker"),
         ("--topic-config", options.topic_config, builds + brokers, "--build or --broker"),
-        ("--partitions", options.partitions, builds + brokers, "--build or --broker"),
     ]:
         for name, _ in pairs:
             if name not in known:
@@ -185,7 +153,17 @@ def foreign_broker(options: argparse.Namespace, name: str, address: str) -> Fore
     for folder in folders:
         if not folder.is_dir():
             raise ValueError(f"--log-dirs: {folder} is not a directory")
-    return ForeignBroker(name, address, pids, values(options.topic_config, name), commands, folders)
+    configs, tls = values(options.topic_config, name), tls_listener(options, name)
+    return ForeignBroker(name, address, pids, configs, commands, folders, tls)
+
+
+def tls_listener(options: argparse.Namespace, name: str) -> TLSListener | None:
+    match values(options.tls_listener, name), values(options.tls_ca, name):
+        case [], []:
+            return None
+        case [address], [authority] if Path(authority).is_file():
+            return TLSListener(address, Path(authority))
+    raise ValueError(f"{name} needs one --tls-listener and one --tls-ca that exists, or neither")
 
 
 def builds(options: argparse.Namespace) -> list[Build]:
@@ -210,17 +188,9 @@ def contenders(options: argparse.Namespace) -> list[Contender]:
     return [*builds(options), *(foreign_broker(options, *pair) for pair in options.broker)]
 
 
-def unsynced(options: argparse.Namespace) -> Build:
-    current = builds(options)[0]
-    settings = [*current.settings, "unsafe.no.fsync=true"]
-    return Build(UNSYNCED, current.server, settings, current.topic_configs)
-
-
 def loads(options: argparse.Namespace) -> list[Load]:
-    suites = options.suite or ["basic"]
-    offered = [
-        load for load in catalog(options.kind, options.curve_rates) if any(map(load.is_in, suites))
-    ]
+    suites = options.suite or ["users"]
+    offered = [load for load in catalog(options.kind) if load.suite in suites or "all" in suites]
     matching = [load for load in offered if any(it in load.name for it in options.only or [""])]
     if chosen := [load for load in matching if not any(it in load.name for it in options.skip)]:
         return chosen

@@ -4,7 +4,7 @@ import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-FORMAT = 1
+FORMAT = 2
 # A fixed-rate run below this share of its rate measures a growing queue, not a latency.
 KEEPS_UP = 0.95
 
@@ -17,14 +17,18 @@ class Sample:
     seconds: float
     # Of record values, before compression.
     produced_bytes: int = 0
-    requests: int = 0
     latency_ms: dict[str, float] = field(default_factory=dict)
     # One value per node.
     processor_seconds: list[float] = field(default_factory=list)
     disk_bytes: list[int] = field(default_factory=list)
-    wal_syncs: list[float] = field(default_factory=list)
     # The peak of all nodes together.
     resident_bytes: int | None = None
+    # Of the whole machine, on which the load generator runs too.
+    idle_percent: float | None = None
+    target_rate: float | None = None
+    # Of a failover.
+    stall_seconds: float | None = None
+    rejoin_seconds: float | None = None
 
     @property
     def rate(self) -> float:
@@ -44,7 +48,6 @@ class Round:
 class LoadResult:
     name: str
     suite: str
-    rate: float | None = None
     limit: str | None = None
     rounds: list[Round] = field(default_factory=list)
     # Why a contender has no samples, or fewer than the others.
@@ -57,14 +60,14 @@ class LoadResult:
     def is_saturated(self, contender: str) -> bool:
         """Whether most runs fell behind the load's fixed rate."""
         samples = self.samples(contender)
-        behind = sum(it.rate < KEEPS_UP * (self.rate or 0) for it in samples)
+        behind = sum(it.rate < KEEPS_UP * (it.target_rate or 0) for it in samples)
         return 2 * behind > len(samples)
 
 
 @dataclass
 class Results:
     nodes: int
-    # The first is the current build, to which all ratios refer.
+    # The first is the current build; ratios refer to the last.
     contenders: list[str]
     # The command, machine and versions, as rows for the report.
     setup: dict[str, str] = field(default_factory=dict)

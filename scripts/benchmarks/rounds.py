@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import statistics
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
@@ -9,14 +10,14 @@ from dataclasses import dataclass, field, replace
 from benchmarks import librdkafka, warmup
 from benchmarks.contenders import Contender, Deployment, ForeignBroker
 from benchmarks.harness import BenchmarkError
-from benchmarks.loads import Limit, Load, Scenario, single_records
+from benchmarks.loads import Limit, Load, Scenario
 from benchmarks.results import LoadResult, Results, Round, Sample
-from benchmarks.scenarios import NEED_KCAT, Runner
+from benchmarks.scenarios import NEED_LIBRDKAFKA, Runner
 from benchmarks.topics import Topic
 
-# Most of a broker's code runs per request, so small requests get it compiled soonest.
-WARM_UP_LOAD = single_records("warm-up", "", 32, 4)
-WARM_UP_SECONDS, TRIAL_SECONDS = 5, 1
+WARM_UP_SECONDS, MAX_WARM_UP_PARTITIONS = 1.5, 100
+# Their runs take long, and each begins anew.
+WITHOUT_WARM_UP = (Scenario.FAILOVER, Scenario.RETENTION)
 
 
 @dataclass
@@ -25,10 +26,9 @@ class Entrant:
 
     contender: Contender
     deployment: Deployment
-    # Topics that were created before a node was stopped, one per round, and what deletes each.
-    prepared: list[tuple[Topic, contextlib.ExitStack]] = field(default_factory=list)
-    # The topic that every round reads.
-    backlog: Topic | None = None
+    load: Load
+    # The topic of all rounds, if the load keeps one.
+    topic: Topic | None = None
 
 
 def rotated(names: list[str], number: int) -> list[str]:
@@ -55,52 +55,52 @@ class Comparison:
     results: Results
     save: Callable[[], None]
     limit_seconds: float | None = None
-    # By contender: another number of partitions than the load's, and nodes that serve all loads.
-    partitions: dict[str, int] = field(default_factory=dict)
+    # By contender, the nodes that serve all loads.
     kept: dict[str, Deployment] = field(default_factory=dict)
 
     @contextlib.contextmanager
     def warmed(self, contender: Contender, loads: list[Load], max_seconds: float) -> Iterator[None]:
-        """Keeps the contender's nodes running, after a short trial of the plain loads."""
-        name = contender.name
-        # Only the load with retention needs a setting of the nodes.
-        demanding = max(loads, key=lambda load: load.scenario is Scenario.RETENTION)
-        with contender.deployed(self.runner.nodes, demanding) as deployment:
+        """Keeps the contender's nodes running, after short runs of the loads that it will get."""
+        loads = [it for it in loads if not it.on_slow_volume and not self.skips(contender, it)]
+        with contender.deployed(self.runner.nodes, loads) as deployment:
             is_warm = any(it.bootstrap == deployment.bootstrap for it in self.kept.values())
-            self.kept[name] = deployment
-            print(f"{name}: warm-up", file=sys.stderr)
-            for load in loads:
-                is_plain = load.scenario in (Scenario.PRODUCE, Scenario.READ_BACK) and not load.rate
-                if is_plain and not is_warm:
-                    self.trial(contender, load, TRIAL_SECONDS)
-            if isinstance(contender, ForeignBroker) and not is_warm:
-                self.results.setup[f"warm-up of {name}"] = warmup.until_steady(
-                    lambda: self.trial(contender, WARM_UP_LOAD, WARM_UP_SECONDS), max_seconds
-                )
+            self.kept[contender.name] = deployment
+            if not is_warm:
+                self.warm_up(contender, loads, max_seconds)
             yield
 
-    def trial(self, contender: Contender, load: Load, seconds: float) -> float:
-        """The rate of a short run on few partitions, which is not recorded."""
-        runner = replace(self.runner, seconds=min(seconds, self.runner.seconds))
-        short = replace(self, runner=runner)
-        load = replace(load, partitions=WARM_UP_LOAD.partitions)
-        with short.entered(contender, load, 1) as entrant:
-            return short.turn(entrant, load).rate
+    def warm_up(self, contender: Contender, loads: list[Load], max_seconds: float) -> None:
+        # A load that fails here is left out; its own rounds then report the failure.
+        failures = LoadResult("warm-up", "")
+        with contextlib.ExitStack() as stack:
+            entrants = []
+            for load in (it for it in loads if it.scenario not in WITHOUT_WARM_UP):
+                small = replace(load, partitions=min(load.partitions, MAX_WARM_UP_PARTITIONS))
+                with noting_failure(failures, load.name):
+                    entrants.append(stack.enter_context(self.entered(contender, small)))
+
+            def one_pass() -> list[Sample]:
+                print(f"{contender.name}: warm-up", file=sys.stderr)
+                samples = []
+                for entrant in (it for it in entrants if it.load.name not in failures.failed):
+                    with noting_failure(failures, entrant.load.name):
+                        samples.append(self.turn(entrant, is_warm_up=True))
+                if entrants and not samples:
+                    raise BenchmarkError(f"{contender.name} has failed in every load")
+                return samples
+
+            if entrants and isinstance(contender, ForeignBroker):
+                verdict = warmup.until_steady(one_pass, max_seconds)
+                self.results.setup[f"warm-up of {contender.name}"] = verdict
+            else:
+                one_pass()
 
     def measure(self, load: Load, contenders: list[Contender]) -> None:
-        # Consumers read as fast as they can, whatever the producers' rate.
-        is_reading = load.scenario in (Scenario.READ_BACK, Scenario.CATCH_UP)
-        rate = None if is_reading else self.runner.generator.rate(load)
-        result = LoadResult(load.name, load.suite, rate)
-        result.limit = load.limit.value if load.limit else None
+        result = LoadResult(load.name, load.suite, load.limit.value if load.limit else None)
         result.skipped = {it.name: why for it in contenders if (why := self.skips(it, load))}
         self.results.loads.append(result)
-        is_long = load.scenario is Scenario.RETENTION
-        numbers = range(1) if is_long else range(-self.warm_ups, self.runs)
-        own = {
-            it.name: replace(load, partitions=self.partitions.get(it.name, load.partitions))
-            for it in contenders
-        }
+        warm_ups = 0 if load.scenario in WITHOUT_WARM_UP else self.warm_ups
+        runs = 1 if load.scenario is Scenario.RETENTION else self.runs
         with contextlib.ExitStack() as stack:
             entrants = {}
             for contender in contenders:
@@ -108,15 +108,15 @@ class Comparison:
                     # Two guards: the outer one notes a failure of the teardown.
                     stack.enter_context(noting_failure(result, contender.name))
                     with noting_failure(result, contender.name):
-                        entering = self.entered(contender, own[contender.name], len(numbers))
+                        entering = self.entered(contender, self.paced(load, contender.name))
                         entrants[contender.name] = stack.enter_context(entering)
-            for number in numbers:
+            for number in range(-warm_ups, runs):
                 stage = f"round {number + 1}" if number >= 0 else "warm-up"
                 print(f"{load.name}: {stage}", file=sys.stderr)
                 samples = {}
                 for name in rotated([it for it in entrants if it not in result.failed], number):
                     with noting_failure(result, name):
-                        samples[name] = self.turn(entrants[name], own[name])
+                        samples[name] = self.turn(entrants[name], is_warm_up=number < 0)
                 if number >= 0 and samples:
                     result.rounds.append(Round(samples))
                     self.save()
@@ -124,47 +124,45 @@ class Comparison:
                         result.rounds[-1].limit = self.limit(load, samples)
                 self.save()
 
+    def top_rates(self, load: Load, name: str) -> list[float]:
+        earlier = [it for it in self.results.loads if it.name == load.half_of]
+        return [sample.rate for it in earlier for sample in it.samples(name)]
+
+    def paced(self, load: Load, name: str) -> Load:
+        rates = self.top_rates(load, name)
+        return replace(load, rate=round(statistics.median(rates) / 2)) if rates else load
+
     def skips(self, contender: Contender, load: Load) -> str | None:
-        if load.scenario in NEED_KCAT and not librdkafka.is_installed():
-            return "it needs kcat: make setup-tests"
-        curve = [it for it in self.results.loads if it.suite == load.suite == "curve"]
-        if any(it.is_saturated(contender.name) for it in curve):
-            return "it fell behind a lower rate"
+        if load.scenario in NEED_LIBRDKAFKA and not librdkafka.is_installed():
+            return "it needs librdkafka: make setup-tests, and run this with .venv/bin/python"
+        if load.half_of and not self.top_rates(load, contender.name):
+            return f"it needs the rate of {load.half_of!r}"
         return contender.reason_to_skip(load)
 
     @contextlib.contextmanager
-    def entered(self, contender: Contender, load: Load, rounds: int) -> Iterator[Entrant]:
+    def entered(self, contender: Contender, load: Load) -> Iterator[Entrant]:
         with contextlib.ExitStack() as stack:
-            deployment = self.kept.get(contender.name) or stack.enter_context(
-                contender.deployed(self.runner.nodes, load)
-            )
-            entrant = Entrant(contender, deployment)
-            if load.scenario is Scenario.NODE_DOWN:
-                # Three replicas cannot be placed while a node is down.
-                for _ in range(rounds):
-                    deletion = stack.enter_context(contextlib.ExitStack())
-                    topic = self.runner.topic(deployment, load, contender.topic_configs)
-                    entrant.prepared.append((deletion.enter_context(topic), deletion))
-                stack.enter_context(deployment.without_one_node())
-            if load.scenario is Scenario.READ_BACK:
+            kept = None if load.on_slow_volume else self.kept.get(contender.name)
+            deployment = kept or stack.enter_context(contender.deployed(self.runner.nodes, [load]))
+            entrant = Entrant(contender, deployment, load)
+            if load.keeps_topic:
                 topic = self.runner.topic(deployment, load, contender.topic_configs)
-                entrant.backlog = stack.enter_context(topic)
-                self.runner.write_backlog(entrant.backlog, load)
+                entrant.topic = stack.enter_context(topic)
+                if load.scenario is Scenario.READ_BACK:
+                    self.runner.write_backlog(entrant.topic, load)
             yield entrant
 
-    def turn(self, entrant: Entrant, load: Load) -> Sample:
+    def turn(self, entrant: Entrant, is_warm_up: bool) -> Sample:
+        runner, deployment, load = self.runner, entrant.deployment, entrant.load
+        if is_warm_up:
+            runner = runner.shortened(WARM_UP_SECONDS)
         with contextlib.ExitStack() as stack:
-            if entrant.backlog:
-                topic = entrant.backlog
-            elif entrant.prepared:
-                topic, deletion = entrant.prepared.pop()
-                stack.enter_context(deletion)
-            else:
-                configs = entrant.contender.topic_configs
-                topic = stack.enter_context(self.runner.topic(entrant.deployment, load, configs))
+            topic = entrant.topic or stack.enter_context(
+                runner.topic(deployment, load, entrant.contender.topic_configs)
+            )
             # No contender pays for the dirty pages of the one before it.
             os.sync()
-            return self.runner.run(entrant.deployment, load, topic)
+            return runner.run(deployment, load, topic)
 
     def limit(self, load: Load, samples: dict[str, Sample]) -> float | None:
         if load.limit is None:

@@ -6,10 +6,10 @@ import time
 import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from benchmarks import librdkafka, topics
-from benchmarks.contenders import Deployment
+from benchmarks.contenders import Deployment, wait_until
 from benchmarks.generator import Generator
 from benchmarks.harness import BenchmarkError
 from benchmarks.loads import Load, Scenario
@@ -19,21 +19,19 @@ from benchmarks.usage import metered
 
 # Every contender gets the same backlog to read: this many records per second of a run.
 BACKLOG_RATE = 200_000
-NEED_KCAT = (Scenario.LIBRDKAFKA, Scenario.RETENTION)
+NEED_LIBRDKAFKA = (Scenario.TLS, Scenario.TRANSACTIONS, Scenario.RETENTION)
+LAGGING_GROUPS = 4
+# The node is killed in the middle of this run, and then misses a backlog of that many seconds.
+FAILOVER_SECONDS, MISSED_SECONDS = 4, 2.5
+METADATA_INTERVAL_SECONDS = 0.1
 
 
 def measured(deployment: Deployment, work: Callable[[], Sample]) -> Sample:
-    syncs = deployment.wal_syncs()
     with metered(deployment.pids()) as usage:
         sample = work()
     if sample.records == 0 or sample.seconds <= 0:
         raise BenchmarkError("the run was too short to measure: give more --seconds")
-    if sample.requests and sample.produced_bytes:
-        pairs = zip(deployment.wal_syncs(), syncs, strict=True)
-        sample.wal_syncs = [now - then for now, then in pairs]
-    sample.processor_seconds, sample.disk_bytes = usage.processor_seconds, usage.disk_bytes
-    sample.resident_bytes = usage.resident_bytes
-    return sample
+    return replace(sample, **vars(usage))
 
 
 def retention_configs(total_bytes: int, replicas: int) -> list[str]:
@@ -50,6 +48,9 @@ class Runner:
     seconds: float
     sustained_seconds: float
     retention_bytes: int
+
+    def shortened(self, seconds: float) -> "Runner":
+        return replace(self, seconds=min(seconds, self.seconds))
 
     @contextlib.contextmanager
     def topic(self, deployment: Deployment, load: Load, configs: list[str]) -> Iterator[Topic]:
@@ -71,26 +72,32 @@ class Runner:
         deployment.wait_until_deleted(topic.name)
 
     def run(self, deployment: Deployment, load: Load, topic: Topic) -> Sample:
-        generator, seconds = self.generator, self.seconds
+        generator, seconds, rate = self.generator, self.seconds, self.generator.rate(load)
         match load.scenario:
+            case Scenario.KEYED:
+                sample = measured(deployment, lambda: generator.keyed(topic, load, seconds))
             case Scenario.PRODUCE:
-                return measured(deployment, lambda: generator.produce(topic, load, seconds))
-            case Scenario.NODE_DOWN:
-                # The elections are not part of the run.
-                generator.touch_partitions(topic, load)
-                return measured(deployment, lambda: generator.produce(topic, load, seconds))
-            case Scenario.END_TO_END:
-                return measured(deployment, lambda: generator.round_trip(topic, load, seconds))
+                sample = measured(deployment, lambda: generator.produce(topic, load, seconds))
+            case Scenario.TLS:
+                if not deployment.tls or not rate:
+                    raise BenchmarkError("this load needs a TLS listener and a rate")
+                with librdkafka.round_trip(deployment.tls, topic, load, rate, seconds) as run:
+                    sample = measured(deployment, run)
+            case Scenario.TRANSACTIONS:
+                with librdkafka.transactions(topic, load, rate, seconds) as run:
+                    sample = measured(deployment, run)
+            case Scenario.RETENTION:
+                sample = self.sustain(deployment, load, topic)
+            # The remaining loads have no rate to keep up with.
+            case Scenario.LAGGING_GROUPS:
+                self.write_backlog(topic, load)
+                groups = LAGGING_GROUPS
+                return measured(deployment, lambda: generator.consume_in_groups(topic, groups))
             case Scenario.READ_BACK:
                 return measured(deployment, lambda: self.read_back(topic, load))
-            case Scenario.CATCH_UP:
-                self.write_backlog(topic, load)
-                return measured(deployment, lambda: self.catch_up(topic, load))
-            case Scenario.LIBRDKAFKA:
-                arguments = (topic.bootstrap, topic.name, load.codec, seconds, generator.max_rate)
-                return measured(deployment, lambda: librdkafka.produce(*arguments))
-            case Scenario.RETENTION:
-                return self.sustain(deployment, load, topic)
+            case Scenario.FAILOVER:
+                return self.fail_over(deployment, load, topic)
+        return replace(sample, target_rate=rate)
 
     def write_backlog(self, topic: Topic, load: Load) -> None:
         rate = min(BACKLOG_RATE, self.generator.max_rate or BACKLOG_RATE)
@@ -106,26 +113,32 @@ class Runner:
             sample.seconds += one.seconds
         return sample
 
-    def catch_up(self, topic: Topic, load: Load) -> Sample:
-        """The consumer's rate and the producers' latency.
+    def fail_over(self, deployment: Deployment, load: Load, topic: Topic) -> Sample:
+        """Kills a node under load, writes a backlog without it, and starts it again."""
 
-        The consumer starts over when it reaches the end, so that it reads while the producers
-        send, however fast it is.
-        """
+        def wait_until_in_sync(replicas: int) -> None:
+            wait_until(
+                lambda: topics.in_sync_counts(topic) == {replicas},
+                f"not every partition has {replicas} replicas in sync",
+                METADATA_INTERVAL_SECONDS,
+            )
+
+        wait_until_in_sync(self.nodes)
         with ThreadPoolExecutor(1) as thread:
-            producing = thread.submit(self.generator.produce, topic, load, self.seconds)
-            passes = [self.generator.consume(topic, 1)]
-            while not producing.done():
-                passes.append(self.generator.consume(topic, 1))
-        sample = producing.result()
-        sample.records = sum(it.records for it in passes)
-        sample.seconds = sum(it.seconds for it in passes)
-        return sample
+            producing = thread.submit(self.generator.stalled, topic, load, FAILOVER_SECONDS)
+            time.sleep(FAILOVER_SECONDS / 2)
+            with deployment.without_one_node():
+                sample = producing.result()
+                replace(self, seconds=MISSED_SECONDS).write_backlog(topic, load)
+                wait_until_in_sync(self.nodes - 1)
+                restarted = time.monotonic()
+        wait_until_in_sync(self.nodes)
+        return replace(sample, rejoin_seconds=time.monotonic() - restarted)
 
     def sustain(self, deployment: Deployment, load: Load, topic: Topic) -> Sample:
         seconds = self.sustained_seconds
         sample = measured(deployment, lambda: self.generator.produce(topic, load, seconds))
-        if librdkafka.log_start_offset(topic.bootstrap, topic.name) == 0:
+        if librdkafka.log_start_offset(topic) == 0:
             raise BenchmarkError(
                 "retention deleted nothing: lower --retention-mib, or set the broker's"
                 " log.retention.check.interval.ms to 1000"

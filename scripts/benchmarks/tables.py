@@ -1,162 +1,136 @@
-"""Prints results as Markdown: each contender's figures, the ratios, and the machine's limits."""
+"""Prints results as the Markdown tables of docs/reference/benchmarks.md and of the README."""
 
 import statistics
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
-from benchmarks.harness import spread, table
 from benchmarks.loads import Limit
 from benchmarks.results import LoadResult, Results, Sample
 
 Measure = Callable[[Sample], float | None]
-Rows = list[list[str]]
-
-
-def latency(quantile: str) -> Measure:
-    return lambda sample: sample.latency_ms.get(quantile)
+# The first row is the header.
+Table = list[list[str]]
 
 
 def rate(sample: Sample) -> float:
     return sample.rate
 
 
-def processor_per_record(sample: Sample) -> float | None:
-    return sum(sample.processor_seconds) / sample.records if sample.processor_seconds else None
+def latency(quantile: str) -> Measure:
+    return lambda sample: sample.latency_ms.get(quantile)
+
+
+def processor_microseconds(sample: Sample) -> float | None:
+    """Per record, of all nodes together."""
+    seconds = sample.processor_seconds
+    return 1e6 * sum(seconds) / sample.records if seconds else None
 
 
 def resident_mebibytes(sample: Sample) -> float | None:
     return None if sample.resident_bytes is None else sample.resident_bytes / 2**20
 
 
-def disk_per_byte(sample: Sample) -> list[float]:
-    produced = sample.produced_bytes
-    return [written / produced for written in sample.disk_bytes] if produced else []
+def disk_per_byte(samples: list[Sample]) -> float | None:
+    """Per node, and over all runs: a broker writes some of a run's bytes during a later one."""
+    written = sum(sum(it.disk_bytes) for it in samples)
+    produced = sum(it.produced_bytes * len(it.disk_bytes) for it in samples)
+    return written / produced if produced else None
 
 
-def total_disk_per_byte(sample: Sample) -> float | None:
-    return sum(disk_per_byte(sample)) or None
+def number(value: float | None) -> str:
+    """Three significant digits, or the whole number."""
+    if value is None:
+        return ""
+    return f"{value:,.{0 if value >= 99.95 else 1 if value >= 9.995 else 2}f}"
 
 
-def cell(values: list[float | None], digits: int = 2) -> str:
+def median(values: Iterable[float | None]) -> str:
     known = [value for value in values if value is not None]
-    return spread(known, digits) if known else ""
+    return number(statistics.median(known)) if known else ""
 
 
-def per_node(runs: list[list[float]], digits: int) -> str:
-    nodes = zip(*runs, strict=True)
-    return ", ".join(f"{statistics.median(values):.{digits}f}" for values in nodes)
+def spread(values: list[float]) -> str:
+    return f"{median(values)} ({number(min(values))}–{number(max(values))})" if values else ""
 
 
-def label(results: Results, load: LoadResult, contender: str) -> str:
-    return load.name if contender == results.contenders[0] else f"{load.name}, {contender}"
-
-
-FIGURES = [
-    *("load", "records/s", "p50 ms", "p99 ms", "p99.9 ms"),
-    "processor s / million records, each node",
-    "fdatasyncs / 1,000 requests, each node",
-    "slowest ms",
-    "resident MiB, all nodes",
-    "disk bytes / byte produced, each node",
-]
-
-
-def figures(results: Results) -> Rows:
-    return [
-        [
-            label(results, load, contender),
-            cell([it.rate for it in runs], 0),
-            *(cell([latency(name)(it) for it in runs]) for name in ("p50", "p99", "p99.9")),
-            per_node([[s / it.records * 1e6 for s in it.processor_seconds] for it in runs], 2),
-            per_node([[n / it.requests * 1e3 for n in it.wal_syncs] for it in runs], 0),
-            cell([latency("max")(it) for it in runs], 1),
-            cell([resident_mebibytes(it) for it in runs], 0),
-            per_node([disk_per_byte(it) for it in runs], 2),
-        ]
-        for load in results.loads
-        for contender in results.contenders
-        if (runs := load.samples(contender))
-    ]
-
-
-def quotients(load: LoadResult, measure: Measure, above: str, below: str) -> list[float | None]:
+def rate_ratios(load: LoadResult, name: str, other: str) -> list[float]:
     """One per round that both took part in: a machine that changes speed affects both alike."""
-    pairs = [
-        (measure(it.samples[above]), measure(it.samples[below]))
-        for it in load.rounds
-        if above in it.samples and below in it.samples
-    ]
-    return [one / other if one and other else None for one, other in pairs]
+    if name == other or any(it.target_rate for it in load.samples(name)):
+        return []
+    rounds = [it.samples for it in load.rounds]
+    return [it[name].rate / it[other].rate for it in rounds if name in it and other in it]
 
 
-COSTS: dict[str, Measure] = {
-    "p50": latency("p50"),
-    "p99": latency("p99"),
-    "processor time": processor_per_record,
-    "memory": resident_mebibytes,
-    "disk bytes": total_disk_per_byte,
-}
-RATIOS = ["load", "against", "rate", *COSTS]
-
-
-def ratios(results: Results) -> Rows:
-    """Above 1 the current build is ahead: its rate is divided by the other's, costs in reverse."""
-    current, *others = results.contenders
-    return [
-        [load.name, other, cell(rates)]
-        + [cell(quotients(load, cost, other, current)) for cost in COSTS.values()]
-        for load in results.loads
-        for other in others
-        if (rates := quotients(load, rate, current, other))
-    ]
-
-
-def headlines(load: LoadResult) -> list[str]:
-    """What a load is run for."""
-    if load.limit == Limit.SYNC.value:
-        return ["p50"]
-    if load.suite in ("scenarios", "sustained"):
-        return ["rate", "p99"]
-    return ["p99"] if load.rate else ["rate"]
-
-
-def side_by_side(results: Results, other: str) -> Rows:
-    current, rows = results.contenders[0], []
+def figures(results: Results, suite: str) -> Table:
+    """Ratios refer to the last contender."""
+    last = results.contenders[-1]
+    columns: dict[str, Measure] = {
+        "p50 ms": latency("p50"),
+        "p99 ms": latency("p99"),
+        "processor µs / record": processor_microseconds,
+        "resident MiB": resident_mebibytes,
+        "machine idle, %": lambda sample: sample.idle_percent,
+    }
+    table = [["load", "broker", "records/s", f"rate / {last}", *columns, "disk bytes / byte"]]
     for load in results.loads:
-        for name in headlines(load):
-            measure = COSTS.get(name, rate)
-            unit, digits = ("records/s", 0) if name == "rate" else (f"{name} ms", 3)
-            above, below = (current, other) if name == "rate" else (other, current)
-            if ratio := cell(quotients(load, measure, above, below)):
-                sides = [cell([*map(measure, load.samples(it))], digits) for it in (current, other)]
-                rows.append([load.name, unit, *sides, ratio])
-    return rows
+        for name in results.contenders if load.suite == suite else []:
+            if runs := [it for it in load.samples(name) if it.stall_seconds is None]:
+                row = [load.name, name, median(map(rate, runs))]
+                row.append(spread(rate_ratios(load, name, last)))
+                row += [median(map(measure, runs)) for measure in columns.values()]
+                table.append([*row, number(disk_per_byte(runs))])
+    return table
 
 
-def beside_limit(results: Results, limit: Limit, measure: Measure, digits: int) -> Rows:
-    rows = []
+def limits(results: Results) -> Table:
+    """The current build beside the machine. The nodes share a disk, which takes each replica."""
+    current = results.contenders[0]
+    table = [["load", "figure", current, "the machine's limit", "ratio"]]
     for load in results.loads:
-        for contender in results.contenders if load.limit == limit.value else []:
-            pairs = [
-                (own, it.limit)
-                for it in load.rounds
-                if it.limit and contender in it.samples and (own := measure(it.samples[contender]))
-            ]
-            if pairs:
-                cells = [spread(list(values), digits) for values in zip(*pairs, strict=True)]
-                shares = spread([own / bound for own, bound in pairs])
-                rows.append([label(results, load, contender), *cells, shares])
-    return rows
+        pairs = []
+        for it in load.rounds:
+            if it.limit and (run := it.samples.get(current)):
+                megabytes = results.nodes * run.produced_bytes / run.seconds / 1e6
+                own = megabytes if load.limit == Limit.APPEND.value else run.latency_ms["p50"]
+                pairs.append((own, it.limit))
+        if pairs:
+            unit = "MB/s" if load.limit == Limit.APPEND.value else "p50 ms"
+            sides = [median(values) for values in zip(*pairs, strict=True)]
+            table.append([load.name, unit, *sides, spread([own / bound for own, bound in pairs])])
+    return table
 
 
-def append_limits(results: Results) -> Rows:
-    """The nodes share one disk, which takes every byte once per replica."""
-    return beside_limit(
-        results, Limit.APPEND, lambda it: results.nodes * it.produced_bytes / it.seconds / 1e6, 0
-    )
+def failover(results: Results, cell: Callable[[list[float]], str]) -> Table:
+    table = [["three nodes, one of which is killed", *map(str.capitalize, results.contenders)]]
+    rows: dict[str, Measure] = {
+        "the producer stalls, s": lambda sample: sample.stall_seconds,
+        "from its restart until it is in sync, s": lambda sample: sample.rejoin_seconds,
+    }
+    for load in results.loads:
+        for label, measure in rows.items():
+            runs = [map(measure, load.samples(name)) for name in results.contenders]
+            cells = [cell([value for value in it if value is not None]) for it in runs]
+            if any(cells):
+                table.append([label, *cells])
+    return table
 
 
-def sync_limits(results: Results) -> Rows:
-    return beside_limit(results, Limit.SYNC, latency("p50"), 3)
+def summary(files: list[Results]) -> Table:
+    """The users' loads of the first contender beside the last, where both have run them."""
+    columns = {
+        "records/s": rate,
+        "p99 ms": latency("p99"),
+        "processor µs / record": processor_microseconds,
+    }
+    table = [["load", *columns]]
+    for results in files:
+        names = dict.fromkeys([results.contenders[0], results.contenders[-1]])
+        for load in results.loads:
+            sides = [load.samples(name) for name in names]
+            if load.suite == "users" and all(sides) and sides[0][0].stall_seconds is None:
+                pairs = [[median(map(it, runs)) for runs in sides] for it in columns.values()]
+                label = load.name + (", three nodes" if results.nodes > 1 else "")
+                table.append([label, *(" / ".join(it) if all(it) else "" for it in pairs)])
+    return table
 
 
 def notes(results: Results) -> list[str]:
@@ -172,25 +146,25 @@ def notes(results: Results) -> list[str]:
     return [" ".join(line.split()) for line in lines]
 
 
-def report(results: Results) -> None:
-    current, *others = results.contenders
-    ahead = f"Ratios, round by round. Above 1, {current} is ahead."
-    beside = [
-        (f"Beside {it}", ["load", "figure", current, it, "ratio"], side_by_side(results, it))
-        for it in others
-    ]
-    appended = ["load", "MB/s, all replicas", "appending once, MB/s", "rate / limit"]
-    synced = ["load", "p50 ms", "fdatasync plus round trip, ms", "p50 / limit"]
-    for title, columns, rows in [
-        ("Setup", ["", ""], [list(row) for row in results.setup.items()]),
-        *beside,
-        ("Medians, and ranges in parentheses", FIGURES, figures(results)),
-        (ahead, RATIOS, ratios(results)),
-        ("Beside the disk's limit", appended, append_limits(results)),
-        ("Beside the limit of one synced request", synced, sync_limits(results)),
-    ]:
-        if rows:
-            print(f"{title}\n")
-            table(columns, rows)
-    for line in notes(results):
-        print(f"- {line}")
+def markdown(table: Table) -> str:
+    header, *rows = ["| " + " | ".join(row) + " |\n" for row in table]
+    return header + "|---" * len(table[0]) + "|\n" + "".join(rows)
+
+
+def show(title: str, table: Table) -> None:
+    if len(table) > 1:
+        print(f"{title}\n\n{markdown(table)}")
+
+
+def report(files: list[Results]) -> None:
+    for results in files:
+        show("Setup", [["", ""], *map(list, results.setup.items())])
+        for suite in dict.fromkeys(load.suite for load in results.loads):
+            show(f"The suite {suite}", figures(results, suite))
+        show("Beside the machine's limits", limits(results))
+        show("Failover and rejoin", failover(results, spread))
+        if lines := notes(results):
+            print("".join(f"- {line}\n" for line in lines))
+    show("For the README: the first contender / the last", summary(files))
+    for results in files:
+        show("For the README: failover", failover(results, median))

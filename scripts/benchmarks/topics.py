@@ -1,4 +1,4 @@
-"""Creates and deletes topics, in request versions that old and new brokers both serve."""
+"""Creates, describes and deletes topics, in versions that old and new brokers both serve."""
 
 import socket
 import struct
@@ -50,14 +50,35 @@ def call(address: str, api: tuple[int, int], body: bytes) -> BytesIO:
         raise BenchmarkError(f"{address}: {error}") from error
 
 
-def controller(bootstrap: str) -> str:
-    response, addresses = call(bootstrap, METADATA, struct.pack(">i?", 0, False)), {}
+def read_cluster(response: BytesIO) -> str | None:
+    """Reads a Metadata response up to its topics; returns the controller's address."""
+    addresses = {}
     for _ in range(read_integer(response, 4)):
         node = read_integer(response, 4)
         addresses[node] = f"{read_string(response)}:{read_integer(response, 4)}"
         read_string(response)  # rack
     read_string(response)  # cluster id
-    return addresses.get(read_integer(response, 4), bootstrap)
+    return addresses.get(read_integer(response, 4))
+
+
+def controller(bootstrap: str) -> str:
+    return read_cluster(call(bootstrap, METADATA, struct.pack(">i?", 0, False))) or bootstrap
+
+
+def in_sync_counts(topic: Topic) -> set[int]:
+    """The sizes of the partitions' in-sync sets."""
+    response = call(topic.bootstrap, METADATA, (1).to_bytes(4) + string(topic.name) + b"\0")
+    read_cluster(response)
+    response.read(6)  # one topic, and its error
+    read_string(response)  # its name
+    response.read(1)  # whether it is internal
+    counts = set()
+    for _ in range(read_integer(response, 4)):
+        response.read(10)  # error, index and leader
+        response.read(4 * read_integer(response, 4))  # replicas
+        counts.add(count := read_integer(response, 4))
+        response.read(4 * count)
+    return counts
 
 
 def change(topic: Topic, api: tuple[int, int], details: bytes, tail: bytes) -> None:

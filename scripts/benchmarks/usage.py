@@ -1,13 +1,14 @@
 """What a contender's processes use during a run, as /proc reports it."""
 
 import contextlib
+import os
 import re
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from benchmarks.harness import BenchmarkError, processor_seconds
+from benchmarks.harness import BenchmarkError
 
 SAMPLING_SECONDS = 0.1
 
@@ -17,6 +18,18 @@ class Usage:
     processor_seconds: list[float] = field(default_factory=list)
     disk_bytes: list[int] = field(default_factory=list)
     resident_bytes: int | None = None
+    idle_percent: float | None = None
+
+
+def processor_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def machine_ticks() -> tuple[int, int]:
+    """The time in which processors were idle or waited for the disk, and all of their time."""
+    ticks = [int(it) for it in Path("/proc/stat").read_text().split()[1:9]]
+    return ticks[3] + ticks[4], sum(ticks)
 
 
 def field_of(pid: int, file: str, name: str) -> int:
@@ -65,7 +78,7 @@ def counters(pids: list[int]) -> Usage:
 def metered(pids: list[int]) -> Iterator[Usage]:
     """Yields a value that holds, after the block, what the processes used during it."""
     usage, before, ended = Usage(), counters(pids), threading.Event()
-    sizes = []
+    sizes, (idle_before, ticks_before) = [], machine_ticks()
 
     def sample_memory() -> None:
         # The counters after the block report a process that has ended.
@@ -80,7 +93,8 @@ def metered(pids: list[int]) -> Iterator[Usage]:
     finally:
         ended.set()
         sampler.join()
-    after = counters(pids)
+    after, (idle, ticks) = counters(pids), machine_ticks()
+    usage.idle_percent = 100 * (idle - idle_before) / max(1, ticks - ticks_before)
     seconds = zip(after.processor_seconds, before.processor_seconds, strict=True)
     usage.processor_seconds = [now - then for now, then in seconds]
     written = zip(after.disk_bytes, before.disk_bytes, strict=True)

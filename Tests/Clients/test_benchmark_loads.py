@@ -1,0 +1,56 @@
+"""The users' loads of scripts/benchmark on a real broker, each with a few records."""
+
+import os
+import subprocess
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from benchmarks import contenders, harness, topics
+from benchmarks.generator import Generator
+from benchmarks.loads import catalog
+from benchmarks.scenarios import Runner
+
+from broker import SERVER
+
+WRITER = """
+import os, sys, time
+file = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+began = time.monotonic()
+for _ in range(10):
+    os.pwrite(file, b"x" * 500_000, 0)
+    os.fdatasync(file)
+print(time.monotonic() - began, os.pread(os.open(sys.argv[1], os.O_RDONLY), 3, 0).decode())
+"""
+
+
+@pytest.fixture(autouse=True)
+def no_machine_wide_sync(monkeypatch, tmp_path):
+    monkeypatch.setattr(os, "sync", lambda: None)
+    monkeypatch.setattr(harness, "DATA", tmp_path)
+
+
+def test_every_kind_of_client_gets_all_its_records_through(tmp_path):
+    wanted = ("low rate", "lagging", "TLS", "transactions")
+    loads = [it for it in catalog("standalone") if any(word in it.name for word in wanted)]
+    runner = Runner(Generator(Path(SERVER).with_name("chronik-bench"), 200), 1, 0.2, 0, 0)
+    with contenders.Build("chronik", Path(SERVER)).deployed(1, loads) as deployment:
+        samples = []
+        for load in (replace(it, partitions=5) for it in loads):
+            with runner.topic(deployment, load, []) as topic:
+                samples.append(runner.run(deployment, load, topic))
+                assert topics.in_sync_counts(topic) == {1}
+    keyed, lagging, tls, transactions = samples
+    # The groups also read the record with which each partition was first tried.
+    assert (keyed.records, lagging.records, tls.records) == (40, 4 * 45, 40)
+    assert transactions.records % 5 == 0
+    assert all(it.latency_ms["p99"] > 0 for it in (keyed, tls, transactions))
+
+
+def test_the_slow_volume_holds_synced_writes_to_its_bandwidth(tmp_path):
+    environment = os.environ | {"LD_PRELOAD": str(contenders.build_slow_volume(tmp_path))}
+    command = [sys.executable, "-c", WRITER, tmp_path / "file"]
+    seconds, content = subprocess.check_output(command, env=environment, text=True).split()
+    # 5 MB at 125 MB/s, less the burst. The model sleeps, so no machine is too fast for this.
+    assert float(seconds) >= 0.02 and content == "xxx"
