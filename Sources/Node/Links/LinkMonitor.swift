@@ -14,7 +14,19 @@ final class LinkMonitor: Sendable {
     /// A source that is silent for so many milliseconds is reported, even without an error.
     private static let maxSilence: Int64 = 30_000
 
+    /// A check reads every partition, so while nothing changes a node with many checks less often.
+    private static let pausePerPartition = Int64.milliseconds(2)
+    private static let longestPause = Int64.seconds(5)
+
+    /// What a check must not wait to see.
+    private struct Changes: Equatable {
+        let mirrors: Int
+        let metadata: UInt64
+        let isLeader: Bool
+    }
+
     private let context: LinkContext
+    private let lastCheck = Mutex<(changes: Changes, nextDue: Int64)?>(nil)
     private let metrics: LinkMetrics
     private let conditionKeys = Mutex<Set<String>>([])
 
@@ -23,7 +35,23 @@ final class LinkMonitor: Sendable {
         self.metrics = LinkMetrics(in: metrics)
     }
 
-    func check(isLeader: Bool) async {
+    func checkIfDue(isLeader: Bool) async {
+        let changes = Changes(
+            mirrors: await context.mirrors.local.mirrors.changeCount(),
+            metadata: context.cluster.shards[0].environment.published.version,
+            isLeader: isLeader
+        )
+        let now = context.loop.clock.monotonicNanoseconds
+        if let last = lastCheck.withLock({ $0 }), last.changes == changes, now < last.nextDue {
+            return
+        }
+        let partitions = await check(isLeader: isLeader)
+        let pause = min(Int64(partitions) * Self.pausePerPartition, Self.longestPause)
+        lastCheck.withLock { $0 = (changes, now + pause) }
+    }
+
+    /// Returns the number of mirrors that this node leads.
+    private func check(isLeader: Bool) async -> Int {
         let local = context.mirrors.local
         // First: a status from before a topic was resumed must not fail it again.
         let image = context.image
@@ -85,6 +113,7 @@ final class LinkMonitor: Sendable {
         publish(conditions)
         // What is not recorded now is found again by the next check.
         for (topic, reason) in failures { try? await context.fail(topic, because: reason) }
+        return byLink.values.reduce(0) { $0 + $1.count }
     }
 
     /// Since when partitions that should be copied have not heard from the source.

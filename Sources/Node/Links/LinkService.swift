@@ -126,7 +126,7 @@ package actor LinkService: LoopActor, LinkBackend {
             wanted.insert(.monitor)
             run(.monitor, pause: Self.monitorInterval) { service in
                 service.hadLinks = !image.links.all.isEmpty
-                await service.monitor.check(isLeader: isLeader)
+                await service.monitor.checkIfDue(isLeader: isLeader)
             }
         }
         for link in led { wanted.formUnion(startJobs(of: link, in: image)) }

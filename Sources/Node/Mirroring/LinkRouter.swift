@@ -6,6 +6,7 @@ import KafkaWire
 import NodeCore
 import Partitions
 import Platform
+import Synchronization
 
 /// Gives each of one loop's partitions of a link to the fetcher of the broker that leads it at
 /// the source; confined to that loop.
@@ -57,6 +58,7 @@ final class LinkRouter: @unchecked Sendable {
         guard members[id]?.mirror !== mirror else { return }
         // That of a deleted topic of the same name.
         if let old = members[id]?.mirror { remove(old) }
+        environment.changes.add(1, ordering: .relaxed)
         members[id] = (mirror, nil)
         waiting.insert(id)
         guard !isRouting else { return }
@@ -67,6 +69,7 @@ final class LinkRouter: @unchecked Sendable {
     func remove(_ mirror: PartitionMirror) {
         let id = mirror.id
         guard members[id]?.mirror === mirror else { return }
+        environment.changes.add(1, ordering: .relaxed)
         waiting.remove(id)
         guard let address = members.removeValue(forKey: id)?.address else { return }
         fetchers[address]?.remove(id)
@@ -261,6 +264,7 @@ final class LinkRouter: @unchecked Sendable {
     ) {
         let fetcher = fetchers[address] ?? BrokerFetcher(address, settings, for: self)
         fetchers[address] = fetcher
+        environment.changes.add(1, ordering: .relaxed)
         waiting.remove(mirror.id)
         members[mirror.id]?.address = address
         fetcher.add(mirror)

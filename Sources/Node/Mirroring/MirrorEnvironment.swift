@@ -25,6 +25,8 @@ final class MirrorEnvironment: Sendable {
     let sources: any MirrorSources
     let gate: any ProduceAdmitting
     let log = Logger("mirror")
+    /// See ``NodeMirrors/changeCount()``.
+    let changes = Atomic(0)
     /// By link, what was fetched and its rate has not yet made up for.
     private let debts = Mutex<[KafkaUUID: Debt]>([:])
 

@@ -28,8 +28,13 @@ package struct NodeMirrors: Sendable {
         for task in shards.map({ run(on: $0) { $0.statuses(of: link) } }) {
             statuses += await task.value
         }
-        return statuses.sorted { $0.partition < $1.partition }
+        // A status is too large to be moved around by a sort.
+        let ids = statuses.map(\.partition)
+        return ids.indices.sorted { ids[$0] < ids[$1] }.map { statuses[$0] }
     }
+
+    /// Grows when a mirror comes, goes, is configured, fails, is postponed or is fetched again.
+    package func changeCount() async -> Int { await run(on: shards[0]) { $0.changeCount }.value }
 
     /// Lets these partitions follow deletions at the source up to these offsets.
     package func allowStarts(_ starts: [(id: TopicPartition, offset: Int64)]) async {

@@ -4,6 +4,7 @@ import KafkaWire
 import Partitions
 import Platform
 import RaftRuntime
+import Synchronization
 
 /// Keeps a ``PartitionMirror`` for each mirrored partition that one loop leads, and has those
 /// fetched that want records; confined to that loop.
@@ -51,6 +52,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
             ?? PartitionMirror(partition, topic: topic, epoch: epoch, on: shard)
         (mirrors[partition.groupID], named[mirror.id]) = (mirror, mirror)
         if topic.linkID != mirror.topic.linkID { unroute(mirror) }
+        environment?.changes.add(1, ordering: .relaxed)
         activate(mirror)
         mirror.configure(topic)
         route(mirror)
@@ -59,6 +61,7 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
 
     private func forget(_ partition: Partition) {
         guard let old = mirrors.removeValue(forKey: partition.groupID) else { return }
+        environment?.changes.add(1, ordering: .relaxed)
         unroute(old)
         if named[old.id] === old { named[old.id] = nil }
     }
@@ -104,6 +107,8 @@ package final class ShardMirrors: PartitionObserver, @unchecked Sendable {
     }
 
     // MARK: Requests
+
+    var changeCount: Int { environment?.changes.load(ordering: .relaxed) ?? 0 }
 
     func statuses(of link: KafkaUUID?) -> [MirrorStatus] {
         named.values.filter { link == nil || $0.topic.linkID == link }.map {
