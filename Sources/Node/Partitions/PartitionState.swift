@@ -33,6 +33,7 @@ package struct PartitionRules {
     /// The feature that was registered first decides where both do.
     mutating func add(_ other: PartitionRules) {
         appendRefusal = appendRefusal ?? other.appendRefusal
+        stateBytes += other.stateBytes
         checksSequences = checksSequences && other.checksSequences
         cachesWrites = cachesWrites || other.cachesWrites
         if endOfForeignEpoch == nil { endOfForeignEpoch = other.endOfForeignEpoch }
