@@ -232,7 +232,8 @@ final class SnapshotSenders: @unchecked Sendable {
         transfer.isBusy = true
         let manager = transfer.manager
         let left = Int(content.source.byteCount - window.next)
-        let count = min(left, manager.config.snapshotChunkBytes, allowance ?? .max)
+        let size = transfer.log == nil ? .max : window.growingChunkBytes
+        let count = min(left, size, manager.config.snapshotChunkBytes, allowance ?? .max)
         if allowance != nil { transfer.replica.charge(count, for: transfer.peer) }
         let place = manager.snapshotLimits.reserve(count, now: transfer.now)
         read(transfer, at: window.next, count: count, whenAllowed: place)

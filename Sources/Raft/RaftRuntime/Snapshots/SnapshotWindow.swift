@@ -5,6 +5,7 @@
 struct SnapshotWindow {
     /// Chunks in flight at most, and so what a follower queues.
     static let maxChunks = 8
+    private static let firstChunkBytes = 16 << 10
 
     private struct Chunk {
         let end: UInt64
@@ -21,8 +22,15 @@ struct SnapshotWindow {
     /// Oldest first.
     private var chunks: [Chunk] = []
     private var limit = CatchUpWindow()
+    /// From here on the follower has passed over nothing.
+    private var runStart: UInt64
 
-    init(from offset: UInt64) { (received, next) = (offset, offset) }
+    init(from offset: UInt64) { (received, next, runStart) = (offset, offset, offset) }
+
+    /// The size of the next chunk for a follower that may pass over it.
+    ///
+    /// Chunks begin small, or each snapshot would cost a few whole ones that the follower has.
+    var growingChunkBytes: Int { max(Self.firstChunkBytes, 7 * Int(min(next - runStart, 1 << 30))) }
 
     func takesChunk(isPipelined: Bool) -> Bool {
         guard !hasSentLast else { return false }
@@ -46,6 +54,7 @@ struct SnapshotWindow {
                 after: now - chunk.sentAt
             )
         }
+        if offset > next { runStart = offset }
         chunks.removeAll { $0.end <= offset }
         (received, next) = (offset, max(next, offset))
     }
