@@ -24,13 +24,14 @@ import Testing
         while harness.machine.writing.step() {}
     }
 
-    /// Runs so many of the three jobs of a batch's commit. Batch *n* is in block *n* of the file.
+    /// Runs so many of the three jobs of a batch's commit.
     private func run(batch: UInt64, jobs: Int = 3) {
         let lane = harness.machine.lanes[PipelinedCommit.lane(ofBatch: batch)]
         for _ in 0..<jobs { #expect(lane.step()) }
         while harness.machine.loop.step() {}
     }
 
+    /// Batch *n* is in block *n* of the file.
     private func damage(batch: Int, at byte: Int) {
         harness.files.change(path) { $0[batch * WALBlock.size + byte] ^= 1 }
     }
