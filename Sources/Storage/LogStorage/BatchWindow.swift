@@ -93,7 +93,9 @@ struct BatchWindow {
 
     /// The batch that holds an offset: the first that ends after it.
     private func place(of offset: Int64) -> Int {
-        var (low, high) = (first, slots.count)
+        // Most readers are near the end, and older slots are not in the processor's cache.
+        var (low, high) = (max(first, slots.count - 4), slots.count)
+        if low > first, slots[low - 1].nextOffset > offset { (low, high) = (first, low - 1) }
         while low < high {
             let middle = (low + high) / 2
             if slots[middle].nextOffset <= offset { low = middle + 1 } else { high = middle }

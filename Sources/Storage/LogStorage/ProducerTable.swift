@@ -85,6 +85,12 @@ package struct ProducerTable: Sendable, Equatable {
             isInTransaction = true
             return true
         }
+
+        /// Forgets the batches up to a committed one, if later appends wait.
+        mutating func drop(through offset: Offset) -> (lastActive: Int64, hasMore: Bool) {
+            if lastOffset > offset { batches.removeAll { $0.baseOffset <= offset } }
+            return (lastActive, lastOffset > offset)
+        }
     }
 
     package enum Verdict: Equatable {
@@ -389,11 +395,8 @@ package struct ProducerTable: Sendable, Equatable {
         guard !staged.isEmpty, let place = staged.index(forKey: batch.producerID) else {
             return nil
         }
-        let (offset, active) = (batch.baseOffset, staged.values[place].lastActive)
-        if staged.values[place].lastOffset > offset {
-            staged.values[place].batches.removeAll { $0.baseOffset <= offset }
-            return active
-        }
+        let (active, hasMore) = staged.values[place].drop(through: batch.baseOffset)
+        if hasMore { return active }
         var batches = staged.remove(at: place).value.batches
         if batches.capacity <= 2 * Self.batchesKept {
             while !batches.isEmpty { batches.removeLast() }

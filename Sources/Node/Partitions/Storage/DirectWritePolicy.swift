@@ -40,12 +40,6 @@ struct DirectWritePolicy {
         }
     }
 
-    /// False if no measurement could make the entries worth a direct write.
-    func mayTake(_ offer: EntryOffer) -> Bool {
-        offer.bytes >= limits.threshold.lowerBound
-            || offer.largestEntryBytes >= limits.largeEntryBytes
-    }
-
     func takes(_ offer: EntryOffer, costs: DiskCosts, now: Int64) -> Bool {
         offer.bytes >= threshold(for: costs)
             || (offer.largestEntryBytes >= limits.largeEntryBytes
@@ -76,5 +70,12 @@ struct DirectWritePolicy {
         case 1: currentWriters
         default: 0
         }
+    }
+}
+
+extension DirectWriteLimits {
+    /// False if no measurement could make the entries worth a direct write.
+    func mayTake(_ offer: EntryOffer) -> Bool {
+        offer.bytes >= threshold.lowerBound || offer.largestEntryBytes >= largeEntryBytes
     }
 }

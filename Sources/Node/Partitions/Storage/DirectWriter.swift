@@ -67,11 +67,7 @@ final class DirectWriter: @unchecked Sendable {
     /// Internal topics never write directly: they are loaded from checkpointed segments alone.
     func follow(_ partition: Partition) {
         guard !partition.isInternal else { return }
-        let store = PartitionEntryStore(
-            partition,
-            writer: self,
-            leastEntryBytes: policy.limits.leastEntryBytes
-        )
+        let store = PartitionEntryStore(partition, writer: self, limits: policy.limits)
         stores[partition.groupID] = store
         // Without syncs, a reference could outlast the record that replaces it.
         if environment.wal.syncs { partition.replica.entryStore = store }
@@ -94,7 +90,7 @@ final class DirectWriter: @unchecked Sendable {
 
     /// Queues a partition whose replica has these entries to write, if that is worth it.
     func enqueue(_ store: PartitionEntryStore, _ offer: EntryOffer) -> Bool {
-        guard policy.mayTake(offer), store.state != .writing else { return false }
+        guard store.state != .writing else { return false }
         let (now, costs) = (now, environment.wal.diskCosts)
         policy.count(offer, costs: costs, now: now)
         guard policy.takes(offer, costs: costs, now: now),

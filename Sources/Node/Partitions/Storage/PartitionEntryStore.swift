@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import LogStorage
+import NodeCore
 import Raft
 import RaftRuntime
 
@@ -23,7 +24,7 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
     }
 
     let partition: Partition
-    let leastEntryBytes: Int
+    private let limits: DirectWriteLimits
     var state = State.idle
     /// When its last direct write began.
     var lastWrite: Int64?
@@ -31,13 +32,15 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
     var heldSince: Int64?
     private unowned let writer: DirectWriter
 
-    init(_ partition: Partition, writer: DirectWriter, leastEntryBytes: Int) {
+    init(_ partition: Partition, writer: DirectWriter, limits: DirectWriteLimits) {
         self.partition = partition
         self.writer = writer
-        self.leastEntryBytes = leastEntryBytes
+        self.limits = limits
     }
 
-    func takes(_ offer: EntryOffer) -> Bool { writer.enqueue(self, offer) }
+    var leastEntryBytes: Int { limits.leastEntryBytes }
+
+    func takes(_ offer: EntryOffer) -> Bool { limits.mayTake(offer) && writer.enqueue(self, offer) }
 
     /// The batches that are not applied yet, from `last` down to the first that is not in memory.
     func unappliedBatches(downFrom last: LogIndex) -> some Sequence<BatchEntry> {

@@ -191,7 +191,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         }
         let groupID = topic.partitions.groupID(at: Int(index))
         let call = call(toLoop: Placement.loop(of: groupID, of: loopCount), in: scope)
-        calls[call].local?.items.append(
+        call.items.append(
             AppendItem(
                 partition: TopicPartition(topic: topic.name, partition: index),
                 groupID: groupID,
@@ -201,7 +201,7 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
                 transaction: batch.isTransactional ? transaction?.context : nil
             )
         )
-        return .call(call)
+        return .call(call.tag)
     }
 
     private static let zstdVersion: Int16 = 7
@@ -230,14 +230,14 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         calls.indices.last { calls[$0].destination == destination }
     }
 
-    /// A shard gets one call.
-    private func call(toLoop index: Int, in scope: Scope) -> Int {
-        if let known = lastCall(to: .loop(index)) { return known }
+    /// A shard gets one call, whose tag is its place in `calls`.
+    private func call(toLoop index: Int, in scope: Scope) -> AppendCall {
+        if let place = lastCall(to: .loop(index)), let known = calls[place].local { return known }
         let local = finishedCalls.popLast() ?? AppendCall(from: loop, to: cache.shards[index])
         (local.shard, local.tag) = (cache.shards[index], calls.count)
         local.items.reserveCapacity((scope.batches + loopCount - 1) / loopCount)
         calls.append(Call(destination: .loop(index), local: local))
-        return local.tag
+        return local
     }
 
     /// Another node gets one or several: small batches share a call.

@@ -25,10 +25,15 @@ extension RaftNode {
         return ready
     }
 
-    /// ``ready()`` in place, for a Ready that is new or has been through ``recycle(_:)``.
-    ///
-    /// It writes only the parts that have something to say, so a turn costs what has changed.
-    package mutating func fill(_ ready: inout Ready) {
+    /// ``hasReady`` and ``ready()`` in place, for a Ready that is new or has been through ``recycle(_:)``.
+    package mutating func takeReady(into ready: inout Ready) -> Bool {
+        guard hasReady else { return false }
+        fill(&ready)
+        return true
+    }
+
+    /// Writes only the parts that have something to say, so that a turn costs what has changed.
+    private mutating func fill(_ ready: inout Ready) {
         readyNumber += 1
         ready.number = readyNumber
         let lastEntry = log.tail.hasPending ? log.lastIndex : nil
@@ -59,9 +64,12 @@ extension RaftNode {
     /// - Returns: Whether the term or the vote has changed.
     private mutating func handOverState(to ready: inout Ready) -> Bool {
         let (softState, hardState) = (currentSoftState, currentHardState)
-        ready.softState = softState != handedSoftState ? softState : nil
-        ready.hardState = hardState != handedHardState ? hardState : nil
-        defer { (handedSoftState, handedHardState) = (softState, hardState) }
+        (ready.softState, ready.hardState) = (nil, nil)
+        if softState != handedSoftState {
+            (ready.softState, handedSoftState) = (softState, softState)
+        }
+        guard hardState != handedHardState else { return false }
+        defer { (ready.hardState, handedHardState) = (hardState, hardState) }
         return hardState.term != handedHardState.term || hardState.vote != handedHardState.vote
     }
 
@@ -127,7 +135,7 @@ extension RaftNode {
         if isForcingLeadership { removeNextMember() }
     }
 
-    /// Empties a Ready that has been carried out, so that any node can ``fill(_:)`` it.
+    /// Empties a Ready that has been carried out, so that any node can use it again.
     ///
     /// The arrays of its applied entries and of its messages are used again, if they are short.
     package mutating func recycle(_ ready: inout Ready) {

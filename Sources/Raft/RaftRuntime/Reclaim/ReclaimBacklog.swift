@@ -94,7 +94,7 @@ final class ReclaimBacklog: @unchecked Sendable {
             if let replica = replica(of: storage) {
                 guard storage.isStateOlder(than: target) else { continue }
                 storage.stageState()
-                manager.markDirty(replica)
+                replica.markDirty()
             } else {
                 storage.settleDoubt()
                 storage.stageState()

@@ -72,7 +72,7 @@ final class CatchUpSender {
         guard !replica.hasFailed, replica.node.awaitsCatchUp(peer),
             let bytes = replica.node.sendEntries(to: peer, maxBytes: window.bytes / 4)
         else { return }
-        manager.markDirty(replica)
+        replica.markDirty()
         guard let last = replica.node.lastInFlight(to: peer) else { return }
         inFlight += bytes
         appends.append(

@@ -12,7 +12,7 @@ package protocol EntryCachePolicy: AnyObject {
 ///
 /// Any other append writes the cached entries before its own, so a durable entry has no gap before
 /// it (docs/decisions/0104-write-caching.md).
-struct EntryCache {
+final class EntryCache {
     private weak var policy: (any EntryCachePolicy)?
     /// Nothing is cached until this entry is applied: it may change the policy or the membership.
     var barrier: LogIndex
@@ -22,7 +22,7 @@ struct EntryCache {
         self.barrier = barrier
     }
 
-    mutating func takes(_ entries: [RaftEntry], applied: LogIndex) -> Bool {
+    func takes(_ entries: [RaftEntry], applied: LogIndex) -> Bool {
         guard let policy, let last = entries.last else { return false }
         guard entries.allSatisfy({ $0.kind == .normal && policy.mayCache($0) }) else {
             barrier = max(barrier, last.index)
@@ -52,7 +52,7 @@ extension PartitionReplica {
     private func changeStorage(_ change: (WALRaftStorage) -> Void) {
         guard let walStorage, !isStopped else { return }
         change(walStorage)
-        if walStorage.hasPending { manager.markDirty(self) }
+        if walStorage.hasPending { markDirty() }
     }
 
     /// Sets the first entry of a term that is won while committed entries may be lost.

@@ -83,7 +83,7 @@ extension PartitionReplica {
             throw RaftError(error)
         }
         proposals &+= 1
-        manager.markDirty(self)
+        markDirty()
         return index
     }
 

@@ -20,7 +20,7 @@ extension PartitionReplica {
             CoverageMark.snapshotNotWanted.hit()
             receiving.discardArrived(in: manager)
         }
-        manager.markDirty(self)
+        markDirty()
     }
 
     func install(_ ready: Ready) {
@@ -96,7 +96,7 @@ extension PartitionReplica {
         for later in held { stage(later) }
         memberships = [(metadata.index, metadata.membership)]
         followMembership()
-        manager.markDirty(self)
+        markDirty()
         delegate?.replica(self, membershipChangedTo: metadata.membership)
         delegate?.entriesApplied(by: self)
     }

@@ -41,7 +41,7 @@ extension PartitionReplica {
         let isDone = node.isForcingLeadership || (isAlone && node.role == .leader)
         guard canForceLeadership, !isDone else { return false }
         node.forceLeadership(in: term)
-        manager.markDirty(self)
+        markDirty()
         return true
     }
 

@@ -388,8 +388,7 @@ public final class PartitionReplica: @unchecked Sendable {
         guard !hasFailed else { return takeStaged(into: &records) }
         while true {
             startDueCampaign()
-            guard node.hasReady else { break }
-            node.fill(&ready)
+            guard node.takeReady(into: &ready) else { break }
             if !ready.messages.isEmpty { send(ready.messages) }
             if installing != nil {
                 hold(ready)
@@ -412,8 +411,8 @@ public final class PartitionReplica: @unchecked Sendable {
         if !isAwake && needsTicks { manager.keepAwake(self) }
         // What a snapshot brings counts once it is installed: until then a crash would lose it.
         if installing == nil, let walStorage {
-            if !node.isAbstaining { walStorage.endAbstention() }
-            if !node.isCatchingUp { walStorage.forgetEarlierEnd() }
+            if walStorage.abstention != nil, !node.isAbstaining { walStorage.endAbstention() }
+            if walStorage.earlierEnd > .zero, !node.isCatchingUp { walStorage.forgetEarlierEnd() }
         }
         // While the disk is full it is a slow follower, which is sent only so much before it answers.
         if pressure.admission(of: writeKind) == .buffer, walStorage?.staged.hasLongEntry == true {
@@ -478,7 +477,9 @@ public final class PartitionReplica: @unchecked Sendable {
         for entry in entries where !canApply(entry) {
             return fail(.storageFailed, because: WrittenByLaterVersion(index: entry.index))
         }
+        var last = LogIndex.zero
         for entry in entries {
+            last = entry.index
             let answer = stateMachine.apply(entry)
             if entry.kind == .configuration { changeMembership(at: entry.index) }
             while let waiter = waiting.take(through: entry.index) {
@@ -486,7 +487,7 @@ public final class PartitionReplica: @unchecked Sendable {
                 waiter.resume(isOwn ? .success(answer) : .failure(.outcomeUnknown))
             }
         }
-        node.onApplied(entries[entries.count - 1].index)
+        node.onApplied(last)
         delegate?.entriesApplied(by: self)
     }
 

@@ -107,7 +107,7 @@ extension PartitionReplica {
             completion
         )
         idleTicks = 0
-        manager.markDirty(self)
+        markDirty()
     }
 
     func serveReads() {

@@ -40,7 +40,7 @@ extension RaftReplicaManager {
                 let replica = waitingForRoom[count]
                 replica.waitsForRoom = false
                 bytes += replica.walStorage?.staged.payloadBytes ?? 0
-                markDirty(replica)
+                replica.markDirty()
                 count += 1
             }
             waitingForRoom.removeFirst(count)

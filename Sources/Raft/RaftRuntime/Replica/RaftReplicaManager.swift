@@ -155,7 +155,7 @@ package final class RaftReplicaManager: @unchecked Sendable {
         if let walStorage = replica.walStorage { reclaimBacklog.add(walStorage) }
         resignations.end(group)
         if replica.needsTicks { keepAwake(replica) }
-        if storage.hasPending { markDirty(replica) }
+        if storage.hasPending { replica.markDirty() }
         let asked = earlyVotes.take(group, now: loop.clock.monotonicNanoseconds)
         if !asked.isEmpty {
             // Its owner is not done with it yet.
@@ -191,8 +191,6 @@ package final class RaftReplicaManager: @unchecked Sendable {
         sending.drop(group: replica.group)
         reclaimBacklog.scheduleAdvance()
     }
-
-    func markDirty(_ replica: PartitionReplica) { replica.markDirty() }
 
     // MARK: What arrives
 

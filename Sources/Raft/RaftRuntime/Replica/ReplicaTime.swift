@@ -45,7 +45,7 @@ extension PartitionReplica {
         guard !node.isQuiescent else { return }
         if hasLearners { paceLearners() }
         if node.role == .leader { tickLeader() } else { tickFollower() }
-        if node.hasReady { manager.markDirty(self) }
+        if node.hasReady { markDirty() }
     }
 
     private func tickLeader() {
@@ -123,7 +123,7 @@ extension PartitionReplica {
             return
         }
         if isFirstInLine { node.campaign() }
-        manager.markDirty(self)
+        markDirty()
     }
 
     // MARK: Nodes come and go
@@ -146,7 +146,7 @@ extension PartitionReplica {
         let config = manager.config
         silentTicks = isFirstInLine ? config.electionTicks : config.electionTicks / 2
         if isFirstInLine && node.mayLead && manager.mayHoldElection(self) { node.campaign() }
-        manager.markDirty(self)
+        markDirty()
     }
 
     /// A peer that may have missed something is there again; its replica must say so itself.
@@ -173,7 +173,7 @@ extension PartitionReplica {
     private func wake() {
         node.wake()
         idleTicks = 0
-        manager.markDirty(self)
+        markDirty()
     }
 
     /// Whether it may be left without ticks; wakes it where that would be for ever.

@@ -375,6 +375,6 @@ extension PartitionReplica {
     fileprivate func snapshotFailed(_ peer: ReplicaID) {
         guard !isStopped && !hasFailed else { return }
         node.reportSnapshot(peer, success: false)
-        manager.markDirty(self)
+        markDirty()
     }
 }

@@ -182,8 +182,8 @@ import WriteAheadLog
         let large = EntryOffer(bytes: 192 << 10, largestEntryBytes: 192 << 10)
         let now = Int64.seconds(100)
         var policy = DirectWritePolicy(DirectWriteLimits())
-        #expect(policy.mayTake(large))
-        #expect(!policy.mayTake(EntryOffer(bytes: 300_000, largestEntryBytes: 60_000)))
+        #expect(policy.limits.mayTake(large))
+        #expect(!policy.limits.mayTake(EntryOffer(bytes: 300_000, largestEntryBytes: 60_000)))
         for _ in 0..<8 { policy.countWrite(now: now, previous: nil) }
         for _ in 0..<100 { policy.countWrite(now: now + 1, previous: now) }
         #expect(policy.takes(large, costs: slow, now: now + 1))
