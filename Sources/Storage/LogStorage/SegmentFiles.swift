@@ -99,7 +99,9 @@ package final class SegmentFiles: Sendable {
         _ path: @autoclosure () -> String
     ) throws(FileError) -> File {
         try directory.openFiles.file(kind, of: ObjectIdentifier(self)) { () throws(FileError) in
-            try directory.files.open(path(), .read, direct: kind == .directLog)
+            let file = try directory.files.open(path(), .read, direct: kind == .directLog)
+            if kind == .log { file.adviseSequentialReads() }
+            return file
         }
     }
 
