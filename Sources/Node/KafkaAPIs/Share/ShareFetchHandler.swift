@@ -44,8 +44,8 @@ struct ShareFetchHandler: CallbackHandler {
                     )
                 }
             }
-            answer.pending.recordBytes = response.responses.reduce(0) {
-                $1.partitions.reduce($0) { $0 + $1.records.count }
+            for topic in response.responses {
+                for partition in topic.partitions { answer.pending.add(fetched: partition.records) }
             }
             answer.give(response)
         }

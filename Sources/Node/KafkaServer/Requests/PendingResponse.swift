@@ -29,7 +29,9 @@ package final class PendingResponse: @unchecked Sendable {
     /// Known once the header is read.
     var origin: RequestSummary?
     /// Of the response, the bytes that are fetched records: they are counted already.
-    package var recordBytes = 0
+    package private(set) var recordBytes = 0
+    /// What encoding those will copy, with their partitions' headers: the frame then need not grow.
+    package private(set) var copiedBytes = 0
     /// Nanoseconds of the loop's monotonic clock.
     private(set) var arrived: Int64
     /// Where the time it takes is counted.
@@ -49,9 +51,19 @@ package final class PendingResponse: @unchecked Sendable {
         self.requestBytes = requestBytes
         self.arrived = arrived
         self.owner = owner
-        (elements, recordBytes, isAdmitted, turn) = (0, 0, true, .first)
+        (elements, recordBytes, copiedBytes, isAdmitted, turn) = (0, 0, 0, true, .first)
         (usage, cache, origin, latency, outcome) = (nil, nil, nil, nil, nil)
     }
+
+    /// Counts the records that the response has of one partition.
+    package func add(fetched records: ByteRope) {
+        guard !records.isEmpty else { return }
+        recordBytes += records.count
+        let isCopied = records.count < ByteWriter.spliceThreshold
+        copiedBytes += Self.partitionHeaderBytes + (isCopied ? records.count : 0)
+    }
+
+    private static let partitionHeaderBytes = 48
 
     package func end(_ outcome: RequestOutcome) {
         guard let owner = owner.take() else { preconditionFailure("a request is answered twice") }

@@ -9,13 +9,12 @@ package enum ResponseFrame {
         version: Int16,
         headerVersion: Int16,
         correlationID: Int32,
-        recordBytes: Int = 0,
+        copiedBytes: Int = 0,
         limit: Int = .max
     ) -> RequestOutcome {
         let limit = min(limit, Int(Int32.max))
-        // Fetched records are copied while they are few, and spliced in otherwise.
-        let copied = recordBytes < ByteWriter.spliceThreshold ? recordBytes : 0
-        var writer = begin(correlationID: correlationID, capacity: 256 + copied, limit: limit)
+        let capacity = min(256 + copiedBytes, limit)
+        var writer = begin(correlationID: correlationID, capacity: capacity, limit: limit)
         // Response header v1 ends in an empty set of tagged fields.
         if headerVersion >= 1 { writer.writeUnsignedVarint(0) }
         do {

@@ -20,7 +20,8 @@ final class PartitionReader {
     }
 
     /// An outcome without offsets; it has an error if the consumer may not read here.
-    func beginRead(_ item: ReadItem, of partition: Partition) -> ReadOutcome {
+    func beginRead(_ item: ReadItem, of partition: Partition?) -> ReadOutcome {
+        guard let partition else { return ReadOutcome(error: .notLeaderOrFollower) }
         if partition.isKept, !item.includesKept {
             return ReadOutcome(error: .unknownTopicOrPartition)
         }

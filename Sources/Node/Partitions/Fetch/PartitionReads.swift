@@ -201,45 +201,48 @@ extension PartitionShard {
                 if resumed == nil { continue }
             }
             let item = items[index]
-            var outcome = ReadOutcome(error: .notLeaderOrFollower)
-            reading: if let partition = partition(ofGroup: item.groupID) {
-                outcome = reader.beginRead(item, of: partition)
-                if outcome.mustBeTold { break reading }
-                if partition.usesCompaction, item.offset < partition.log.logEndOffset.rawValue,
-                    let gate = features.readGate,
-                    !(await gate.mayServe(partition, from: Offset(item.offset)))
-                {
-                    outcome = ReadOutcome(error: .notLeaderOrFollower)
-                    break reading
-                }
-                outcome.setOffsets(of: partition.log, for: item)
-                reader.redirect(item, of: partition, into: &outcome)
-                if outcome.mustBeTold { break reading }
-                let isEpochUnknown = item.lastFetchedEpoch > partition.leaderEpoch ?? .max
-                let isAhead = item.offset > outcome.highWatermark || isEpochUnknown
-                if isAhead, partition.leaderEpoch != nil {
-                    // Whoever asks may have read more than is here: from another that leads by now,
-                    // of which this one has not heard. To be told that the offset is out of range
-                    // would cost that consumer its place.
-                    guard await partition.confirmsLead() else {
-                        outcome = ReadOutcome(error: .notLeaderOrFollower)
-                        break reading
-                    }
-                    outcome.setOffsets(of: partition.log, for: item)
-                }
-                if isEpochUnknown {
-                    outcome.error = partition.outOfRange
-                    break reading
-                }
-                let cursor = resumed ?? ReadCursor(at: item.offset)
-                let read = reader.readRecords(partition, item, from: cursor, charge, into: &outcome)
-                if let read { started.append((index, partition, read)) }
-            }
-            if index < outcomes.count {
-                outcomes[index] = outcome
+            let partition = partition(ofGroup: item.groupID)
+            // An outcome is made in its place: a copy costs ten retains and releases.
+            if index == outcomes.count {
+                outcomes.append(reader.beginRead(item, of: partition))
             } else {
-                outcomes.append(outcome)
+                outcomes[index] = reader.beginRead(item, of: partition)
             }
+            guard let partition, outcomes[index].error == .none else { continue }
+            if partition.usesCompaction, item.offset < partition.log.logEndOffset.rawValue,
+                let gate = features.readGate,
+                !(await gate.mayServe(partition, from: Offset(item.offset)))
+            {
+                outcomes[index] = ReadOutcome(error: .notLeaderOrFollower)
+                continue
+            }
+            outcomes[index].setOffsets(of: partition.log, for: item)
+            reader.redirect(item, of: partition, into: &outcomes[index])
+            if outcomes[index].mustBeTold { continue }
+            let isEpochUnknown = item.lastFetchedEpoch > partition.leaderEpoch ?? .max
+            let isAhead = item.offset > outcomes[index].highWatermark || isEpochUnknown
+            if isAhead, partition.leaderEpoch != nil {
+                // Whoever asks may have read more than is here: from another that leads by now,
+                // of which this one has not heard. To be told that the offset is out of range
+                // would cost that consumer its place.
+                guard await partition.confirmsLead() else {
+                    outcomes[index] = ReadOutcome(error: .notLeaderOrFollower)
+                    continue
+                }
+                outcomes[index].setOffsets(of: partition.log, for: item)
+            }
+            if isEpochUnknown {
+                outcomes[index].error = partition.outOfRange
+                continue
+            }
+            let read = reader.readRecords(
+                partition,
+                item,
+                from: resumed ?? ReadCursor(at: item.offset),
+                charge,
+                into: &outcomes[index]
+            )
+            if let read { started.append((index, partition, read)) }
         }
     }
 }

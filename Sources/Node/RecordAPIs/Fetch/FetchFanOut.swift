@@ -26,7 +26,12 @@ final class FetchFanOut: @unchecked Sendable {
     }
 
     /// Adds a read to the next round, which has at most `count`.
-    func add(_ item: ReadItem, at place: Int, of count: Int = 1, watch: PartitionWatch? = nil) {
+    func add(
+        _ item: consuming ReadItem,
+        at place: Int,
+        of count: Int = 1,
+        watch: PartitionWatch? = nil
+    ) {
         let index = Placement.loop(of: item.groupID, of: shards.count)
         let part = byLoop[index] ?? ShardFetch(of: shards[index], charging: charge)
         if part.isEmpty {

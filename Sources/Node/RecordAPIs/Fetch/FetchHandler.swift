@@ -81,7 +81,7 @@ package struct FetchHandler: CallbackHandler {
                 begin(request, context, in: plan.session)
                 reader.begin(request, in: plan.session)
                 await reader.read()
-                fetch.answer.pending.recordBytes = reader.countTraffic()
+                reader.countRecords(in: fetch.answer.pending)
                 let response = respond(to: request, context, plan, &reader)
                 fetch.answer.give(response)
                 // Only now does the connection count the records.
@@ -151,7 +151,7 @@ package struct FetchHandler: CallbackHandler {
         if plan.session.terms.mayFollow, !request.rackId.isEmpty {
             referToLeaders(&reader.results.found)
         }
-        var response = reader.results.response(to: plan)
+        var response = reader.results.takeResponse(to: plan)
         if context.apiVersion < 6 { response.translateErrors() }
         response.nodeEndpoints = LeaderHints.endpoints(
             at: ClientAddresses(for: context.client, in: cache),

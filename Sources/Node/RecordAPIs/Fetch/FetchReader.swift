@@ -23,6 +23,25 @@ struct FetchReader {
         var hasDownload = false
         var lacksMemory = false
         var lacksWatch = false
+
+        /// The result's outcome is final for this round.
+        mutating func accept(
+            _ result: inout FetchResult,
+            of session: FetchSession,
+            into space: inout ResponseSpace
+        ) {
+            let (entry, isUrgent) = (session[result.slot], result.outcome.mustBeTold)
+            space.take(result.outcome, partitionMaxBytes: Int(entry.maxBytes))
+            recordBytes += result.outcome.recordBytes
+            if isUrgent { mustBeTold = true }
+            if result.outcome.isFinal { isFinal = true }
+            if result.outcome.isGap { hasGap = true }
+            if result.outcome.download != nil { hasDownload = true }
+            if case .noMemory = result.outcome.omission { lacksMemory = true }
+            if entry.watch == 0 { lacksWatch = true }
+            let isSteady = !isUrgent && !result.outcome.awaitsNearReplica && !result.staysHere
+            session.noteRead(result.outcome, at: result.slot, isSteady: isSteady)
+        }
     }
 
     private let cache: MetadataCache
@@ -99,40 +118,35 @@ struct FetchReader {
         let now = session.terms.nearNodes.isEmpty ? nil : client.loop.clock.monotonicNanoseconds
         for slot in session.due[results.found.count...] {
             let entry = session[slot]
-            var result = FetchResult(
-                slot: slot,
-                turn: entry.turn,
-                outcome: ReadOutcome(error: .none)
+            let place = results.found.count
+            results.found.append(
+                FetchResult(slot: slot, turn: entry.turn, outcome: ReadOutcome(error: .none))
             )
             switch entry.source {
             case .group(let group):
-                result.groupID = group
-                if let now {
-                    result.staysHere = !referrals.mayRefer(group, at: entry.fetchOffset, now: now)
-                }
+                results.found[place].groupID = group
+                guard let now else { continue }
+                let mayRefer = referrals.mayRefer(group, at: entry.fetchOffset, now: now)
+                results.found[place].staysHere = !mayRefer
             case .refused(let error):
-                result.outcome.error = error
+                results.found[place].outcome.error = error
                 refusedCount += 1
             }
-            results.found.append(result)
         }
         results.sort()
     }
 
     /// Counts the records of the response as fetched.
-    ///
-    /// - Returns: Their bytes, with those of gap batches.
-    func countTraffic() -> Int {
-        var total = 0
+    func countRecords(in pending: PendingResponse) {
         for place in reading {
             let bytes = results.found[place].outcome.records.count
-            total += bytes
-            guard bytes > 0, !results.found[place].outcome.isGap,
+            guard bytes > 0 else { continue }
+            pending.add(fetched: results.found[place].outcome.records)
+            guard !results.found[place].outcome.isGap,
                 let (traffic, offsets) = results.found[place].outcome.source
             else { continue }
             traffic.fetched(records: offsets, bytes: bytes)
         }
-        return total
     }
 
     mutating func rememberReferrals() {
@@ -296,7 +310,7 @@ struct FetchReader {
                     takeOutcomes()
                 }
             }
-            accept(place, into: &space)
+            round.accept(&results.found[place], of: session, into: &space)
         }
     }
 
@@ -315,22 +329,6 @@ struct FetchReader {
             let watch = entry.watch == 0 ? session.makeWatch(for: slot) : nil
             shards.add(item(place, entry, mode), at: place, of: reading.count, watch: watch)
         }
-    }
-
-    /// The outcome at `place` is final for this round.
-    private mutating func accept(_ place: Int, into space: inout ResponseSpace) {
-        let (slot, staysHere) = (results.found[place].slot, results.found[place].staysHere)
-        let (entry, outcome) = (session[slot], results.found[place].outcome)
-        space.take(outcome, partitionMaxBytes: Int(entry.maxBytes))
-        round.recordBytes += outcome.recordBytes
-        if outcome.isFinal { round.isFinal = true }
-        if outcome.isGap { round.hasGap = true }
-        if outcome.download != nil { round.hasDownload = true }
-        if outcome.omission == .noMemory { round.lacksMemory = true }
-        if entry.watch == 0 { round.lacksWatch = true }
-        if outcome.mustBeTold { round.mustBeTold = true }
-        let isSteady = !outcome.mustBeTold && !outcome.awaitsNearReplica && !staysHere
-        session.noteRead(outcome, at: slot, isSteady: isSteady)
     }
 
     /// Whether what was read ahead differs from what a read in order would give.

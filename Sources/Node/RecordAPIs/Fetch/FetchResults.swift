@@ -6,6 +6,8 @@ import NodeCore
 import Partitions
 
 /// What was found for one partition of a fetch.
+///
+/// A copy costs ten retains and releases, so results are worked on in place, as `inout`.
 struct FetchResult: Sendable {
     /// Where the session has the partition, and its turn there.
     let slot: Int
@@ -34,70 +36,90 @@ struct FetchResults {
         order.emptyForNextFetch()
     }
 
-    /// The response, and in the session a note of what the client has been told.
-    func response(to plan: FetchPlan) -> FetchResponse {
-        var response = FetchResponse()
-        response.sessionId = plan.sessionID
-        let session = plan.session
+    /// The response, which takes the records; and in the session a note of what the client is told.
+    mutating func takeResponse(to plan: FetchPlan) -> FetchResponse {
+        var builder = ResponseBuilder(plan, expecting: order.count)
         var unknown: [Int] = []
-        var partitions: [FetchResponse.PartitionData] = []
-        /// The slot of the first of `partitions`, which are of one topic.
-        var first = 0
-        func endTopic() {
-            var topic = FetchResponse.FetchableTopicResponse()
-            topic.topic = session.keys[first].topic
-            topic.topicId = session.keys[first].topicID
-            swap(&topic.partitions, &partitions)
-            response.responses.append(topic)
-        }
-        func append(_ place: Int) {
-            let slot = found[place].slot
-            if !partitions.isEmpty, !session.keys[slot].hasTopic(of: session.keys[first]) {
-                endTopic()
-            }
-            if partitions.isEmpty { first = slot }
-            partitions.append(
-                FetchResponse.PartitionData(
-                    session.keys[slot].index,
-                    found[place].outcome,
-                    isReadCommitted: session.terms.isReadCommitted
-                )
-            )
-        }
-        for place in order {
-            let isNew = session.noteSent(
-                found[place].outcome,
-                at: found[place].slot,
-                servesLast: plan.isIncremental
-            )
-            if plan.isIncremental && !isNew { continue }
-            if found[place].outcome.isOfUnknownPartition {
+        for place in order where builder.isNews(&found[place]) {
+            if found[place].outcome.error.isOfUnknownPartition {
                 unknown.append(place)
             } else {
-                append(place)
+                builder.append(&found[place])
             }
         }
         // Kafka lists them last.
-        for place in unknown { append(place) }
+        for place in unknown { builder.append(&found[place]) }
+        return builder.finish()
+    }
+}
+
+private struct ResponseBuilder {
+    private let plan: FetchPlan
+    private let expected: Int
+    private var topics: [FetchResponse.FetchableTopicResponse] = []
+    /// Those of the last topic, and the slot of the first of them.
+    private var partitions: [FetchResponse.PartitionData] = []
+    private var first = 0
+
+    init(_ plan: FetchPlan, expecting count: Int) {
+        self.plan = plan
+        expected = count
+    }
+
+    func isNews(_ result: inout FetchResult) -> Bool {
+        let isIncremental = plan.isIncremental
+        return plan.session.noteSent(result.outcome, at: result.slot, servesLast: isIncremental)
+            || !isIncremental
+    }
+
+    mutating func append(_ result: inout FetchResult) {
+        let session = plan.session
+        if !partitions.isEmpty, !session.haveOneTopic(result.slot, first) { endTopic() }
+        if partitions.isEmpty {
+            first = result.slot
+            // Most responses have one topic.
+            if topics.isEmpty { partitions.reserveCapacity(expected) }
+        }
+        partitions.append(FetchResponse.PartitionData())
+        partitions[partitions.count - 1].fill(
+            session.keys[result.slot].index,
+            from: &result.outcome,
+            isReadCommitted: session.terms.isReadCommitted
+        )
+    }
+
+    private mutating func endTopic() {
+        var topic = FetchResponse.FetchableTopicResponse()
+        topic.topic = plan.session.keys[first].topic
+        topic.topicId = plan.session.keys[first].topicID
+        swap(&topic.partitions, &partitions)
+        topics.append(topic)
+    }
+
+    mutating func finish() -> FetchResponse {
         if !partitions.isEmpty { endTopic() }
+        var response = FetchResponse()
+        (response.sessionId, response.responses) = (plan.sessionID, topics)
         return response
     }
 }
 
 extension FetchResponse.PartitionData {
-    fileprivate init(_ index: Int32, _ outcome: ReadOutcome, isReadCommitted: Bool) {
-        self.init()
+    fileprivate mutating func fill(
+        _ index: Int32,
+        from outcome: inout ReadOutcome,
+        isReadCommitted: Bool
+    ) {
         partitionIndex = index
         errorCode = outcome.error.rawValue
         highWatermark = outcome.highWatermark
         lastStableOffset = outcome.lastStableOffset
         logStartOffset = outcome.logStartOffset
-        records = outcome.records
         // Null where Kafka does not look for aborted transactions.
-        let hasList = outcome.isOfUnknownPartition || isReadCommitted && !outcome.mustBeTold
+        let hasList = outcome.error.isOfUnknownPartition || isReadCommitted && !outcome.mustBeTold
         if !hasList {
             abortedTransactions = nil
-        } else if !outcome.records.isEmpty {
+        } else if !outcome.records.isEmpty, !outcome.aborted.isEmpty {
             abortedTransactions = outcome.aborted.map { aborted in
                 var entry = FetchResponse.AbortedTransaction()
                 entry.producerId = aborted.producerID
@@ -105,6 +127,7 @@ extension FetchResponse.PartitionData {
                 return entry
             }
         }
+        records = exchange(&outcome.records, with: ByteRope())
         if let diverging = outcome.diverging {
             divergingEpoch.epoch = diverging.epoch
             divergingEpoch.endOffset = diverging.endOffset
@@ -117,10 +140,10 @@ extension FetchResponse.PartitionData {
     }
 }
 
-extension ReadOutcome {
+extension ErrorCode {
     /// Unknown to its client: a forbidden partition looks the same whether it exists or not.
     fileprivate var isOfUnknownPartition: Bool {
-        error == .unknownTopicOrPartition || error == .unknownTopicId
-            || error == .topicAuthorizationFailed
+        self == .unknownTopicOrPartition || self == .unknownTopicId
+            || self == .topicAuthorizationFailed
     }
 }

@@ -103,6 +103,8 @@ final class FetchSession: @unchecked Sendable {
 
     var usedSlots: [Int] { entries.indices.filter { !self[$0].isForgotten } }
 
+    func haveOneTopic(_ one: Int, _ other: Int) -> Bool { keys[one].hasTopic(of: keys[other]) }
+
     /// The only way to an entry, so that no step goes uncounted.
     private(set) subscript(slot: Int) -> Entry {
         @inline(__always) get {

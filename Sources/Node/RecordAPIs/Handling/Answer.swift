@@ -31,7 +31,7 @@ package struct Answer<Request: KafkaRequest>: Sendable {
             version: version,
             headerVersion: Request.apiKey.responseHeaderVersion(for: version),
             correlationID: correlationID,
-            recordBytes: pending.recordBytes,
+            copiedBytes: pending.copiedBytes,
             limit: maxResponseBytes + pending.recordBytes
         )
     }
