@@ -137,8 +137,6 @@ final class PartitionNode: @unchecked Sendable {
     var damage: ((SimulatedFileSystem) throws -> Void)?
     /// Records its log has lost when it starts.
     var lacks: ((WALRecordHeader) -> Bool)?
-    /// The node's rack, for those who read.
-    var racks: [Int32: String] = [:] { didSet { publishImage() } }
     private let published = PublishedImage()
 
     init(_ id: Int32, in cluster: PartitionCluster, beginning: PartitionBeginning) {
@@ -147,15 +145,8 @@ final class PartitionNode: @unchecked Sendable {
         self.beginning = beginning
         leaders = LeaderTable(nodeID: id)
         disk = SimulatedFileSystem(cluster.simulation)
-        publishImage()
-    }
-
-    private func publishImage() {
-        let brokers = racks.map {
-            MetadataRecord.broker(id: $0.key, host: "node", port: 9092, rack: $0.value)
-        }
         #expect(throws: Never.self) {
-            self.published.publish(try MetadataImage(log: [.featureLevel(.level2)] + brokers))
+            self.published.publish(try MetadataImage(log: [.featureLevel(.level2)]))
         }
     }
 
@@ -412,7 +403,7 @@ final class PartitionNode: @unchecked Sendable {
         from offset: Int64,
         epoch: Int32 = -1,
         mayFollow: Bool = true,
-        rack: String? = nil
+        nearNodes: [Int32] = []
     ) throws -> ReadOutcome {
         let item = ReadItem(
             groupID: PartitionCluster.group,
@@ -421,7 +412,7 @@ final class PartitionNode: @unchecked Sendable {
             mode: .inOrder(ResponseSpace(bytes: 1 << 20)),
             currentLeaderEpoch: epoch,
             mayFollow: mayFollow,
-            rack: rack
+            nearNodes: nearNodes
         )
         return try on {
             var outcomes: [ReadOutcome] = []

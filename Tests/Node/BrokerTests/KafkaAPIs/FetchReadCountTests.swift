@@ -35,7 +35,7 @@ import Testing
                 for (id, fetches) in await shard.readEach({ $0.fetches })
                 where id.topic == Self.topic {
                     counts.reads += fetches.readCount
-                    counts.waiting += fetches.waitingCount
+                    counts.waiting += fetches.watchCount
                 }
             }
             return counts
@@ -89,7 +89,7 @@ import Testing
     }
 
     @Test(arguments: [[0], [1], [0, 1]] as [[Int32]], [false, true])
-    func `a fetch that waits for records reads twice`(partitions: [Int32], inSession: Bool) throws {
+    func `a waiting fetch reads again what changed`(partitions: [Int32], inSession: Bool) throws {
         let rounds = 3
         try withClients { consumer, producer, loop in
             var session: Int32 = 0
@@ -110,12 +110,14 @@ import Testing
             }
         }
         // The third wait outlasts the timer of the first, which must not wake it.
-        #expect(try counts() == Counts(reads: 2 * rounds * partitions.count))
+        // Only the partition that has changed is read again, and a session remembers the end.
+        let first = partitions.count * (inSession ? 1 : rounds)
+        #expect(try counts().reads == first + rounds)
+        try cluster.eventually("no watch is left") { (try? counts().waiting) == 0 }
     }
 
     @Test(arguments: [100, 700] as [Int32])
-    func `a fetch that finds nothing waits for its own time, and reads twice`(waitMs: Int32) throws
-    {
+    func `a fetch that finds nothing waits for its own time, and reads once`(waitMs: Int32) throws {
         try withClients { consumer, producer, loop in
             // This fetch leaves a timer behind that is due 500 ms into the next.
             let producing = Task(executorPreference: loop) {
@@ -130,7 +132,7 @@ import Testing
             let late = loop.clock.monotonicNanoseconds - began - .milliseconds(Int64(waitMs))
             #expect(late >= 0 && late < .milliseconds(50))
         }
-        #expect(try counts() == Counts(reads: 4))
+        #expect(try counts() == Counts(reads: 3))
     }
 
     @Test func `a client that hangs up leaves no waiter behind`() throws {
@@ -154,12 +156,13 @@ import Testing
         #expect(try counts().waiting == 0)
     }
 
-    @Test func `a commit between a read and its registration ends the wait at once`() {
-        var fetches = PartitionFetches()
-        let (seen, signal) = (fetches.changeCount, Signal())
-        fetches.wake()
-        fetches.notify(signal, ofChangeAfter: seen)
-        #expect(signal.hasFired && fetches.waitingCount == 0)
+    @Test func `a commit between a read and its watch ends the wait at once`() {
+        let (fetches, list, signal) = (PartitionFetches(), ChangedPartitions(), Signal())
+        let seen = fetches.changeCount
+        fetches.changed()
+        fetches.add(PartitionWatch(slot: 0, serial: 1), for: list, after: seen)
+        list.notify(signal)
+        #expect(signal.hasFired && fetches.watchCount == 0)
     }
 
     @Test func `a commit or a removal between a read and the wait ends the wait at once`() throws {
@@ -168,12 +171,13 @@ import Testing
         let shard = shards[Placement.loop(of: group, of: shards.count)]
         func register() throws -> Signal {
             try cluster.perform { _ in
-                let signal = Signal()
+                let (signal, list) = (Signal(), ChangedPartitions())
                 let charge = RecordsCharge(to: MemoryBudget(limit: 1 << 20))
-                let fetch = ShardFetch(of: shard, firing: signal, charging: charge)
+                let fetch = ShardFetch(of: shard, charging: charge)
                 let item = ReadItem(groupID: group, offset: 0, maxBytes: 1, mode: .ahead(bytes: 1))
-                fetch.add(item, at: 0)
-                await fetch.perform(.always, on: shard)
+                fetch.add(item, at: 0, watch: PartitionWatch(slot: 0, serial: 1))
+                await fetch.perform(.always, for: list, on: shard)
+                list.notify(signal)
                 return signal
             }
         }

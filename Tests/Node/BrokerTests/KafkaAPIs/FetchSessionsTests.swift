@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import NodeCore
 import Platform
 import Security
 import Testing
@@ -35,7 +36,9 @@ import Testing
     init() {
         sessions = FetchSessions(
             loop: InlineLoop(index: 0, clock: clock),
+            shards: [],
             capacity: 2,
+            metrics: MetricsRegistry(),
             generator: SeededGenerator(seed: 1)
         )
     }
@@ -84,8 +87,34 @@ import Testing
         _ request: FetchRequest,
         usesTopicIDs: Bool = false
     ) async -> FetchSessions.Opening {
-        var buffer: [FetchPlan.Partition] = []
-        return await sessions.open(request, usesTopicIDs: usesTopicIDs, buffer: &buffer)
+        let spare = FetchSession(on: [])
+        let opening = await sessions.open(request, usesTopicIDs: usesTopicIDs, spare: spare)
+        guard case .plan(let plan) = opening else { return opening }
+        // No topic exists, so all partitions stay due.
+        let client = ClientIdentity(principal: .anonymous, host: "", listener: "")
+        var authorization = FetchAuthorization(
+            Access(nil, client: client, api: .fetch),
+            isFromConsumer: true,
+            byID: usesTopicIDs,
+            in: PublishedImage()
+        )
+        plan.session.begin(FetchSession.Terms(), &authorization)
+        return opening
+    }
+
+    private func slots(of plan: FetchPlan) -> [Int] {
+        plan.session.due.sorted { plan.session[$0].turn < plan.session[$1].turn }
+    }
+
+    /// The response, with one outcome per partition in the order of their turns.
+    private func close(_ plan: FetchPlan, _ outcomes: [ReadOutcome]) -> FetchResponse {
+        var results = FetchResults()
+        results.found = zip(slots(of: plan), outcomes).map {
+            FetchResult(slot: $0, turn: plan.session[$0].turn, outcome: $1)
+        }
+        results.sort()
+        defer { _ = plan.session.endFetch() }
+        return results.takeResponse(to: plan)
     }
 
     private func open(_ request: FetchRequest) async throws -> FetchPlan {
@@ -108,16 +137,19 @@ import Testing
         _ highWatermark: Int64,
         error: ErrorCode = .none,
         records: String = ""
-    ) -> FetchResult {
+    ) -> ReadOutcome {
         var outcome = ReadOutcome(error: error)
         outcome.highWatermark = highWatermark
         outcome.logStartOffset = 0
         if !records.isEmpty { outcome.records = ByteRope(ByteSlice(records)) }
-        return FetchResult(outcome: outcome)
+        return outcome
     }
 
     private func names(_ plan: FetchPlan) -> [String] {
-        plan.partitions.map { "\($0.topic)-\($0.index)@\($0.fetchOffset)" }
+        slots(of: plan).map {
+            let key = plan.session.keys[$0]
+            return "\(key.topic)-\(key.index)@\(plan.session[$0].fetchOffset)"
+        }
     }
 
     private func answered(_ response: FetchResponse) -> [String] {
@@ -146,14 +178,14 @@ import Testing
     @Test func `a fetch without a session leaves none behind`() async throws {
         let plan = try await open(request(epoch: -1, [("t", 0, 5)]))
         #expect(plan.sessionID == 0 && !plan.isIncremental && names(plan) == ["t-0@5"])
-        let response = await sessions.close(plan, [result(9)])
+        let response = close(plan, [result(9)])
         #expect(response.sessionId == 0 && answered(response) == ["t-0"])
     }
 
     @Test func `an incremental fetch names what changed and is told what changed`() async throws {
         let full = try await open(request(epoch: 0, [("t", 0, 0), ("t", 1, 0), ("u", 0, 0)]))
         #expect(full.sessionID != 0 && !full.isIncremental)
-        let first = await sessions.close(full, [result(5), result(5), result(5)])
+        let first = close(full, [result(5), result(5), result(5)])
         #expect(answered(first) == ["t-0", "t-1", "u-0"])
         // Partitions of a topic that follow one another share its entry.
         #expect(first.responses.map(\.topic) == ["t", "u"])
@@ -161,7 +193,7 @@ import Testing
         let id = full.sessionID
         let second = try await open(request(session: id, epoch: 1, [("t", 1, 3)]))
         #expect(second.isIncremental && names(second) == ["t-0@0", "t-1@3", "u-0@0"])
-        let response = await sessions.close(
+        let response = close(
             second,
             [result(5), result(5, records: "x"), result(6)]
         )
@@ -169,39 +201,39 @@ import Testing
 
         let third = try await open(request(session: id, epoch: 2))
         #expect(names(third) == ["t-0@0", "u-0@0", "t-1@3"], "who had its turn comes last")
-        let quiet = await sessions.close(third, [result(5), result(6), result(5)])
+        let quiet = close(third, [result(5), result(6), result(5)])
         #expect(quiet.responses.isEmpty)
     }
 
     @Test func `turns outlast the forgetting of other partitions`() async throws {
         let full = try await open(request(epoch: 0, (0..<5).map { ("t", Int32($0), Int64(0)) }))
-        _ = await sessions.close(full, (0..<5).map { result($0) })
+        _ = close(full, (0..<5).map { result($0) })
         let id = full.sessionID
         let first = try await open(request(session: id, epoch: 1))
-        _ = await sessions.close(first, (0..<5).map { result($0, records: $0 % 2 == 0 ? "x" : "") })
+        _ = close(first, (0..<5).map { result($0, records: $0 % 2 == 0 ? "x" : "") })
         let second = try await open(
             request(session: id, epoch: 2, [("t", 2, 7)], forgetting: [("t", 0), ("t", 3)])
         )
         #expect(names(second) == ["t-1@0", "t-2@7", "t-4@0"])
         #expect(
-            answered(await sessions.close(second, [result(1), result(2), result(9)])) == ["t-4"]
+            answered(close(second, [result(1), result(2), result(9)])) == ["t-4"]
         )
         let third = try await open(request(session: id, epoch: 3, [("t", 0, 1), ("t", 4, 8)]))
         #expect(names(third) == ["t-1@0", "t-2@7", "t-4@8", "t-0@1"])
-        let response = await sessions.close(third, [result(1), result(2), result(9), result(0)])
+        let response = close(third, [result(1), result(2), result(9), result(0)])
         #expect(answered(response) == ["t-0"])
     }
 
     @Test func `an error is told again and again, and its end is told`() async throws {
         let full = try await open(request(epoch: 0, [("t", 0, 0)]))
-        _ = await sessions.close(full, [result(5)])
+        _ = close(full, [result(5)])
         for epoch: Int32 in 1...2 {
             let plan = try await open(request(session: full.sessionID, epoch: epoch))
-            let response = await sessions.close(plan, [result(-1, error: .notLeaderOrFollower)])
+            let response = close(plan, [result(-1, error: .notLeaderOrFollower)])
             #expect(answered(response) == ["t-0"])
         }
         let plan = try await open(request(session: full.sessionID, epoch: 3))
-        #expect(answered(await sessions.close(plan, [result(5)])) == ["t-0"])
+        #expect(answered(close(plan, [result(5)])) == ["t-0"])
     }
 
     @Test func `partitions are added and forgotten`() async throws {
@@ -213,6 +245,21 @@ import Testing
         #expect(names(plan) == ["t-1@0", "u-7@2"])
         let again = try await open(request(session: id, epoch: 2, [("t", 0, 4)]))
         #expect(names(again) == ["t-1@0", "u-7@2", "t-0@4"])
+    }
+
+    @Test func `a session that keeps exchanging its partitions does not grow`() async throws {
+        let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
+        for epoch: Int32 in 1...100 {
+            let plan = try await open(
+                request(
+                    session: id,
+                    epoch: epoch,
+                    [("t", epoch, 0)],
+                    forgetting: [("t", epoch - 1)]
+                )
+            )
+            #expect(names(plan) == ["t-\(epoch)@0"] && plan.session.size == 2)
+        }
     }
 
     @Test func `a partition that is named twice keeps its place and takes its last offset`()
@@ -237,7 +284,7 @@ import Testing
     @Test func `a session ends with its last partition`() async throws {
         let id = try await open(request(epoch: 0, [("t", 0, 0)])).sessionID
         let plan = try await open(request(session: id, epoch: 1, forgetting: [("t", 0)]))
-        #expect(await sessions.close(plan, []).sessionId == 0)
+        #expect(close(plan, []).sessionId == 0)
         #expect(await rejection(request(session: id, epoch: 2)) == .fetchSessionIdNotFound)
     }
 

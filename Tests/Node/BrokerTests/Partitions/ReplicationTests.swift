@@ -255,27 +255,10 @@ import Testing
         #expect(refused.leader == KnownLeader(id: leader.id, epoch: epoch))
     }
 
-    @Test func `a consumer is sent to the replica in its rack`() throws {
-        let cluster = try PartitionCluster()
-        for node in cluster.nodes { node.racks = [1: "a", 2: "b", 3: "c"] }
-        let leader = try cluster.leader()
-        try leader.produce(.of("one"))
-        try cluster.settle()
-        // The leader must have heard that they have it.
-        cluster.run(500)
-        for (rack, near) in [("a", 1), ("b", 2), ("c", 3), ("d", -1)] as [(String, Int32)] {
-            let outcome = try leader.read(from: 0, rack: rack)
-            let isHere = near == leader.id || near == -1
-            #expect(outcome.preferredReplica == (isHere ? nil : near))
-            #expect(outcome.records.isEmpty != isHere)
-        }
-    }
-
     @Test func `a consumer is not sent where nobody is, nor for an offset that is out of range`()
         throws
     {
         let cluster = try PartitionCluster()
-        for node in cluster.nodes { node.racks = [1: "a", 2: "b", 3: "c"] }
         let leader = try cluster.leader()
         for number in 0..<10 { try leader.produce(.of("\(number)")) }
         try cluster.settle()
@@ -287,7 +270,7 @@ import Testing
         cluster.run(5_000)
         let near = try #require(cluster.followers(of: leader).first)
         func read(_ offset: Int64) throws -> ReadOutcome {
-            try leader.read(from: offset, rack: near.racks[near.id])
+            try leader.read(from: offset, nearNodes: [near.id])
         }
         #expect(try read(5).preferredReplica == near.id)
         #expect(try read(2).error == .offsetOutOfRange)
