@@ -80,7 +80,9 @@ final class CachingLedger {
             replicas[group, default: [:]][node.id] = .caching
             guard let place = place(of: group), !topics.contains(place.topic) else { return }
             world.report(.acknowledgedBeforeDurable, "node \(node.id) caches writes of \(place)")
-        case (.abstentionEnded, .crashed): replicas[group]?[node.id] = .caching
+        case (.abstentionEnded, .crashed):
+            countCrashes(in: group)
+            replicas[group]?[node.id] = .caching
         case (.cacheAbstention, .crashed(let time, _)):
             replicas[group]?[node.id] = .crashed(at: time, isAbstaining: true)
         case (.cacheAbstention, _):
@@ -88,8 +90,11 @@ final class CachingLedger {
                 .wrongAnswer,
                 "node \(node.id) stopped cleanly, and group \(group) abstains"
             )
-        case (.electionWon, _): elected(in: group)
-        case (.cacheLoss, _): lost(from: Int64(number), in: group)
+        case (.electionWon, _): countCrashes(in: group)
+        case (.cacheLoss, _):
+            // A sole voter holds no election.
+            countCrashes(in: group)
+            lost(from: Int64(number), in: group)
         default: break
         }
     }
@@ -100,7 +105,7 @@ final class CachingLedger {
         return places[group]
     }
 
-    private func elected(in group: UInt64) {
+    private func countCrashes(in group: UInt64) {
         let times: [Int64] = (replicas[group] ?? [:]).values.compactMap {
             if case .crashed(let time, _) = $0 { time } else { nil }
         }

@@ -94,6 +94,11 @@ struct ReplicaContent {
         skipped.first { $0.contains(offset) }.map { nextOffset(from: $0.upperBound) } ?? offset
     }
 
+    /// A fetch leaves out the batch of the skipped offsets if records follow it.
+    private func follows(_ end: Int64, _ base: Int64) -> Bool {
+        (end...nextOffset(from: end)).contains(base)
+    }
+
     var sortedRecords: [HistoryEvent.Entry] { records.values.sorted { $0.offset < $1.offset } }
 
     // MARK: Alone
@@ -109,10 +114,10 @@ struct ReplicaContent {
         for batch in batches {
             let (base, last) = (batch.baseOffset.rawValue, batch.lastOffset.rawValue)
             if let expected {
-                if isCompacted ? base < expected : base != expected {
+                if isCompacted ? base < expected : !follows(expected, base) {
                     violate(.gapInOffsets, "\(name) has a batch at \(base), expected \(expected)")
                 }
-            } else if last < low || (base > low && !isCompacted) {
+            } else if last < low || (base > nextOffset(from: low) && !isCompacted) {
                 violate(
                     .gapInOffsets,
                     "\(name) begins at \(low), its first batch is \(base) to \(last)"
@@ -169,8 +174,8 @@ struct ReplicaContent {
             other.batches.map { ($0.baseOffset.rawValue, $0) },
             uniquingKeysWith: { first, _ in first }
         )
-        var left = other.batches.count { Self.touches($0, from, to) }
-        for batch in batches where Self.touches(batch, from, to) {
+        var left = other.batches.count { touches($0, from, to) }
+        for batch in batches where touches(batch, from, to) {
             guard let twin = theirs[batch.baseOffset.rawValue], twin.bytes == batch.bytes else {
                 violate(
                     .replicasDiffer,
@@ -211,7 +216,8 @@ struct ReplicaContent {
         }
     }
 
-    private static func touches(_ batch: RecordBatch, _ from: Int64, _ to: Int64) -> Bool {
-        batch.lastOffset.rawValue >= from && batch.baseOffset.rawValue < to
+    private func touches(_ batch: RecordBatch, _ from: Int64, _ to: Int64) -> Bool {
+        let (base, last) = (batch.baseOffset.rawValue, batch.lastOffset.rawValue)
+        return last >= from && base < to && nextOffset(from: base) <= last
     }
 }
