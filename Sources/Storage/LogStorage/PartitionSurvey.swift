@@ -136,6 +136,10 @@ package struct PartitionSurvey {
         let home = home.path
         var named: Set = [directory.identityPath, directory.checkpointPath, home]
         named.formUnion(checkpoint.paths(in: directory))
+        // The next flush writes its checkpoint there.
+        if checkpointState == .intact {
+            named.insert(directory.path + "/" + Checkpoint.temporaryName)
+        }
         for segment in checkpoint.segments { segments.append(try verified(segment)) }
         var all = try paths(in: directory.path)
         if home != directory.path { all += try paths(in: home) }

@@ -110,6 +110,7 @@ import Testing
             count == 4
             ? [(.write, 8), (.sync, 8), (.rename, 4), (.syncDirectory, 4)]
             : [(.write, 200), (.sync, 1), (.rename, 100), (.sync, 1)]
+        #expect(try PartitionSurvey(partitions.logs[0].directory.place).unnamedFiles.isEmpty)
         #expect(calls == steps.flatMap { Array(repeating: $0.0, count: $0.1) })
     }
 
