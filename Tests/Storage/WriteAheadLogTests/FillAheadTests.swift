@@ -43,6 +43,17 @@ import Testing
         #expect(harness.logSizes == [1 << 20, 1 << 20] && harness.sizes(".new").isEmpty)
     }
 
+    @Test func `on a slow disk they take little more bandwidth than the log`() throws {
+        let harness = LogHarness.roomy()
+        let log = try harness.open()
+        harness.charge(.write, .milliseconds(1))
+        for _ in 0..<1_000 where harness.logSizes.count == 1 {
+            #expect(harness.sizes(".new").reduce(0, +) <= log.metrics.bytes.current * 6 / 5)
+            harness.write()
+        }
+        #expect(harness.logSizes == [1 << 20, 1 << 20])
+    }
+
     @Test func `a start removes a file that is half filled, and the log goes on`() throws {
         let harness = try begun()
         try harness.open()

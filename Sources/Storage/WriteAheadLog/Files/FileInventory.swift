@@ -65,6 +65,7 @@ final class FileInventory: Sendable {
     /// written, which cannot be given back.
     private let excess = Atomic<Int>(0)
     private let cannotMake = Atomic(false)
+    private let isDiskSlow = Atomic(false)
     private let firstClean = Atomic<UInt64>(0)
     /// Called on the preparer when a file has become available.
     private let onAvailable = Mutex(LockedHandler<@Sendable () -> Void>())
@@ -145,12 +146,14 @@ final class FileInventory: Sendable {
     /// So many bytes of the file in use are written; the next is to be ready at half of it.
     ///
     /// Until then it is filled in step with the log, so that a commit waits for one piece of zeros at
-    /// most, and not for a disk that is busy with all of them.
+    /// most, and not for a disk that is busy with all of them. A disk with a high latency has
+    /// little bandwidth too, so there the zeros are spread over seven eighths.
     func written(_ bytes: Int, of capacity: Int) {
-        guard bytes <= capacity / 2 else { return wantNext() }
+        let readyAt = isDiskSlow.load(ordering: .relaxed) ? capacity - capacity / 8 : capacity / 2
+        guard bytes <= readyAt else { return wantNext() }
         let now = clock.monotonicNanoseconds
         let due: Int? = state.withLock { state in
-            let due = WALBlock.roundedDown(nextSize(&state) * bytes / (capacity / 2))
+            let due = WALBlock.roundedDown(nextSize(&state) * bytes / readyAt)
             guard due - state.filled >= ZeroFill.pieceBytes, state.mayPrepare(at: now) else {
                 return nil
             }
@@ -158,6 +161,11 @@ final class FileInventory: Sendable {
             return due
         }
         if let due { preparer.execute { [self] in fill(to: due) } }
+    }
+
+    func measured(_ costs: DiskCosts) {
+        let isSlow = costs.syncNanoseconds >= configuration.overlapNanoseconds
+        isDiskSlow.store(isSlow, ordering: .relaxed)
     }
 
     /// After an error the rest is left to ``prepare()``, which knows what to do about one.

@@ -148,6 +148,7 @@ final class GroupWriter: @unchecked Sendable {
     func record(_ header: BatchHeader, batches: Int, _ times: CommitTimes) -> CommitTiming {
         let nanoseconds = times.durable - times.began
         estimator.record(bytes: header.paddedLength, nanoseconds: nanoseconds)
+        inventory.measured(estimator.costs)
         metrics.count(group: batches, records: header.count, bytes: header.paddedLength)
         if configuration.syncs {
             metrics.fdatasyncs.increment()
