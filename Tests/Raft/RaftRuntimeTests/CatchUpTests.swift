@@ -95,6 +95,29 @@ import Testing
         #expect(queue >= 0 && queue <= .milliseconds(150))
     }
 
+    /// A round trip takes 20 ms, and the follower writes one chunk after the other.
+    @Test(arguments: [(1, SnapshotWindow.maxChunks), (1_000, 1)] as [(Int64, Int)])
+    func `a follower's disk decides how many chunks are in flight`(
+        writeMilliseconds: Int64,
+        expected: Int
+    ) {
+        var window = SnapshotWindow(from: 0)
+        var answers: [(end: UInt64, time: Int64)] = []
+        var (now, most) = (Int64(0), 0)
+        for _ in 0..<100 {
+            while window.takesChunk(isPipelined: true) {
+                window.sent(1 << 20, isLast: false, now: now)
+                let begin = max(now + .milliseconds(20), answers.last?.time ?? 0)
+                answers.append((window.next, begin + .milliseconds(writeMilliseconds)))
+            }
+            most = max(most, answers.count)
+            let answer = answers.removeFirst()
+            now = answer.time
+            window.acknowledged(answer.end, now: now)
+        }
+        #expect(most == expected)
+    }
+
     @Test func `a replica without a log follows a group that began in a high term`() throws {
         let cluster = try Cluster()
         let (membership, first) = (Membership(voters: cluster.members), Term(5_000_000))

@@ -200,6 +200,33 @@ import Testing
         #expect(outcomes == [7, 9])
     }
 
+    /// The follower has the offsets below 11.
+    @Test(arguments: [(8, 8, true), (7, 8, false), (11, 11, false)] as [(Int64, Int64, Bool)])
+    func `a compacted log stays if both are cleaned alike, and only below its end`(
+        own: Int64,
+        theirs: Int64,
+        isKept: Bool
+    ) throws {
+        let (leader, follower) = (try fixture(), try fixture(batches: 11, perSegment: 3))
+        for (replica, upTo) in [(leader, Offset(theirs)), (follower, Offset(own))] {
+            var state = CompactionState()
+            let command = CompactionCommand(
+                upTo: upTo,
+                dropBefore: .zero,
+                cleanEverywhere: .zero,
+                time: 0
+            )
+            state.apply(command, logEnd: upTo)
+            state.cleanedThrough = upTo
+            state.store(in: &replica.log.sections)
+        }
+        var checkpoint = leader.log.checkpoint
+        checkpoint.sections = leader.log.sections
+        #expect(
+            follower.log.prefix.kept(in: checkpoint).last?.nextOffset == (isKept ? Offset(11) : nil)
+        )
+    }
+
     @Test(arguments: [false, true], [1, 100, 1 << 20])
     func `replicas with different gaps can send each other their logs`(
         isCompacted: Bool,
