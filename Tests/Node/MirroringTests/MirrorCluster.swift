@@ -31,6 +31,8 @@ final class MirrorCluster: @unchecked Sendable {
     var configs: [String: String] = [:]
     /// Undo begins with level 4.
     var level = FeatureLevel.level3
+    /// Each check also makes the idle mirrors active.
+    var retentionCheck = Int64.seconds(1)
     let acts = CountedActs()
     /// `nil` for topics that never were mirrors.
     var state: MirrorConfiguration.State? {
@@ -269,7 +271,7 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
             leaders: LeaderTable(nodeID: id.node),
             published: published,
             clusterClock: ClusterClock(trusting: platform.clock),
-            retentionNanoseconds: .seconds(1),
+            retentionNanoseconds: cluster.retentionCheck,
             producerMilliseconds: 86_400_000,
             log: Logger("test"),
             makeGenerator: { platform.makeGenerator() }

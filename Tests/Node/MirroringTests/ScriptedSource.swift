@@ -22,6 +22,12 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
         var end: Int64 { max(start, batches.last?.nextOffset.rawValue ?? 0) + emptyTail }
     }
 
+    /// A topic in a fetch session.
+    private struct Fetched {
+        var asked: FetchRequest.FetchTopic
+        var reported: Range<Int64>?
+    }
+
     enum Condition { case healthy, closing, silent, refusingLogin }
 
     static let ids = ["a": KafkaUUID(high: 1, low: 1), "b": KafkaUUID(high: 2, low: 2)]
@@ -30,11 +36,15 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
     var logs = ids.mapValues { Log(id: $0) }
     var condition = Condition.healthy
     var rate: Int?
-    /// Its metadata has no leader epochs, and its fetches no log start.
+    /// Its metadata has no leader epochs, and its fetches no log start and no sessions.
     var isMinimal = false
     var isOtherCluster = false
     private(set) var fetches = 0
     private(set) var sentBytes = 0
+    /// With it, responses in a session are empty.
+    var throttleMilliseconds: Int32 = 0
+    private var sessionTopics: [Int32: [Fetched]] = [:]
+    private var lastSessionID: Int32 = 0
     private let platform: SimulatedPlatform
 
     init(_ simulation: Simulation) {
@@ -145,25 +155,46 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
     }
 
     private func fetch(_ request: FetchRequest) async -> FetchResponse {
-        func answer() -> [FetchResponse.FetchableTopicResponse] {
-            request.topics.map { asked in
-                var topic = FetchResponse.FetchableTopicResponse()
-                let log = logs[asked.topic] ?? logs.values.first { $0.id == asked.topicId }
-                topic.topic = asked.topic
-                (topic.topicId, topic.partitions) = (
-                    asked.topicId, [read(asked.partitions[0], log)]
-                )
-                return topic
-            }
-        }
         fetches += 1
-        if answer().allSatisfy({ $0.partitions[0].records?.isEmpty == true }) {
+        var response = FetchResponse()
+        let isIncremental = request.sessionEpoch > 0
+        guard var topics = isIncremental ? sessionTopics[request.sessionId] : [] else {
+            response.errorCode = ErrorCode.fetchSessionIdNotFound.rawValue
+            return response
+        }
+        let replaced =
+            request.topics.map { ($0.topic, $0.topicId) }
+            + request.forgottenTopicsData.map { ($0.topic, $0.topicId) }
+        topics.removeAll { old in replaced.contains { $0 == (old.asked.topic, old.asked.topicId) } }
+        topics += request.topics.map { Fetched(asked: $0) }
+        if topics.allSatisfy({ answer($0.asked).partitions[0].records?.isEmpty == true }) {
             await platform.loops[0].sleep(nanoseconds: .milliseconds(Int64(request.maxWaitMs)))
         }
-        var response = FetchResponse()
-        response.responses = answer()
-        for topic in response.responses { sentBytes += topic.partitions[0].records?.count ?? 0 }
+        if isIncremental { response.throttleTimeMs = throttleMilliseconds }
+        for index in topics.indices where response.throttleTimeMs == 0 {
+            let topic = answer(topics[index].asked)
+            let data = topic.partitions[0]
+            let offsets = min(data.logStartOffset, data.highWatermark)..<data.highWatermark
+            let hasNews =
+                data.records?.isEmpty == false || data.errorCode != 0
+                || data.divergingEpoch.endOffset >= 0 || offsets != topics[index].reported
+            topics[index].reported = offsets
+            if hasNews { response.responses.append(topic) }
+            sentBytes += data.records?.count ?? 0
+        }
+        guard !isMinimal, request.sessionEpoch >= 0 else { return response }
+        if !isIncremental { lastSessionID += 1 }
+        response.sessionId = isIncremental ? request.sessionId : lastSessionID
+        sessionTopics[response.sessionId] = topics
         return response
+    }
+
+    private func answer(_ asked: FetchRequest.FetchTopic) -> FetchResponse.FetchableTopicResponse {
+        var topic = FetchResponse.FetchableTopicResponse()
+        let log = logs[asked.topic] ?? logs.values.first { $0.id == asked.topicId }
+        (topic.topic, topic.topicId) = (asked.topic, asked.topicId)
+        topic.partitions = [read(asked.partitions[0], log)]
+        return topic
     }
 
     private func read(

@@ -39,10 +39,25 @@ struct SourceSessionTests {
         var session = SourceSession(newestVersion: 13)
         _ = session.request([at(0, 0), at(1, 0), at(2, 0)], maxBytes: 100)
         _ = session.take(response(session: 77))
-        let request = session.request([at(0, 0), at(1, 5)], maxBytes: 100)
+        let request = session.request(
+            [at(0, 0), at(1, 5)],
+            removing: [at(2, 0).partition],
+            maxBytes: 100
+        )
         #expect(request.sessionId == 77 && request.sessionEpoch == 1)
         #expect(named(in: request) == [1])
         #expect(request.forgottenTopicsData.map(\.partitions) == [[2]])
+    }
+
+    @Test func `a new session or size limit names the partitions that have not changed`() {
+        var session = SourceSession(newestVersion: 13)
+        _ = session.request([at(0, 0), at(1, 0)], maxBytes: 100)
+        _ = session.take(response(session: 77))
+        #expect(named(in: session.request([], maxBytes: 100)).isEmpty)
+        _ = session.take(response(session: 77))
+        #expect(named(in: session.request([], maxBytes: 200)) == [0, 1])
+        _ = session.take(response(session: 0))
+        #expect(named(in: session.request([], maxBytes: 200)).sorted() == [0, 1])
     }
 
     @Test func `without a session the partitions take turns at the front`() {
@@ -81,7 +96,7 @@ struct SourceSessionTests {
         func unchanged(after answer: FetchResponse) -> [Int32] {
             _ = session.request([at(0, 0), at(1, 0)], maxBytes: 100)
             _ = session.take(answer)
-            return [0, 1, 2].filter { session.isUnchanged(at($0, 0).partition) }
+            return [0, 1, 2].filter { session.isUnchanged(at($0, 0)) }
         }
         var (failed, throttled) = (response(session: 77, [0]), response(session: 77))
         failed.responses[0].partitions[0].errorCode = ErrorCode.offsetOutOfRange.rawValue

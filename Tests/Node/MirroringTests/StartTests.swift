@@ -19,7 +19,7 @@ struct StartTests {
         _ configs: [String: String] = ["retention.ms": "\(hour)"]
     ) throws -> MirrorCluster {
         let cluster = try MirrorCluster {
-            ($0.level, $0.configs) = (level, configs)
+            ($0.level, $0.configs, $0.retentionCheck) = (level, configs, .seconds(3_600))
             $0.source["a"].batches = (Int64(0)..<10).map {
                 let age = $0 < old ? 2 * Self.hour : 0
                 return .records(at: $0, timestamp: RecordBatch.now - age, valueBytes: 1_000)

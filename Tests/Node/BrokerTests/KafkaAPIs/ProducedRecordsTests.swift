@@ -5,6 +5,7 @@ import KafkaMessages
 import KafkaProtocol
 import Platform
 import Simulator
+import Synchronization
 import Testing
 
 @testable import Broker
@@ -119,6 +120,32 @@ import Testing
         #expect(refusal.errorCode == ErrorCode.invalidRecord.rawValue && refusal.baseOffset == -1)
         #expect(refusal.errorMessage?.contains("gzip") == true)
         #expect(try produce(good, in: cluster).baseOffset == 0)
+    }
+
+    @Test func `the compressed batches of a request share a trip to the worker`() throws {
+        let cluster = try start()
+        try cluster.createTopic("wide", on: Array(repeating: [1], count: 40))
+        let good = Self.batch([0], .lz4, value: ByteSlice([UInt8](repeating: 1, count: 70_000)))
+        let payload = good.bytes.dropFirst(RecordBatch.headerBytes)
+        let bad = good.replacingPayload(with: payload.prefix(payload.count - 3), codec: .lz4)
+        var request = Self.request(good.bytes, to: "wide")
+        let template = request.topicData[0].partitionData[0]
+        request.topicData[0].partitionData = (0..<40).map { (index: Int32) in
+            var data = template
+            (data.index, data.records) = (index, ByteRope(index == 17 ? bad.bytes : good.bytes))
+            return data
+        }
+        let trips = Atomic(0)
+        CoverageMark.startCounting()
+        CoverageMark.watch { mark, _, _ in
+            if mark == .batchCheckedOnWorker { trips.add(1, ordering: .relaxed) }
+        }
+        defer { CoverageMark.watch(nil) }
+        let results = try cluster.ask(request, version: 9).responses[0].partitionResponses
+        #expect(results.filter { $0.errorCode != 0 }.map(\.index) == [17])
+        let loops = try #require(cluster.machine(1).node).admin.shards.count
+        let count = trips.load(ordering: .relaxed)
+        #expect(count == loops)
     }
 
     @Test func `one request decompresses to a limited number of bytes`() throws {
