@@ -121,7 +121,6 @@ extension ShardEnvironment {
             ),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
             coldReaders: makeColdReaders(on: platform),
-            readBuffers: ReadBuffers(limit: max(2, broker.memoryBytes / 32 / ReadBuffers.bytes)),
             replicaID: ReplicaID(node: broker.nodeID),
             raft: raft,
             transport: boot.network?.transport,

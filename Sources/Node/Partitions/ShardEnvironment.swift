@@ -24,7 +24,6 @@ package struct ShardEnvironment: Sendable {
     ///
     /// Fetches use all of them, so that one checks its batches while another waits for the disk.
     package var coldReaders: [Worker]
-    let readBuffers: ReadBuffers
     package let replicaID: ReplicaID
     package let raft: RaftConfig
     /// To the other nodes; `nil` where there are none.
@@ -66,7 +65,6 @@ package struct ShardEnvironment: Sendable {
         segmentWriter: SegmentWorker,
         codecWorker: CodecWorker,
         coldReaders: [Worker],
-        readBuffers: ReadBuffers,
         replicaID: ReplicaID,
         raft: RaftConfig,
         transport: (any RaftTransport)?,
@@ -87,7 +85,6 @@ package struct ShardEnvironment: Sendable {
         self.segmentWriter = segmentWriter
         self.codecWorker = codecWorker
         self.coldReaders = coldReaders
-        self.readBuffers = readBuffers
         self.replicaID = replicaID
         self.raft = raft
         self.transport = transport

@@ -262,7 +262,6 @@ final class MirrorNode: RaftTransport, @unchecked Sendable {
             segmentWriter: SegmentWorker(on: platform),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
             coldReaders: [platform.makeWorker(name: "cold-reads")],
-            readBuffers: ReadBuffers(limit: 2),
             replicaID: id,
             raft: RaftConfig(),
             transport: self,

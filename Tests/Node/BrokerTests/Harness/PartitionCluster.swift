@@ -298,7 +298,6 @@ final class PartitionNode: @unchecked Sendable {
             segmentWriter: SegmentWorker(on: platform),
             codecWorker: CodecWorker(platform.makeWorker(name: "codecs")),
             coldReaders: [platform.makeWorker(name: "cold-reads")],
-            readBuffers: ReadBuffers(limit: 2),
             replicaID: replicaID,
             raft: raft,
             transport: transport,
