@@ -11,7 +11,16 @@ import subprocess
 import pytest
 
 import broker as brokers
-from raw_requests import RawClient, array, first_partition_error, frame, of_topic, pack, string
+from raw_requests import (
+    RawClient,
+    array,
+    blob,
+    first_partition_error,
+    frame,
+    of_topic,
+    pack,
+    string,
+)
 from raw_requests import produce as produce_request
 from record_batches import crc32c
 
@@ -24,6 +33,7 @@ RELEASED = {
     "waiting fetch in a session": 45,
 }
 TOPIC = "steady"
+WIDE_TOPIC, WIDE_PARTITIONS = "wide", 32
 WARM_UP, WINDOWS, REQUESTS = 64, 3, 64
 RECORD = b"\xd6\x01\0\0\0\x01\xc8\x01" + b"x" * 100 + b"\0"
 
@@ -72,13 +82,22 @@ class Producer:
             _, error, self.id = client.ask(frame(22, 1, pack("hi", -1, 60_000))).take("ihq")
             assert error == 0
 
-    def produce(self):
+    def batch(self):
         identity = (self.id, 0, self.sequence) if self.id >= 0 else (-1, -1, -1)
         checked = pack("hiqqqhii", 0, 0, 1 << 41, 1 << 41, *identity, 1) + RECORD
-        batch = pack("qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
-        response = self.client.ask(produce_request(TOPIC, batch))
-        assert first_partition_error(response) == 0
         self.sequence += 1
+        return pack("qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
+
+    def produce_to_all(self, topic, partitions):
+        batch = blob(self.batch())
+        parts = of_topic(topic, [pack("i", partition) + batch for partition in range(partitions)])
+        response = self.client.ask(frame(0, 7, pack("hhi", -1, -1, 60_000) + parts))
+        assert (response.take("i"), response.text(), response.take("i")) == (1, topic, partitions)
+        return {response.take("ihqqq")[1] for _ in range(partitions)}
+
+    def produce(self):
+        response = self.client.ask(produce_request(TOPIC, self.batch()))
+        assert first_partition_error(response) == 0
         self.last_offset = response.take("q")
 
 
@@ -108,10 +127,10 @@ class Consumer:
         self.receive()
 
 
-def create_topic(client):
-    topic = string(TOPIC) + pack("ih", 1, 1) + array([]) + array([])
+def create_topic(client, name=TOPIC, partitions=1):
+    topic = string(name) + pack("ih", partitions, 1) + array([]) + array([])
     response = client.ask(frame(19, 2, array([topic]) + pack("ib", 60_000, 0)))
-    assert (response.take("ii"), response.text(), response.take("h")) == ((0, 1), TOPIC, 0)
+    assert (response.take("ii"), response.text(), response.take("h")) == ((0, 1), name, 0)
 
 
 def measure(server):
@@ -132,6 +151,13 @@ def measure(server):
 
         both = server.per_call(wait_for_a_record)
         counts["waiting fetch in a session"] = both - counts["produce"]
+        create_topic(writer, WIDE_TOPIC, WIDE_PARTITIONS)
+        wide = Producer(writer, True)
+
+        def produce_to_all():
+            assert wide.produce_to_all(WIDE_TOPIC, WIDE_PARTITIONS) == {0}
+
+        counts["wide produce"] = server.per_call(produce_to_all)
     return counts
 
 
@@ -149,3 +175,8 @@ def test_a_steady_request_makes_at_most_half_the_allocations_of_the_release(coun
     print(f"\n{load}: {counts[load]:.1f} allocations, {RELEASED[load]} in the release")
     # Every request allocates its frame: less means that the counter sees nothing.
     assert 1 <= counts[load] <= RELEASED[load] / 2
+
+
+def test_a_produce_to_many_partitions_allocates_only_the_copy_of_each_batch(counts):
+    print(f"\nwide produce: {counts['wide produce']:.1f} allocations")
+    assert WIDE_PARTITIONS <= counts["wide produce"] <= WIDE_PARTITIONS + 12

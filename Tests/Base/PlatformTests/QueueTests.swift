@@ -1,5 +1,6 @@
-import Platform
 import Testing
+
+@testable import Platform
 
 @Suite struct QueueTests {
     @Test(arguments: 1...20 as ClosedRange<UInt64>)
@@ -20,6 +21,13 @@ import Testing
             #expect(queue.count == put - taken)
             #expect(queue.isEmpty == (put == taken))
         }
+    }
+
+    @Test func `the memory of a burst is given back`() {
+        var queue = Queue<Int>()
+        for value in 0..<10_000 { queue.append(value) }
+        #expect((0..<10_000).allSatisfy { queue.popFirst() == $0 })
+        #expect(queue.places.count <= 256)
     }
 
     @Test func `what was taken is let go of at once`() {

@@ -63,6 +63,29 @@ import Testing
         #expect(node.applied == LogIndex(2))
     }
 
+    @Test func `a recycled Ready says nothing of the turn before`() throws {
+        var node = try makeNode()
+        var ready = Ready(number: 0)
+        var turns: [String] = []
+        node.campaign()
+        for value in 0..<2 as Range<UInt8> {
+            while node.takeReady(into: &ready) {
+                let state = ready.softState.map { " \($0.role)" } ?? ""
+                turns.append(
+                    "\(ready.entries.map(\.index)) \(ready.committedEntries.map(\.index))"
+                        + " \(ready.mustSync)\(state)"
+                )
+                log.write(ready)
+                node.onPersisted(ready.number)
+                if let last = ready.committedEntries.last { node.onApplied(last.index) }
+                node.recycle(&ready)
+            }
+            try node.propose(RaftPayload(copying: [value]))
+        }
+        let election = ["[] [] true candidate", "[1] [] true leader", "[] [1] false"]
+        #expect(turns == election + ["[2] [] true", "[] [2] false"])
+    }
+
     @Test func `several writes are in flight and a later one covers the earlier`() throws {
         var node = try makeLeader()
         var numbers: [UInt64] = []

@@ -29,6 +29,15 @@ import Testing
         try fixture.checkAll()
     }
 
+    @Test func `planning a flush makes no place for batches that were not written ahead`() throws {
+        let fixture = try LogFixture()
+        fixture.append(count: 30)
+        let work = try #require(fixture.log.beginFlush(now: 0, membership: ByteSlice()))
+        #expect(work.batches.count == 30)
+        #expect(work.places.isEmpty)
+        #expect(work.byteCount == fixture.bytes(from: 0).count)
+    }
+
     @Test func `many small flushes write what one large would`() throws {
         let one = try LogFixture()
         let many = try LogFixture()

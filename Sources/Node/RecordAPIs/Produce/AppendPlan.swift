@@ -108,6 +108,9 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         endCall()
     }
 
+    /// The partitions that its arrays have space for.
+    var capacity: Int { targets.capacity }
+
     private var proxy: ProduceProxy? {
         guard let proxy = handler?.proxy, case .client = sender else { return nil }
         return proxy
@@ -372,9 +375,10 @@ final class AppendPlan: WaitingRequest, @unchecked Sendable {
         handler.barrier.produces[loop.index].end(generation)
         sender.respond(to: self, in: cache)
         // The client chooses the length of a name, and errors may quote it.
-        guard max(targets.count, request.topicData.count) <= AppendPlanPool.maxPartitions,
-            !hasResult({ $0 != .none })
-        else { return }
+        guard request.topicData.count <= AppendPlanPool.maxTopics, !hasResult({ $0 != .none })
+        else {
+            return
+        }
         for index in lastResponse.responses.indices { lastResponse.responses[index].name = "" }
         request = ProduceRequest()
         transaction = nil

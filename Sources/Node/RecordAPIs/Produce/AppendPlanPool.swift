@@ -1,17 +1,28 @@
 /// The finished plans of one event loop, which later produces reuse with their arrays and calls.
 final class AppendPlanPool: @unchecked Sendable {
     // Unchecked: confined to its loop.
-    private static let capacity = 256
-    /// A plan for more topics or partitions is not kept, which bounds the pool's memory.
-    static let maxPartitions = 8
+    /// Partitions that all its plans have space for together; this bounds the pool's memory.
+    private static let capacity = 4096
+    /// A plan counts as at least so many partitions.
+    private static let leastWeight = 16
+    /// A plan for more topics is not kept: each topic's part of the response keeps its own space.
+    static let maxTopics = 8
 
     private var plans: [AppendPlan] = []
+    private var weight = 0
+
+    private static func weight(of plan: AppendPlan) -> Int { max(leastWeight, plan.capacity) }
 
     /// A plan to which nothing else refers any more, if there is one.
     func take() -> AppendPlan? {
-        guard var plan = plans.popLast(), isKnownUniquelyReferenced(&plan) else { return nil }
-        return plan
+        guard var plan = plans.popLast() else { return nil }
+        weight -= Self.weight(of: plan)
+        return isKnownUniquelyReferenced(&plan) ? plan : nil
     }
 
-    func add(_ plan: AppendPlan) { if plans.count < Self.capacity { plans.append(plan) } }
+    func add(_ plan: AppendPlan) {
+        guard weight + Self.weight(of: plan) <= Self.capacity else { return }
+        weight += Self.weight(of: plan)
+        plans.append(plan)
+    }
 }
