@@ -110,7 +110,10 @@ package struct CachingSection: PartitionState, Equatable {
         }
     }
 
-    package mutating func truncate(at end: Int64) {}
+    /// A log that is restored from before a loss must not skip that loss's offsets later.
+    package mutating func truncate(at end: Int64) {
+        if let loss, loss.offsets.lowerBound > end { (self.loss, lossCount) = (nil, 0) }
+    }
 
     package static func memory(in memory: StateMemory) -> MemoryShare? { nil }
 

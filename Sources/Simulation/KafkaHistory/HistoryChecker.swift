@@ -97,7 +97,8 @@ package struct HistoryChecker {
         var readers = ReaderChecks(
             replicas,
             compacted: compacted,
-            transactional: transactions.topics
+            transactional: transactions.topics,
+            losses: losses
         )
         report { readers.check(events, $0) }
         report { ServerChecks.checkWatermarks(events, $0) }

@@ -128,7 +128,11 @@ private struct ReplicaSteps: Sendable {
         }
         if election.survivor == nodeID,
             replica.state == .complete || election.stage == .pendingUnclean,
-            partition.replica.forceLeadership(in: Term(UInt64(clamping: election.epoch)))
+            partition.replica.forceLeadership(
+                in: Term(UInt64(clamping: election.epoch)),
+                // Without a mark it may still lack what the other replicas had cached.
+                announcesLoss: replica.state != .complete && partition.configuration.cachesWrites
+            )
         {
             shard.environment.log.warning(
                 "a partition without a majority goes on from this node's replica",

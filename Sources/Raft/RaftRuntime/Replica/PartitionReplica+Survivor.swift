@@ -37,10 +37,13 @@ extension PartitionReplica {
     }
 
     /// See `RaftNode.forceLeadership(in:)`; false if it cannot, or need not.
-    package func forceLeadership(in term: Term) -> Bool {
+    ///
+    /// With `announcesLoss` the term begins with the notice of ``announceLoss(with:)``.
+    package func forceLeadership(in term: Term, announcesLoss: Bool = false) -> Bool {
         let isDone = node.isForcingLeadership || (isAlone && node.role == .leader)
         guard canForceLeadership, !isDone else { return false }
         node.forceLeadership(in: term)
+        if announcesLoss { node.voteForLongestLog() }
         markDirty()
         return true
     }

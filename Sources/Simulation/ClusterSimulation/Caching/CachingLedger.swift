@@ -26,6 +26,8 @@ final class CachingLedger {
     /// Those that get `write.caching`; at least one other stays without, unless there is only one.
     let topics: [String]
     private(set) var lastLosses: [TopicPartition: Range<Int64>] = [:]
+    /// Of the cluster that this one is restored from; a recovery point may name them.
+    private(set) var inheritedLosses: [TopicPartition: [Range<Int64>]] = [:]
     private unowned let world: ClusterWorld
     /// Remembered, since no node has metadata while all of them start.
     private var places: [UInt64: TopicPartition] = [:]
@@ -54,6 +56,7 @@ final class CachingLedger {
             guard case .cacheLoss(let place, let offsets, _) = event.what,
                 offsets.lowerBound < state.offsets(of: place)?.upperBound ?? 0
             else { continue }
+            inheritedLosses[place, default: []].append(offsets)
             world.record(.cacheLoss(place, offsets: offsets, since: .max))
         }
     }

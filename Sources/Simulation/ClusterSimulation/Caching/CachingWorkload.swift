@@ -76,7 +76,10 @@ struct CachingWorkload: @unchecked Sendable {
                 var reported: [TopicPartition: Range<Int64>] = [:]
                 for found in health.cachedWrites {
                     let place = TopicPartition(topic: found.topic, partition: found.partition)
-                    reported[place] = found.losses?.offsets
+                    guard let offsets = found.losses?.offsets,
+                        ledger.inheritedLosses[place]?.contains(offsets) != true
+                    else { continue }
+                    reported[place] = offsets
                 }
                 if reported == ledger.lastLosses { return }
                 world.tell("node \(node.id) reports the losses of \(reported.keys.sorted())")

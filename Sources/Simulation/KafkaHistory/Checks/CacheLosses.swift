@@ -78,3 +78,10 @@ struct CacheLosses {
         return kept
     }
 }
+
+extension [Range<Int64>] {
+    /// The first offset from this one on that none of the ranges skips.
+    func nextOffset(from offset: Int64) -> Int64 {
+        first { $0.contains(offset) }.map { nextOffset(from: $0.upperBound) } ?? offset
+    }
+}

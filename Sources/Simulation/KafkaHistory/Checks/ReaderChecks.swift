@@ -12,13 +12,16 @@ struct ReaderChecks {
     private let compacted: Set<String>
     /// Their consumers skip offsets; ``CommittedReadChecks`` knows which.
     private let transactional: Set<String>
+    private let losses: CacheLosses
     private var positions: [Reader: Int64] = [:]
 
     init(
         _ replicas: [TopicPartition: [ReplicaContent]],
         compacted: Set<String>,
-        transactional: Set<String>
+        transactional: Set<String>,
+        losses: CacheLosses
     ) {
+        self.losses = losses
         self.transactional = transactional
         self.compacted = compacted
         finals = replicas.compactMapValues(\.first)
@@ -57,8 +60,7 @@ struct ReaderChecks {
         _ violate: (HistoryViolation.Rule, String) -> Void
     ) {
         let maySkip = transactional.contains(reader.place.topic)
-        let position = positions[reader]
-        if let expected = position.map({ finals[reader.place]?.nextOffset(from: $0) ?? $0 }),
+        if let expected = positions[reader].map(losses.skipped(in: reader.place).nextOffset),
             maySkip ? entry.offset < expected : entry.offset != expected
         {
             violate(

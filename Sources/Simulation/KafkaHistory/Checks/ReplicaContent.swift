@@ -89,10 +89,7 @@ struct ReplicaContent {
             && offsets.allSatisfy { batch.baseOffset <= $0 && $0 <= batch.lastOffset }
     }
 
-    /// The first offset from this one on that is not skipped.
-    func nextOffset(from offset: Int64) -> Int64 {
-        skipped.first { $0.contains(offset) }.map { nextOffset(from: $0.upperBound) } ?? offset
-    }
+    func nextOffset(from offset: Int64) -> Int64 { skipped.nextOffset(from: offset) }
 
     /// A fetch leaves out the batch of the skipped offsets if records follow it.
     private func follows(_ end: Int64, _ base: Int64) -> Bool {
