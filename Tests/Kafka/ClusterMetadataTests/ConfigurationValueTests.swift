@@ -117,6 +117,19 @@ import Testing
         #expect(try validated("cleanup.policy", "", at: .initial) == "")
     }
 
+    @Test func `write caching needs its level, and yields to a key that asks for earlier syncs`() {
+        #expect(throws: MetadataProblem.self) {
+            try validated("write.caching", "true", at: .level3)
+        }
+        #expect(!effective([:]).cachesWrites)
+        let cached = ["write.caching": "true"]
+        for (key, least) in [("flush.ms", 5000), ("flush.messages", 1_000_000)] {
+            #expect(effective(cached.merging([key: "\(least)"]) { $1 }).cachesWrites)
+            #expect(!effective(cached.merging([key: "\(least - 1)"]) { $1 }).cachesWrites)
+        }
+        #expect(!effective(cached, broker: ["log.flush.interval.ms": "1"]).cachesWrites)
+    }
+
     @Test func `the internal segment size wins, and is listed only where it is set`() {
         let overrides = ["internal.segment.bytes": "100", "segment.bytes": "2000000"]
         #expect(effective(overrides).segmentBytes == 100)

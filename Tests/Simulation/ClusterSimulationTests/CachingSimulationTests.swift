@@ -1,0 +1,26 @@
+import KafkaHistory
+import Platform
+import Simulator
+import Testing
+
+@testable import ClusterSimulation
+
+extension ClusterSimulationTests {
+    @Test(arguments: [(crashed: 1, records: false), (crashed: 3, records: true)])
+    func `cached topics record a loss only if a majority crashes`(crashed: Int, records: Bool) {
+        var plan = ClusterPlan(seed: 1, seconds: 2, faults: [])
+        plan.hasWriteCaching = true
+        var hasLosses = false
+        let outcome = ClusterRun.play(plan) { world, _ in
+            _ = world.simulation.run(for: .seconds(2))
+            world.record(.fault("power cut"))
+            for node in world.nodes.prefix(crashed) { node.cutPower() }
+            for node in world.nodes.prefix(crashed) { node.start() }
+            hasLosses = world.simulation.run(for: .seconds(4)) {
+                world.caching?.lastLosses.isEmpty == false
+            }
+        }
+        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+        #expect(hasLosses == records)
+    }
+}
