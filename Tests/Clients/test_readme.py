@@ -176,6 +176,7 @@ UNLISTED |= {
     "streams.session.timeout.ms",
     "streams.task.offset.interval.ms",
     "streams.version",
+    "write.caching",
 }
 
 
