@@ -25,6 +25,10 @@ struct BatchWindow {
     private var first = 0
     /// Place of the first batch that is in no segment.
     private var firstUnflushed = 0
+    /// The batches since the last ``takeUnflushed()``, listed while the processor has them cached.
+    ///
+    /// Listing thousands at once would stall the loop for milliseconds, on their reference counts.
+    private var untaken: [RecordBatch] = []
     private var end = 0
     private(set) var memory = 0
     private(set) var unflushedBytes = 0
@@ -45,6 +49,7 @@ struct BatchWindow {
             isGap: batch.isGap
         )
         slots.append(slot)
+        untaken.append(batch)
         memory += slot.memory
         unflushedBytes += batch.bytes.count
         return slot.memory
@@ -130,6 +135,12 @@ struct BatchWindow {
 
     var unflushed: [RecordBatch] {
         slots[firstUnflushed...].map { RecordBatch(committed: $0.bytes) }
+    }
+
+    /// The same for a flush; only one that follows a failure has to list them again.
+    mutating func takeUnflushed() -> [RecordBatch] {
+        defer { untaken = [] }
+        return untaken.count == slots.count - firstUnflushed ? untaken : unflushed
     }
 
     var unflushedNewestFirst: some Sequence<RecordBatch> {

@@ -302,7 +302,7 @@ package final class PartitionLog: @unchecked Sendable {
         checkpoint.membership = membership()
         retention.segmentGrowth.observe(logEndOffset, at: now)
         var work = begin(checkpoint, format, now: now)
-        work.batches = tail.unflushed
+        work.batches = tail.takeUnflushed()
         // What was deleted before it got to a segment never does, where that leaves no gap.
         if segments.isEmpty, !hasWrittenAhead {
             work.batches.removeAll { $0.nextOffset <= logStartOffset }

@@ -26,6 +26,22 @@ import Testing
         }
     }
 
+    @Test func `a flush takes all that is unflushed, also after one that failed`() {
+        var window = BatchWindow()
+        func take(afterAppending offsets: Range<Int64>) -> [Int64] {
+            for offset in offsets {
+                let batch = RecordBatch.gap(.zero..<Offset(1), leaderEpoch: .none)
+                batch.assign(baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(1))
+                _ = window.append(batch)
+            }
+            return window.takeUnflushed().map(\.baseOffset.rawValue)
+        }
+        #expect(take(afterAppending: 0..<2) == [0, 1])
+        #expect(take(afterAppending: 2..<4) == [0, 1, 2, 3])
+        _ = window.markFlushed(through: Offset(4))
+        #expect(take(afterAppending: 4..<5) == [4])
+    }
+
     @Test func `gap batches are left out, unless no record follows`() {
         var window = BatchWindow()
         let batches = (0..<9).map { (offset: Int64) -> RecordBatch in
