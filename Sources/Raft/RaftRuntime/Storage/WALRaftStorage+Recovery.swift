@@ -1,10 +1,7 @@
 package import Bytes
+import Platform
 package import Raft
 package import WriteAheadLog
-
-#if CHRONIK_PLANT
-import Platform
-#endif
 
 /// What of a group may have been lost with a damaged part of the WAL.
 ///
