@@ -15,7 +15,13 @@ from broker import ENVIRONMENT, ROOT, SERVER
 from manual import BLOCK_SECONDS, BLOCKS, PAGES
 
 # Properties of clients, which are no settings of the broker.
-CLIENT_PROPERTIES = {"enable.idempotence", "fetch.min.bytes", "group.protocol", "transaction.timeout.ms"}
+CLIENT_PROPERTIES = {
+    "auto.offset.reset",
+    "enable.idempotence",
+    "fetch.min.bytes",
+    "group.protocol",
+    "transaction.timeout.ms",
+}
 
 
 @pytest.mark.parametrize("section", manual.sections(manual.BROKER))
