@@ -12,7 +12,9 @@ import RaftRuntime
 /// Confined to the partition's loop.
 final class CachedPartition: EntryCachePolicy {
     /// No cached offset lies further beyond the segments, so a loss that skips as many reuses none.
-    static let maxOffsets = TopicWriteCaching.flushMessages
+    ///
+    /// A release that lowered it would skip too few after an earlier release's crash.
+    static let maxOffsets: Int64 = 1_000_000
 
     /// Cached entries of this age are flushed; at twice the age the WAL takes them.
     private static let flushAge = Int64.milliseconds(2 * TopicWriteCaching.syncMilliseconds / 5)
@@ -41,7 +43,7 @@ final class CachedPartition: EntryCachePolicy {
     func mayCache(_ entry: RaftEntry) -> Bool {
         let payload = ByteSlice(entry.payload)
         guard payload.isRecordBatchEntry, let batch = RecordBatch(entry: payload),
-            !mustBeSynced(batch)
+            !mustBeSynced(batch), !partition.log.hasFailedWrite
         else { return false }
         let unflushed = batch.nextOffset.rawValue - partition.log.flushedOffset.rawValue
         if unflushed > Self.maxOffsets / 2 { owner.requestFlush(partition) }

@@ -131,7 +131,8 @@ private struct ReplicaSteps: Sendable {
             partition.replica.forceLeadership(
                 in: Term(UInt64(clamping: election.epoch)),
                 // Without a mark it may still lack what the other replicas had cached.
-                announcesLoss: replica.state != .complete && partition.configuration.cachesWrites
+                announcesLoss: election.stage == .pendingUnclean
+                    && partition.configuration.cachesWrites
             )
         {
             shard.environment.log.warning(

@@ -62,6 +62,9 @@ extension PartitionLog {
     /// Whether a new segment could need the name of a file that is yet to be removed.
     var hasRetiredNameAhead: Bool { manifest.retired.contains { $0.baseOffset >= flushedOffset } }
 
+    /// Meanwhile ``flushedOffset`` may lie beyond what a start would find.
+    package var hasFailedWrite: Bool { writers.hasFailed }
+
     /// Whether a flush that began now would only adopt.
     package var canFlushBesideWrites: Bool {
         guard writers.flush == .idle, !writers.hasFailed, !hasRetiredNameAhead else { return false }
