@@ -104,6 +104,8 @@ final class LinkRouter: @unchecked Sendable {
             warn("a link is delayed", mirror, reason)
         }
         CoverageMark.mirrorPostponed.hit()
+        // Leaving the idle partitions counts as an answer, which would undo this.
+        activate(mirror)
         mirror.source.postpone(reason, isRoutine: isRoutine, at: now)
         remove(mirror)
         add(mirror)
@@ -111,6 +113,7 @@ final class LinkRouter: @unchecked Sendable {
 
     func suspect(_ mirror: PartitionMirror, of failure: MirrorFailure) {
         guard members[mirror.id]?.mirror === mirror else { return }
+        activate(mirror)
         mirror.source.suspect(failure, logEnd: mirror.end, at: now)
         guard mirror.source.failure == nil else { return fail(mirror, with: failure) }
         remove(mirror)

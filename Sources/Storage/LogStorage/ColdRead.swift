@@ -55,7 +55,8 @@ package struct ColdRead: Sendable {
             {
                 return found
             }
-            reader.expect(span, chunkBytes: .max)
+            // The first batch's length may be damaged, and is confirmed only when it is taken.
+            reader.expect(min(span, limit), chunkBytes: .max)
             var runs = BatchRuns()
             let found = try collect(&reader) { batch, _ in
                 runs.append(batch.bytes)

@@ -26,7 +26,8 @@ struct IndexTail: Sendable {
 /// that two such ranges never join.
 struct UnwrittenIndexes: Sendable {
     private static let mostBytes = 32 << 10
-    private static let mostLogBytes = 16 << 20
+    /// Damage to a header costs all batches up to the next entry, so this is no more than a large batch.
+    private static let mostLogBytes = 1 << 20
 
     var offsets = IndexTail(written: .max)
     var timestamps = IndexTail(written: .max)

@@ -66,7 +66,7 @@ import Testing
         try check(fixture)
     }
 
-    @Test(arguments: [(1_700, 10), (17, 1 << 20)])
+    @Test(arguments: [(1_700, 10), (17, 64 << 10)])
     func `they are written when they or their batches are many`(count: Int, valueBytes: Int) throws
     {
         let fixture = try makeFixture()
