@@ -100,7 +100,7 @@ def test_the_reference_is_the_server_s_own():
 # Settings of consumers.
 CLIENT_PROPERTIES |= {"group.instance.id", "group.protocol", "group.remote.assignor", "max.poll.interval.ms"}
 # Settings of producers.
-CLIENT_PROPERTIES |= {"connections.max.idle.ms", "metadata.max.age.ms"}
+CLIENT_PROPERTIES |= {"connections.max.idle.ms", "linger.ms", "metadata.max.age.ms"}
 # Of moving applications to another cluster.
 CLIENT_PROPERTIES |= {"application.id", "bootstrap.servers"}
 # Of logins with tokens.
