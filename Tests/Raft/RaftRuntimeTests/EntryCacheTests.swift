@@ -91,9 +91,11 @@ import Testing
     }
 
     @Test func `the mark does not make damage look harmless`() throws {
-        follower.storage.abstain(until: Term(2), .damagedLog)
         try follower.append(cached(1))
-        try restart()
+        follower.machine.settle()
+        try follower.crash()
+        follower.storage.abstain(until: Term(2), .damagedLog)
+        try follower.start()
         #expect(follower.storage.abstention == Abstention(until: Term(3), reason: .damagedLog))
     }
 }

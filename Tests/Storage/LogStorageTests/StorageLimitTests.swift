@@ -106,7 +106,8 @@ import Testing
         #expect(!disk.paths.contains { $0.hasSuffix(LogFixture.name(3)) })
     }
 
-    @Test func `a read returns what it has checked, though the file is removed meanwhile`() throws {
+    /// The fetch then reads again, as it does when the file was gone before the read began.
+    @Test func `a read whose file is removed meanwhile names it, and returns no region`() throws {
         let log = try Self.makeLog(records: 1)
         try log.restart()
         let files = log.log.segments[0].files
@@ -117,8 +118,9 @@ import Testing
             return count
         }
         defer { log.disk.shortRead = nil }
-        let batch = try RecordBatch.framed(try LogFixture.contents(of: read.perform().records))
-        #expect(batch.isIntact && Self.logFiles(log).isEmpty)
+        let damage = #expect(throws: SegmentDamage.self) { try read.perform() }
+        #expect(damage?.path == files.logPath && damage?.reason == "the file is missing")
+        #expect(Self.logFiles(log).isEmpty)
     }
 
     @Test func `the length of a long batch is confirmed by the next header alone`() throws {

@@ -404,7 +404,7 @@ final class PartitionNode: @unchecked Sendable {
         mayFollow: Bool = true,
         nearNodes: [Int32] = []
     ) throws -> ReadOutcome {
-        let item = ReadItem(
+        var item = ReadItem(
             groupID: PartitionCluster.group,
             offset: offset,
             maxBytes: 1 << 20,
@@ -413,7 +413,8 @@ final class PartitionNode: @unchecked Sendable {
             mayFollow: mayFollow,
             nearNodes: nearNodes
         )
-        return try on {
+        item.copies = true
+        return try on { [item] in
             var outcomes: [ReadOutcome] = []
             await $0.read([item], into: &outcomes)
             return outcomes[0]

@@ -219,10 +219,10 @@ import Testing
         try produce(to: 0, in: cluster)
         // The leader must have heard that they have it.
         _ = cluster.simulation.run(for: .milliseconds(500))
-        let consumer = try Consumer(cluster, partitions: 1)
         for (rack, near) in [(1, -1), (2, 2), (3, 3), (4, -1)] as [(Int, Int32)] {
+            // A connection that asks for the same offset again is served by the leader.
+            let consumer = try Consumer(cluster, partitions: 1)
             consumer.next.rackId = "rack\(rack)"
-            consumer.next.topics = FetchRequest(Self.topic, 0, from: 0).topics
             let found = try consumer.fetch()
             #expect(found.map(\.preferredReadReplica) == [near])
             #expect(found.map(\.hasRecords) == [near == -1])

@@ -196,7 +196,7 @@ private final class StoppedNode {
         let node = try StoppedNode(killed: killed)
         let paths = node.original.keys.sorted().filter { path in
             !path.contains("/t-1/") && !path.hasSuffix(DirectoryLayout.scrubProgressName)
-                && !path.hasSuffix(".free")
+                && !path.hasSuffix(".free") && !path.hasSuffix("checkpoint.tmp")
                 && (node.original[path] != [] || (fault == .delete && path.hasSuffix(".volume")))
         }
         try #require(paths.count > 15)

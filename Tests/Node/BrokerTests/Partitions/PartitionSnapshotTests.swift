@@ -451,6 +451,8 @@ import Testing
         late.cutPower()
         for round in 0..<10 {
             try Self.fill(leader, 10, from: 10 * round)
+            // For two election timeouts a silent follower may be one that is catching up.
+            cluster.run(200)
             try leader.flush()
         }
         let info = try #require(leader.partition?.replica.info)

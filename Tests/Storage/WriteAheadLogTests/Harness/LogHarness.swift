@@ -133,7 +133,9 @@ final class LogHarness: @unchecked Sendable {
     /// Each operation of that kind on a file of the log takes so long from now on.
     func charge(_ slow: FaultyFileSystem.Operation, _ nanoseconds: Int64) {
         files.failure = { [unowned self] operation, path in
-            if operation == slow && path.hasSuffix(".wal") { machine.clock.now += nanoseconds }
+            // An open file keeps the name under which it was prepared.
+            let isLog = path.hasSuffix(".wal") || FileName.isUnfinished(String(path.dropFirst(5)))
+            if operation == slow && isLog { machine.clock.now += nanoseconds }
             return nil
         }
     }
