@@ -58,18 +58,17 @@ import Testing
         try cluster.eventually("node 3 is out of sync") { inSync() == 0 }
         cluster.machine(3).start()
         let began = cluster.simulation.clock.now
-        // 1 MB/s. The backlog of 2 MB shrinks at the snapshot rate, which takes up to 8 s.
+        // 1 MB/s. The backlog of 2 MB shrinks at the snapshot rate, less what arrives between rounds.
         let count = try Self.produce(
             to: cluster,
             partitions: partitions,
             interval: .milliseconds(20)
         ) {
-            inSync() < partitions && $0 < 600
+            inSync() < partitions && $0 < 1_500
         }
         #expect(inSync() == partitions)
-        #expect(
-            cluster.simulation.clock.now - began < .milliseconds(20) * Int64(count) + .seconds(1)
-        )
+        // The produces have stayed above three times the snapshot rate.
+        #expect(cluster.simulation.clock.now - began < .milliseconds(26) * Int64(count))
         // The rate still holds; the last entries come from the Raft log.
         #expect(cluster.simulation.clock.now - began > .seconds(2))
         let content = try cluster.content(of: Self.topic, on: cluster.machine(3))
