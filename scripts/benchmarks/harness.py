@@ -1,6 +1,7 @@
 """Starts brokers and the load generator."""
 
 import contextlib
+import functools
 import importlib
 import json
 import os
@@ -73,6 +74,16 @@ class Launch:
     certificate: Path | None = None
 
 
+FINAL_DELETIONS = "undo.retention.ms=0"
+
+
+@functools.cache
+def keeps_deleted_topics(server: Path) -> bool:
+    """Earlier runs' topics would then fill the disk. Releases before 0.4.0 refuse the setting."""
+    check = [str(server), "standalone", "--config-check", "--set", FINAL_DELETIONS]
+    return subprocess.run(check, capture_output=True, check=False).returncode == 0
+
+
 class Broker:
     def __init__(self, launch: Launch, data: Path, mode: str) -> None:
         self.address, self.tls_address, self.admin = (f"127.0.0.1:{free_port()}" for _ in range(3))
@@ -80,6 +91,8 @@ class Broker:
         if pem := launch.certificate:
             listeners = f"PLAINTEXT://{self.address},SSL://{self.tls_address}"
             settings = [f"ssl.cert.file={pem}", f"ssl.key.file={pem}", *settings]
+        if keeps_deleted_topics(launch.server):
+            settings = [FINAL_DELETIONS, *settings]
         self.command = [str(launch.server), mode, "--listen-addr", listeners]
         self.command += ["--admin-addr", self.admin, "--data-dir", str(data)]
         self.command += [part for setting in settings for part in ("--set", setting)]
