@@ -14,14 +14,15 @@ from benchmarks.scenarios import Runner
 
 from broker import SERVER
 
+# The file is in memory, so that a slow disk cannot stand in for the model.
 WRITER = """
-import os, sys, time
-file = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+import os, time
+file = os.memfd_create("volume")
 began = time.monotonic()
 for _ in range(10):
-    os.pwrite(file, b"x" * 500_000, 0)
+    os.pwrite(file, b"x" * 2_500_000, 0)
     os.fdatasync(file)
-print(time.monotonic() - began, os.pread(os.open(sys.argv[1], os.O_RDONLY), 3, 0).decode())
+print(time.monotonic() - began, os.pread(file, 3, 0).decode())
 """
 
 
@@ -50,7 +51,7 @@ def test_every_kind_of_client_gets_all_its_records_through(tmp_path):
 
 def test_the_slow_volume_holds_synced_writes_to_its_bandwidth(tmp_path):
     environment = os.environ | {"LD_PRELOAD": str(contenders.build_slow_volume(tmp_path))}
-    command = [sys.executable, "-c", WRITER, tmp_path / "file"]
+    command = [sys.executable, "-c", WRITER]
     seconds, content = subprocess.check_output(command, env=environment, text=True).split()
-    # 5 MB at 125 MB/s, less the burst. The model sleeps, so no machine is too fast for this.
-    assert float(seconds) >= 0.02 and content == "xxx"
+    # 25 MB at 125 MB/s, less the burst. The model sleeps, so no machine is too fast for this.
+    assert float(seconds) >= 0.18 and content == "xxx"

@@ -97,6 +97,11 @@ ssize_t pread(int fd, void *bytes, size_t count, off_t offset) {
     return got;
 }
 
+// The names under which a program built with _FILE_OFFSET_BITS=64 calls them.
+__typeof__(pwritev64) pwritev64 __attribute__((alias("pwritev")));
+__typeof__(pwrite64) pwrite64 __attribute__((alias("pwrite")));
+__typeof__(pread64) pread64 __attribute__((alias("pread")));
+
 // Runs `real` on `fd`, and charges what the descriptors from `first` to `last` have not synced.
 static int sync_files(int (*real)(int), int fd, int first, int last, bool commits_journal) {
     long start = now(), bytes = 0, ios = 0;
