@@ -176,6 +176,33 @@ def test_a_thousand_stalled_readers_of_ever_newer_records(capped):
     assert capped.metric("chronik_memory_held_bytes") > MIB
 
 
+def test_a_small_fetch_counts_the_partitions_of_its_session(tmp_path):
+    count = 50_000
+
+    def request(session, epoch, wait_ms, topics):
+        terms = pack("iiiibii", -1, wait_ms, 1, MIB, 0, session, epoch)
+        return frame(1, 7, terms + topics + array([]))
+
+    def wait_until_counted(is_counted):
+        deadline = time.monotonic() + 30
+        while (broker.metric("chronik_memory_held_bytes") > count * 256) != is_counted:
+            assert time.monotonic() < deadline
+
+    asked = of_topic("empty", (pack("iqqi", p, 0, -1, 1) for p in range(count)))
+    broker = CappedBroker(tmp_path / "data").start()
+    try:
+        assert creation_error(broker, "empty") == 0
+        with RawClient(broker) as client:
+            _, error, session = client.ask(request(0, 0, 0, asked)).take("ihi")
+            assert error == 0 and session != 0
+            wait_until_counted(False)
+            client.socket.sendall(request(session, 1, 600_000, array([])))
+            wait_until_counted(True)
+        wait_until_counted(False)
+    finally:
+        assert broker.stop() == 0
+
+
 # Each of these exceeds one limit of docs/reference/limits.md, and checks the stated outcome.
 
 

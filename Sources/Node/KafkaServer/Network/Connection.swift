@@ -51,8 +51,6 @@ actor Connection: LoopActor, ResponseOwner {
     private static let checksOfAStall = 3
     /// A reader that is slow but not stalled keeps its share of a full pool for ten seconds at least.
     private static let checksOfASlowWrite = 11
-    /// Fewer list elements than this are not worth counting as memory.
-    private static let leastCountedElements = 64
     /// A request up to this length starts even while the node's memory is exhausted.
     private static let smallRequestBytes = 1 << 10
     /// Requests of this size may not wait for long while it is.
@@ -162,7 +160,9 @@ actor Connection: LoopActor, ResponseOwner {
             } else {
                 try router.begin(frame, from: client, response)
             }
-            if response.elements >= Self.leastCountedElements { countElements(of: response) }
+            if response.elements >= MessageLimits.leastCountedElements {
+                countElements(of: response)
+            }
             if holdsLargeRequests { watchForStall(after: response) }
             return true
         } catch {

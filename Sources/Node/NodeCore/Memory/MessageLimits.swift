@@ -3,6 +3,8 @@ package struct MessageLimits: Sendable {
     /// What a list element is taken to cost while its request is in progress: the decoded value, the
     /// handler's state for it, and its part of the response.
     package static let bytesPerElement = 512
+    /// Fewer list elements than this are not worth counting as memory.
+    package static let leastCountedElements = 64
 
     /// Of a request other than Produce, whose strings are copied when it is decoded.
     package let maxRequestBytes: Int

@@ -64,6 +64,8 @@ struct FetchReader {
     var results = FetchResults()
     /// How many of the results are of partitions that cannot be read.
     private var refusedCount = 0
+    /// What the budget holds for the results.
+    private var resultBytes = 0
     /// The places of the partitions that the last round has read, in the order of their turns.
     private var reading: [Int] = []
     private var round = Round()
@@ -104,6 +106,7 @@ struct FetchReader {
     /// Releases the records and their charge; call it once the connection counts the response.
     mutating func end() {
         charge.releaseAll()
+        countResults(0)
         session = spare
         shards.end()
         results.empty()
@@ -114,6 +117,7 @@ struct FetchReader {
     private mutating func collectDue() {
         session.collectChanges()
         guard results.found.count < session.due.count else { return }
+        countResults(session.due.count)
         results.found.reserveCapacity(session.due.count)
         let now = session.terms.nearNodes.isEmpty ? nil : client.loop.clock.monotonicNanoseconds
         for slot in session.due[results.found.count...] {
@@ -134,6 +138,14 @@ struct FetchReader {
             }
         }
         results.sort()
+    }
+
+    /// A request is counted for the partitions that it names, but a session makes others due.
+    private mutating func countResults(_ count: Int) {
+        let bytes = count < MessageLimits.leastCountedElements ? 0 : count * Self.bytesPerResult
+        guard bytes != resultBytes else { return }
+        budget.add(bytes - resultBytes)
+        resultBytes = bytes
     }
 
     /// Counts the records of the response as fetched.
@@ -218,6 +230,8 @@ struct FetchReader {
         }
     }
 
+    /// A partition's result, and its read or its part of the response.
+    private static let bytesPerResult = 512
     private static let pause = Int64.milliseconds(5)
     /// Lets a gap batch alone arrive after the client's own deadline.
     ///

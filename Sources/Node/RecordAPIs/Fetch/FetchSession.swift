@@ -128,6 +128,7 @@ final class FetchSession: @unchecked Sendable {
 
     /// Updates the partitions that it has, and adds the others at the end.
     func put(_ topics: [FetchRequest.FetchTopic]) {
+        if entries.isEmpty { reserveCapacity(topics.reduce(0) { $0 + $1.partitions.count }) }
         for topic in topics {
             var key = Key(topic: topic.topic, topicID: topic.topicId)
             for partition in topic.partitions {
@@ -137,6 +138,14 @@ final class FetchSession: @unchecked Sendable {
                 listAsDue(slot)
             }
         }
+    }
+
+    /// Growing by doubling would take up to twice the memory for which a request is counted.
+    private func reserveCapacity(_ count: Int) {
+        entries.reserveCapacity(count)
+        keys.reserveCapacity(count)
+        slots.reserveCapacity(count)
+        due.reserveCapacity(count)
     }
 
     private func add(_ key: Key) -> Int {
