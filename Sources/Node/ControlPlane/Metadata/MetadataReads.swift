@@ -25,8 +25,7 @@ extension MetadataService {
             guard case .answered(_, let position)? = try? MetadataAttempt(decoding: answer) else {
                 throw .init(.notController, "node \(leader) does not lead the metadata")
             }
-            await waitForPosition(position, until: deadline)
-            guard appliedEnd >= position else {
+            guard await waitForPosition(position, until: deadline) else {
                 throw .init(.requestTimedOut, "this node lags behind the metadata's leader")
             }
             return pipeline.committed

@@ -339,10 +339,13 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     /// A leader on another node authorizes the command again, by `client`.
+    ///
+    /// A client gets success only for a change that is in force on this node.
     package func write(
         _ command: MetadataCommand,
         for client: ClientIdentity?
     ) async throws(MetadataProblem) -> MetadataAnswer {
+        let isForClient = client != nil
         var command = command
         if image.featureLevel >= .level4 { command.principal = client?.principal.description }
         let client = client.flatMap { published.forwarded($0, by: nodeID) }
@@ -351,7 +354,14 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
             let attempt = await attempt(command, deadline, for: client)
             switch attempt {
             case .answered(let answer, let position):
-                await waitForPosition(position, until: deadline)
+                let isApplied = await waitForPosition(position, until: deadline)
+                guard isApplied || !isForClient else {
+                    throw .init(
+                        .requestTimedOut,
+                        "the metadata leader has processed the request, but node \(nodeID) has not"
+                            + " applied the result; check it on another node"
+                    )
+                }
                 return answer
             case .refused(let problem): throw problem
             case .notLeading(let problem), .unknown(let problem):
@@ -516,9 +526,10 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         .init(result.error, result.message ?? "the metadata could not be committed")
     }
 
-    /// Returns once so much of the log is applied here, at the deadline, or when the replica fails.
-    func waitForPosition(_ position: Int64, until deadline: Int64) async {
+    /// Waits until so much of the log is applied here; false at the deadline, or if the replica fails.
+    func waitForPosition(_ position: Int64, until deadline: Int64) async -> Bool {
         await wait(before: deadline) { _, end in end >= position }
+        return appliedEnd >= position
     }
 
     /// Returns once all configured nodes are registered, or this one has been for two seconds.
