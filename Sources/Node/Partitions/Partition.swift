@@ -423,7 +423,10 @@ package final class Partition: @unchecked Sendable {
         )
     }
 
-    func shareTrimmedLog(_ isAllowed: Bool) { stateMachine.mayShareTrimmedLog = isAllowed }
+    var sharesTrimmedLog: Bool {
+        get { stateMachine.mayShareTrimmedLog }
+        set { stateMachine.mayShareTrimmedLog = newValue }
+    }
 
     /// Checks whether a consumer may read here: below the high watermark of any replica (KIP-392).
     ///

@@ -40,7 +40,9 @@ extension Partition {
             undo.isKept || undo.retention != nil || !undo.copies.isEmpty
             || !log.hidden.entries.isEmpty
         let leads = replica.info.leader == replica.manager.replicaID
-        return !isInternal && configuration.hasOwnRetention && !keepsForUndo
+        // After a majority's crash, the longest cached log may have to refill all others.
+        let mayBeOnlySource = configuration.cachesWrites && !replica.isAlone
+        return !isInternal && configuration.hasOwnRetention && !keepsForUndo && !mayBeOnlySource
             && !log.remote.isTiered && !isUploading && log.logEndOffset > log.visibleStartOffset
             && (replica.isAlone || !leads)
     }

@@ -31,17 +31,22 @@ final class TrimmedLeaders: PartitionObserver {
             log.hidden.droppedBefore == log.logStartOffset
         else { return }
         log.markTrimmed(now: partition.events.shard.environment.clusterClock.now)
-        leadershipChanged(of: partition, to: partition.leaderEpoch)
+        startComparing(partition)
     }
 
-    func leadershipChanged(of partition: Partition, to epoch: Int32?) {
-        partition.shareTrimmedLog(false)
-        guard let epoch, partition.log.trimmed != nil else { return }
+    /// A leader serves only after its first commit, and that may need a snapshot.
+    func leaderChanged(of partition: Partition, to leader: KnownLeader) {
+        startComparing(partition)
+    }
+
+    private func startComparing(_ partition: Partition) {
+        partition.sharesTrimmedLog = false
+        guard partition.log.trimmed != nil, let term = partition.electedTerm else { return }
         let shard = partition.events.shard
         Task(executorPreference: loop) { [loop] in
             var pause = Int64.milliseconds(100)
             var since = loop.clock.monotonicNanoseconds
-            while await shard.compareStarts(of: partition, in: epoch, allRespondSince: &since) {
+            while await shard.compareStarts(of: partition, in: term, allRespondSince: &since) {
                 await loop.sleep(nanoseconds: pause)
                 pause = min(2 * pause, .seconds(2))
             }
@@ -49,14 +54,23 @@ final class TrimmedLeaders: PartitionObserver {
     }
 }
 
+extension Partition {
+    /// The term in which this replica is elected, whether or not it serves yet.
+    fileprivate var electedTerm: Term? {
+        guard !isRemoved, !hasFailed else { return nil }
+        let info = replica.info
+        return info.leader == replica.manager.replicaID ? info.term : nil
+    }
+}
+
 extension PartitionShard {
     /// - Returns: Whether to try again.
     fileprivate func compareStarts(
         of partition: Partition,
-        in epoch: Int32,
+        in term: Term,
         allRespondSince since: inout Int64
     ) async -> Bool {
-        var isDue: Bool { partition.leaderEpoch == epoch && partition.log.trimmed != nil }
+        var isDue: Bool { partition.electedTerm == term && partition.log.trimmed != nil }
         guard isDue else { return false }
         let members = partition.replica.status.membership
         let peers = Set(members.voters + members.outgoingVoters).sorted()
@@ -81,7 +95,15 @@ extension PartitionShard {
         if starts.count < peers.count { since = now }
         // Without any response, a replica that returns would get the snapshot before it is asked.
         let isHarmless = fuller.isEmpty && !starts.isEmpty
-        partition.shareTrimmedLog(isHarmless || now - since >= TrimmedLeaders.handoverTimeout)
+        let isOverdue = now - since >= TrimmedLeaders.handoverTimeout
+        if isOverdue, !isHarmless, !partition.sharesTrimmedLog {
+            environment.log.error(
+                "no replica with more of the log has taken over; one that needs a snapshot now"
+                    + " loses the records that this node's own retention has deleted",
+                ["partition": "\(partition.id)", "before": "\(own)"]
+            )
+        }
+        partition.sharesTrimmedLog = isHarmless || isOverdue
         for (peer, _) in fuller.sorted(by: {
             ($0.start.offset, $0.peer) < ($1.start.offset, $1.peer)
         }) {

@@ -6,6 +6,7 @@ import KafkaProtocol
 import LogStorage
 import Platform
 import Raft
+import RaftRuntime
 import Simulator
 import Testing
 
@@ -108,6 +109,35 @@ import Testing
         try cluster.nodes.waitPlaced(TieredCluster.topic, on: [2, 3])
         try cluster.wait("the start is served") { try earliest(in: cluster) == 0 }
         #expect(try fetch(0, in: cluster).errorCode == ErrorCode.offsetOutOfRange.rawValue)
+    }
+
+    @Test func `a trimmed leader sends the snapshot that its first commit needs`() throws {
+        let cluster = try makeCluster()
+        for node: Int32 in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "7") }
+        try cluster.wait("the followers trim") { try cluster.starts() == [0, 5, 5] }
+        for node: Int32 in [2, 3] { try cluster.alterBroker(node, "log.retention.ms", "-1") }
+        cluster.run(seconds: 1)
+        cluster[2].kill()
+        try cluster.produce(5)
+        try cluster.flush()
+        try cluster.restart(3)
+        try #require(cluster.on(3) { $0.replica.storage.firstIndex } > LogIndex(10))
+        cluster[1].kill()
+        try cluster.restart(2)
+        try cluster.produce(1)
+        #expect(try cluster.leader() == 3 && cluster.starts() == [5, 5])
+    }
+
+    @Test func `a cached partition is not trimmed, as one replica may have to refill the others`()
+        throws
+    {
+        let cluster = try makeCluster([TopicWriteCaching.key: "true"])
+        try cluster.alterBroker(2, "log.retention.ms", "7")
+        try cluster.flush()
+        cluster.run(seconds: 3)
+        #expect(try cluster.starts() == [0, 0, 0])
+        try cluster.alter(TieredCluster.topic, [TopicWriteCaching.key: "false"])
+        try cluster.wait("node 2 trims") { try cluster.starts() == [0, 5, 0] }
     }
 
     @Test func `what an act keeps is not trimmed`() throws {
