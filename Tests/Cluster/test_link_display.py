@@ -8,6 +8,23 @@ from cluster import SECONDS, eventually
 from links import Site
 
 
+def test_a_mirror_is_not_described_as_caching_until_it_is_promoted(cluster_factory):
+    source, target = (Site(cluster_factory, count=1).start() for _ in range(2))
+    source.chronik.run("topic", "create", "orders")
+    target.chronik.run("link", "create", "move", "--from", source.bootstrap)
+    target.chronik.run("link", "status", "move", "--wait", SECONDS)
+    target.chronik.run("config", "set", "--topic", "orders", "write.caching=true", "--yes")
+
+    def describe():
+        printed = target.chronik.run("topic", "describe", "orders", "--format", "json")
+        return json.loads(printed.stdout)
+
+    mirror = describe()
+    assert not mirror["write_caching"] and "until the mirror is promoted" in mirror["risk"]
+    target.chronik.run("link", "promote", "move", "--yes")
+    eventually(lambda: describe()["write_caching"], "the promoted topic caches")
+
+
 def test_a_link_that_is_paused_failed_or_cut_off_has_an_unknown_lag(cluster_factory):
     source, target = (Site(cluster_factory, count=1).start() for _ in range(2))
     node = target.cluster.node(1)

@@ -33,11 +33,14 @@ package struct CachedWrites: Sendable, Equatable {
 
     package let topic: String
     package let partition: Int32
+    /// A mirror does not cache until it is promoted.
+    package let isMirror: Bool
     package let state: State
 
-    package init(topic: String, partition: Int32, state: State) {
+    package init(topic: String, partition: Int32, isMirror: Bool, state: State) {
         self.topic = topic
         self.partition = partition
+        self.isMirror = isMirror
         self.state = state
     }
 
@@ -48,7 +51,7 @@ package struct CachedWrites: Sendable, Equatable {
 
     var json: JSONValue {
         .object([
-            "topic": .string(topic), "partition": .integer(partition),
+            "topic": .string(topic), "partition": .integer(partition), "mirror": .bool(isMirror),
             "losses": .optional(state == .unknown ? nil : Int64(losses?.count ?? 0)),
             "time_ms": .optional(losses?.time),
             "first_offset": .optional(losses?.offsets.lowerBound),

@@ -44,6 +44,7 @@ extension ClusterView {
         for topic in image.sortedTopics {
             let isSet = topic.configs[TopicWriteCaching.key] != nil
             guard isSet || hasLosses else { continue }
+            let isMirror = image.links.configuration(of: topic.id)?.state ?? .promoted != .promoted
             for partition in topic.partitions {
                 let group = partition.groupID
                 // A deposed leader may not know that yet.
@@ -54,7 +55,12 @@ extension ClusterView {
                     losses.map(CachedWrites.State.mayHaveLost)
                     ?? (leaders.isEmpty ? .unknown : .intact)
                 all.append(
-                    CachedWrites(topic: topic.name, partition: partition.index, state: state)
+                    CachedWrites(
+                        topic: topic.name,
+                        partition: partition.index,
+                        isMirror: isMirror,
+                        state: state
+                    )
                 )
             }
         }

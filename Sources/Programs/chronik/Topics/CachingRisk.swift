@@ -7,8 +7,8 @@ struct CachingRisk {
     /// Short, as for an undo hint: a firewall may drop what is sent to the admin port.
     private static let probeMilliseconds = 2_000
 
-    let isInEffect: Bool
-    let text: String
+    private(set) var isInEffect: Bool
+    private(set) var text: String
 
     /// `nil` unless the topic sets `write.caching=true`; `value` gives a key's effective value.
     init?(replicas: Int?, _ context: CommandContext, value: (String) -> String?) {
@@ -49,10 +49,14 @@ struct CachingRisk {
     ) async {
         guard context.target.isChronik, entries.contains(where: { $0.key == TopicWriteCaching.key })
         else { return }
-        let risk = Self(replicas: replicas, context) { key in
+        var risk = Self(replicas: replicas, context) { key in
             entries.first { $0.key == key }?.value
         }
         let found = await partitions(of: topic, context)
+        if risk?.isInEffect == true, found?.first?.json["mirror"]?.boolValue == true {
+            risk?.isInEffect = false
+            risk?.text = "\(TopicWriteCaching.key) is not in effect until the mirror is promoted."
+        }
         let counts = found?.map { $0.json["losses"]?.integerValue } ?? []
         let known = counts.compactMap(\.self).reduce(0, &+)
         let unknown = Cell(text: known > 0 ? "at least \(known)" : "unknown", json: .null)
