@@ -39,21 +39,35 @@ enum ReplicaView {
         var batches: [ByteSlice] = []
         var position = marks.low
         while position < marks.high {
+            // A fetch that waits holds a gap back until its deadline.
+            var found = await fetch(client, node, place, from: position, waitMilliseconds: 0)
             // Without a wait, a fetch from the bucket only begins the download.
             let isLocal = client.world.bucket == nil && client.world.shape.backupStore == nil
-            let wait: Int32 = isLocal ? 0 : 5_000
-            let request = PartitionReader.request(place, position, waitMilliseconds: wait)
-            guard let answer = await client.ask(node, request, version: 11),
-                let part = answer.responses.first?.partitions.first, part.errorCode == 0
-            else { return nil }
-            let fetched = split(part.records?.joined() ?? ByteSlice())
-            guard let next = fetched.last.map({ RecordBatch(committed: $0).nextOffset.rawValue }),
+            if found?.isEmpty == true, !isLocal {
+                found = await fetch(client, node, place, from: position, waitMilliseconds: 5_000)
+            }
+            guard let fetched = found,
+                let next = fetched.last.map({ RecordBatch(committed: $0).nextOffset.rawValue }),
                 next > position
             else { return nil }
             batches += fetched
             position = next
         }
         return (marks.low, marks.high, batches)
+    }
+
+    private static func fetch(
+        _ client: KafkaClient,
+        _ node: Int32,
+        _ place: TopicPartition,
+        from offset: Int64,
+        waitMilliseconds: Int32
+    ) async -> [ByteSlice]? {
+        let request = PartitionReader.request(place, offset, waitMilliseconds: waitMilliseconds)
+        guard let answer = await client.ask(node, request, version: 11),
+            let part = answer.responses.first?.partitions.first, part.errorCode == 0
+        else { return nil }
+        return split(part.records?.joined() ?? ByteSlice())
     }
 
     /// The whole batches that these bytes begin with.
