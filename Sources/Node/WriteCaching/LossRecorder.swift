@@ -20,7 +20,10 @@ final class LossRecorder: LeadershipGate {
     }
 
     func defersServing(_ partition: Partition, in term: Term, on loop: EventLoop) -> Bool {
-        guard nextEntry(of: partition, in: term) != nil else { return false }
+        let (section, end) = (partition.log.writeCaching, partition.log.logEndOffset.rawValue)
+        guard section.suspectsLoss || section.loss?.offsets.contains(end) == true else {
+            return false
+        }
         Task(executorPreference: loop) { await self.run(partition, in: term, on: loop) }
         return true
     }
@@ -64,7 +67,7 @@ final class LossRecorder: LeadershipGate {
         guard let skipped = section.loss?.offsets, skipped.contains(end) else { return nil }
         let gap = RecordBatch.gap(
             Offset(end)..<Offset(skipped.upperBound),
-            leaderEpoch: LeaderEpoch(Int32(truncatingIfNeeded: term.rawValue))
+            leaderEpoch: LeaderEpoch(term)
         )
         return RaftPayload(gap.bytes)
     }

@@ -95,7 +95,7 @@ package final class PartitionRestorer: LeadershipGate {
             manifest.offsets.upperBound > .zero
         {
             let entries = manifest.entries(
-                in: LeaderEpoch(Int32(truncatingIfNeeded: writer.term.rawValue))
+                in: LeaderEpoch(writer.term)
             )
             if log.logEndOffset == .zero { try await writer.commit(.restore(entries.first)) }
             for upload in entries.rest { try await writer.commit(.uploaded(upload)) }
@@ -165,7 +165,7 @@ package final class PartitionRestorer: LeadershipGate {
 
         private func assignOffsets(to batches: [RecordBatch]) -> [ByteSlice] {
             var next = partition.log.logEndOffset
-            let epoch = LeaderEpoch(Int32(truncatingIfNeeded: term.rawValue))
+            let epoch = LeaderEpoch(term)
             for batch in batches {
                 batch.assign(baseOffset: next, leaderEpoch: epoch)
                 next = batch.nextOffset

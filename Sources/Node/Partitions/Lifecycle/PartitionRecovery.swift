@@ -132,7 +132,7 @@ struct PartitionRecovery: Sendable {
         {
             log.begin(
                 raftIndex: base.index.rawValue,
-                term: .init(Int32(truncatingIfNeeded: base.term.rawValue))
+                term: LeaderEpoch(base.term)
             )
         }
         // The WAL may not know of it: a snapshot may have taken the log's place, or damage a change.

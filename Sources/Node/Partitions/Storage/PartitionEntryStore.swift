@@ -74,7 +74,7 @@ final class PartitionEntryStore: EntryStore, @unchecked Sendable {
 
 extension LeaderEpoch {
     /// A partition's leader epoch is its Raft term.
-    init(_ term: Term) { self.init(Int32(truncatingIfNeeded: term.rawValue)) }
+    package init(_ term: Term) { self.init(Int32(truncatingIfNeeded: term.rawValue)) }
 }
 
 extension ByteSlice {

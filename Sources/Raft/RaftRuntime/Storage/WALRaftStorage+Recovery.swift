@@ -308,8 +308,8 @@ extension WALRaftStorage {
         CoverageMark.cacheAbstention.hit(group)
         let fence = max(hardState.term, lastTerm).fence
         let other = otherOfTwo(than: replica, from: hardState.commit)
-        abstain(until: fence, abstention?.reason ?? .cachedEntries, votingFor: other)
-        hardState = HardState(term: fence, vote: nil, commit: hardState.commit)
+        let reason = abstention?.reason ?? .cachedEntries
+        goToFence(fence, reason, votingFor: other, commit: hardState.commit)
         clearCacheMark()
     }
 
@@ -341,8 +341,7 @@ extension WALRaftStorage {
         hold(oldestFile)
         truncateSuffix(from: index)
         replacedFile = nil
-        abstain(until: fence, .damagedLog, votingFor: other)
-        hardState = HardState(term: fence, vote: nil, commit: min(hardState.commit, lastIndex))
+        goToFence(fence, .damagedLog, votingFor: other, commit: min(hardState.commit, lastIndex))
         stageState()
     }
 
@@ -352,9 +351,19 @@ extension WALRaftStorage {
     /// taken to the fence before is left as it is.
     package func wentBack(below fence: Term, votingFor other: ReplicaID?) {
         guard hardState.term < fence else { return }
-        abstain(until: fence, .lostState, votingFor: other)
-        hardState = HardState(term: fence, vote: nil, commit: hardState.commit)
+        goToFence(fence, .lostState, votingFor: other, commit: hardState.commit)
         stageState()
+    }
+
+    /// Abstains, and moves above every term in which it may have voted; the caller stages the state.
+    private func goToFence(
+        _ fence: Term,
+        _ reason: Abstention.Reason,
+        votingFor other: ReplicaID?,
+        commit: LogIndex
+    ) {
+        abstain(until: fence, reason, votingFor: other)
+        hardState = HardState(term: fence, vote: nil, commit: commit)
     }
 
     /// A leader of `term` counts on entries that are gone, and no damage was found: it was at the end
@@ -383,8 +392,7 @@ extension WALRaftStorage {
         let other = otherOfTwo(than: replica, from: hardState.commit)
         doubt = nil
         startOver(at: SnapshotMetadata(index: index, term: term, membership: membership))
-        abstain(until: fence, reason, votingFor: other)
-        hardState = HardState(term: fence, vote: nil, commit: index)
+        goToFence(fence, reason, votingFor: other, commit: index)
         stage(.snapshotMetadata)
     }
 
