@@ -290,10 +290,11 @@ def large_fetches_that_wait(broker):
 
 
 def partitions_of_fetch_sessions(broker):
-    asked = of_topic("large", (pack("iqqi", p, 0, -1, 1) for p in range(1, 100_000)))
-    response = ask(broker, frame(1, 7, pack("iiiibii", -1, 0, 0, 1, 0, 0, 0) + asked + array([])))
-    _, error, session = response.take("ihi")
-    assert (error, session) == (0, 0)
+    terms = pack("iiiibii", -1, 0, 0, 1, 0, 0, 0)
+    for partitions in (range(1, 100_000), [1] * 100_000):
+        asked = of_topic("large", (pack("iqqi", p, 0, -1, 1) for p in partitions))
+        _, error, session = ask(broker, frame(1, 7, terms + asked + array([]))).take("ihi")
+        assert (error, session) == (0, 0)
 
 
 def connections(broker):

@@ -81,6 +81,7 @@ final class FetchSession: @unchecked Sendable {
     private(set) var keys: [Key] = []
     private var slots: [Key: Int] = [:]
     private var freeSlots: [Int] = []
+    private var reservedCount = 0
     /// The slots that are not quiet, each once; during a fetch it only grows.
     private(set) var due: [Int] = []
     private var lastTurn = 0
@@ -98,8 +99,8 @@ final class FetchSession: @unchecked Sendable {
     }
 
     var count: Int { slots.count }
-    /// The partitions for which it has memory: the most that it ever had.
-    var size: Int { entries.count }
+    /// The partitions for which it has memory: the most that it ever had, or was first asked for.
+    var size: Int { max(entries.count, reservedCount) }
 
     var usedSlots: [Int] { entries.indices.filter { !self[$0].isForgotten } }
 
@@ -142,6 +143,7 @@ final class FetchSession: @unchecked Sendable {
 
     /// Growing by doubling would take up to twice the memory for which a request is counted.
     private func reserveCapacity(_ count: Int) {
+        reservedCount = count
         entries.reserveCapacity(count)
         keys.reserveCapacity(count)
         slots.reserveCapacity(count)
@@ -221,7 +223,8 @@ final class FetchSession: @unchecked Sendable {
     /// Makes the partitions due whose watches have ended.
     func collectChanges() {
         changes.take(into: &changed)
-        for watch in changed where watch.slot < size && self[watch.slot].watch == watch.serial {
+        for watch in changed
+        where watch.slot < entries.count && self[watch.slot].watch == watch.serial {
             self[watch.slot].watch = 0
             mark(watch.slot)
         }
@@ -297,6 +300,7 @@ final class FetchSession: @unchecked Sendable {
         keys.emptyForNextFetch()
         due.emptyForNextFetch()
         freeSlots = []
+        reservedCount = 0
         changes.take(into: &changed)
         changed.emptyForNextFetch()
         basis = nil
