@@ -14,8 +14,8 @@ struct SnapshotWithheld: Error {}
 /// If no replica has more, this one's start is the cluster's, and its mark ends. Leadership moves
 /// only to a lower start, so it comes to rest.
 ///
-/// Meanwhile it sends no snapshot, so nothing is committed without a replica that has the trimmed
-/// records. Otherwise the others could lose them in turn, each when it lags.
+/// Meanwhile it sends no snapshot while a replica that responds has more, or none responds.
+/// Otherwise the others could lose the trimmed records in turn, each when it lags.
 final class TrimmedLeaders: PartitionObserver {
     /// If all replicas respond for so long and none takes over, none can without a snapshot.
     fileprivate static let handoverTimeout = Int64.seconds(20)
@@ -73,6 +73,8 @@ extension PartitionShard {
         var isDue: Bool { partition.electedTerm == term && partition.log.trimmed != nil }
         guard isDue else { return false }
         let members = partition.replica.status.membership
+        // Until its first commit, a leader may not have applied the addition of a replica.
+        let knowsAllPeers = partition.isElected(in: term)
         let peers = Set(members.voters + members.outgoingVoters).sorted()
             .filter { $0 != environment.replicaID }
         var starts: [(peer: ReplicaID, start: ReplicaStart)] = []
@@ -85,7 +87,7 @@ extension PartitionShard {
         let own = partition.log.logStartOffset
         let fuller = starts.filter { $0.start.offset < own }
         if starts.contains(where: { !$0.start.isTrimmed && $0.start.offset >= own })
-            || fuller.isEmpty && starts.count == peers.count
+            || fuller.isEmpty && knowsAllPeers && starts.count == peers.count
         {
             partition.log.unmarkTrimmed()
             requestFlush(partition)
@@ -99,7 +101,7 @@ extension PartitionShard {
         if isOverdue, !isHarmless, !partition.sharesTrimmedLog {
             environment.log.error(
                 "no replica with more of the log has taken over; one that needs a snapshot now"
-                    + " loses the records that this node's own retention has deleted",
+                    + " loses the records that this replica lacks",
                 ["partition": "\(partition.id)", "before": "\(own)"]
             )
         }
