@@ -135,7 +135,8 @@ def command(kind: str, directory: Path, ports: list[int]) -> list[str]:
     """The first port is the S3 endpoint's; only SeaweedFS needs the others."""
     port = ports[0]
     if kind == "moto":
-        return [sys.executable, "-m", "moto.server", "--host", HOST, "--port", str(port)]
+        script = Path(__file__).resolve().with_name("locked_moto.py")
+        return [sys.executable, str(script), "--host", HOST, "--port", str(port)]
     if kind not in PROGRAMS:
         raise ValueError(f"the S3 server is moto, seaweedfs or minio, not {kind!r}")
     if kind == "seaweedfs":
