@@ -106,9 +106,10 @@ def test_clients_have_a_way_of_their_own(network):
 
 
 def test_nothing_is_left_of_it(network_factory):
+    earlier = set(threading.enumerate())
     for _ in range(2):
         network = network_factory()
         network.close()
     links = subprocess.run(["ip", "-br", "link"], capture_output=True, text=True).stdout
     assert "raft" not in links and "client" not in links
-    assert threading.active_count() == 1
+    assert set(threading.enumerate()) <= earlier
