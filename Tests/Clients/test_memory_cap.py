@@ -124,6 +124,15 @@ def commit(partitions, metadata, group="g"):
     return frame(8, 2, string(group) + pack("ihq", -1, 0, -1) + of_topic("large", offsets))
 
 
+def from_start(topic, partitions):
+    return of_topic(topic, (pack("iqqi", partition, 0, -1, 1) for partition in partitions))
+
+
+def session_fetch(topics, session=0, epoch=0, wait_ms=0, min_bytes=0, max_bytes=1):
+    terms = pack("iiiibii", -1, wait_ms, min_bytes, max_bytes, 0, session, epoch)
+    return frame(1, 7, terms + topics + array([]))
+
+
 @pytest.fixture
 def capped(tmp_path):
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -179,24 +188,22 @@ def test_a_thousand_stalled_readers_of_ever_newer_records(capped):
 def test_a_small_fetch_counts_the_partitions_of_its_session(tmp_path):
     count = 50_000
 
-    def request(session, epoch, wait_ms, topics):
-        terms = pack("iiiibii", -1, wait_ms, 1, MIB, 0, session, epoch)
-        return frame(1, 7, terms + topics + array([]))
-
     def wait_until_counted(is_counted):
         deadline = time.monotonic() + 30
         while (broker.metric("chronik_memory_held_bytes") > count * 256) != is_counted:
             assert time.monotonic() < deadline
 
-    asked = of_topic("empty", (pack("iqqi", p, 0, -1, 1) for p in range(count)))
+    opening = session_fetch(from_start("empty", range(count)), min_bytes=1, max_bytes=MIB)
     broker = CappedBroker(tmp_path / "data").start()
     try:
         assert creation_error(broker, "empty") == 0
         with RawClient(broker) as client:
-            _, error, session = client.ask(request(0, 0, 0, asked)).take("ihi")
+            _, error, session = client.ask(opening).take("ihi")
             assert error == 0 and session != 0
             wait_until_counted(False)
-            client.socket.sendall(request(session, 1, 600_000, array([])))
+            client.socket.sendall(
+                session_fetch(array([]), session, 1, wait_ms=600_000, min_bytes=1, max_bytes=MIB)
+            )
             wait_until_counted(True)
         wait_until_counted(False)
     finally:
@@ -290,10 +297,8 @@ def large_fetches_that_wait(broker):
 
 
 def partitions_of_fetch_sessions(broker):
-    terms = pack("iiiibii", -1, 0, 0, 1, 0, 0, 0)
     for partitions in (range(1, 100_000), [1] * 100_000):
-        asked = of_topic("large", (pack("iqqi", p, 0, -1, 1) for p in partitions))
-        _, error, session = ask(broker, frame(1, 7, terms + asked + array([]))).take("ihi")
+        _, error, session = ask(broker, session_fetch(from_start("large", partitions))).take("ihi")
         assert (error, session) == (0, 0)
 
 

@@ -59,9 +59,7 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     package var undo = UndoConfiguration()
 
     /// Whether records are acknowledged from memory; a mirror's are not, since positions rely on them.
-    package var cachesWrites: Bool {
-        writeCaching == .on && mirror?.state ?? .promoted == .promoted
-    }
+    package var cachesWrites: Bool { writeCaching == .on && !mirror.isUnpromoted }
 
     package init(_ lookup: (TopicConfigurationKey) -> String) {
         func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }

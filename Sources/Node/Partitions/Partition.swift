@@ -424,8 +424,8 @@ package final class Partition: @unchecked Sendable {
     }
 
     var sharesTrimmedLog: Bool {
-        get { stateMachine.mayShareTrimmedLog }
-        set { stateMachine.mayShareTrimmedLog = newValue }
+        get { stateMachine.sharesTrimmedLog }
+        set { stateMachine.sharesTrimmedLog = newValue }
     }
 
     /// Checks whether a consumer may read here: below the high watermark of any replica (KIP-392).

@@ -31,7 +31,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
     /// What was kept of the log for a snapshot did not fit: the next comes whole.
     var wantsWholeSnapshots = false
     /// Whether a leader with ``TrimmedRecords`` may send snapshots; ``TrimmedLeaders`` decides.
-    var mayShareTrimmedLog = false
+    var sharesTrimmedLog = false
     private let clock: any Clock
     let place: SnapshotPlace
 
@@ -122,7 +122,7 @@ final class PartitionStateMachine: StateMachine, @unchecked Sendable {
 
     /// What the segments hold; the Raft log has what came after.
     func openSnapshot(lastIndex: LogIndex, lastTerm: Term) throws -> any SnapshotSource {
-        guard log.trimmed == nil || mayShareTrimmedLog else { throw SnapshotWithheld() }
+        guard log.trimmed == nil || sharesTrimmedLog else { throw SnapshotWithheld() }
         let format = place.shard?.environment.logFormat() ?? .initial
         return PartitionSnapshotSource(log.snapshot(format: format), place)
     }

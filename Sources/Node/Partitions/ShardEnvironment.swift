@@ -137,9 +137,7 @@ package typealias RecoveredGroup = WALRaftStorage
 
 extension EffectiveTopicConfiguration {
     /// The start of a mirror follows its source's, whose segments and sizes are not ours.
-    package var hasOwnRetention: Bool {
-        mirror?.state ?? .promoted == .promoted
-    }
+    package var hasOwnRetention: Bool { !mirror.isUnpromoted }
 }
 
 extension LogConfiguration {

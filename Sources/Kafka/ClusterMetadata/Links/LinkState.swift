@@ -184,6 +184,11 @@ package struct MirrorConfiguration: Sendable, Equatable {
     }
 }
 
+extension Optional where Wrapped == MirrorConfiguration {
+    /// Whether the topic is a mirror now: false without a link, and after its promotion.
+    package var isUnpromoted: Bool { self?.state ?? .promoted != .promoted }
+}
+
 extension LinkState {
     /// `nil` for a topic that never was a mirror.
     package func configuration(of topicID: KafkaUUID) -> MirrorConfiguration? {

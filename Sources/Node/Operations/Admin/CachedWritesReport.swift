@@ -44,7 +44,7 @@ extension ClusterView {
         for topic in image.sortedTopics {
             let isSet = topic.configs[TopicWriteCaching.key] != nil
             guard isSet || hasLosses else { continue }
-            let isMirror = image.links.configuration(of: topic.id)?.state ?? .promoted != .promoted
+            let isMirror = image.links.configuration(of: topic.id).isUnpromoted
             for partition in topic.partitions {
                 let group = partition.groupID
                 // A deposed leader may not know that yet.

@@ -64,7 +64,7 @@ final class LedPartition: @unchecked Sendable {
         let groups = partition.log.shares.groups
         let owing = groups.filter { byGroup[$0] == nil && $1.ranges.contains(where: \.isArchiving) }
         // The letters that a mirror's groups owe are its source's to write, until the promotion.
-        if partition.configuration.mirror?.state ?? .promoted == .promoted {
+        if !partition.configuration.mirror.isUnpromoted {
             for group in owing.keys.sorted() { _ = try? activate(group) }
         }
         let starts = Set(groups.values.map(start))
