@@ -167,6 +167,7 @@ UNLISTED |= {
     "share.partition.max.record.locks",
     "share.record.lock.duration.ms",
     "share.renew.acknowledge.enable",
+    "share.retention.extension.ms",
     "share.retry.backoff.max.ms",
     "share.retry.backoff.ms",
     "share.session.timeout.ms",

@@ -48,6 +48,14 @@ package struct ShareGroupConfiguration: Sendable, Equatable {
     package var ordersByKey: Bool
     package var deadLetterTopic: String?
     package var copiesDeadLetters: Bool
+    /// How long beyond a topic's retention its log is kept for the group's unsettled records.
+    package var retentionExtensionMs: Int64
+
+    /// Whether retention and compaction wait for the group; one with Kafka's defaults holds nothing.
+    package var usesQueueSettings: Bool {
+        deadLetterTopic != nil || deliveryDelayMs > 0 || deliveryTimeHeader != nil
+            || retryBackoffMs > 0 || ordersByKey
+    }
 
     /// The built-in defaults.
     package init() { self.init(ConfigurationLookup(group: [:], staticBroker: [:])) }
@@ -66,6 +74,7 @@ package struct ShareGroupConfiguration: Sendable, Equatable {
         ordersByKey = lookup.text(.ordering) == "key"
         deadLetterTopic = lookup.text(.deadLetterTopic)
         copiesDeadLetters = lookup.text(.copiesDeadLetters) == "true"
+        retentionExtensionMs = lookup.number(.retentionExtension)
     }
 }
 

@@ -106,6 +106,14 @@ package struct GroupConfigurationKey: Sendable {
         "none",
         "With key, a record is delivered only once all earlier ones of its key are settled."
     )
+    static let retentionExtension = Self(
+        "share.retention.extension.ms",
+        .long(0...3_650 * 86_400_000),
+        "7776000000",
+        since: .level4,
+        "How long beyond its retention a topic is kept for the unsettled records of a group with a"
+            + " dead-letter topic, a delay, a back-off or order per key."
+    )
     static let deadLetterTopic = Self(
         "errors.deadletterqueue.topic.name",
         .text,
@@ -178,7 +186,7 @@ package struct GroupConfigurationKey: Sendable {
             offsetReset, isolationLevel, renewal, retryBackoff, retryBackoffMax, deliveryDelay,
             deliveryTimeHeader, ordering, deadLetterTopic, copiesDeadLetters, standbyReplicas,
             initialRebalanceDelay, rackAwareTags, taskOffsetInterval, acceptableRecoveryLag,
-            warmupReplicas, assignorName,
+            warmupReplicas, assignorName, retentionExtension,
         ]).sorted { $0.definition.name < $1.definition.name }
 
     /// The topic that setting `key` to `value` would send dead letters to; the client needs WRITE on it.
