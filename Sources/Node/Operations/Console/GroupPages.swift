@@ -182,6 +182,8 @@ struct GroupPages {
         return .object([
             "in_flight": sum(\.inFlight), "waiting": sum(\.waiting),
             "redeliveries": sum(\.redeliveries), "dead_letters": sum(\.deadLetters),
+            "ready": sum(\.ready), "archiving": sum(\.archiving),
+            "expired": sum(\.expired), "discarded": sum(\.discarded),
             "oldest_age_ms": .optional(oldest),
         ])
     }

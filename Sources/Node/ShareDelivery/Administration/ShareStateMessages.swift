@@ -82,6 +82,9 @@ package struct SharePartitionSummary: Sendable, Equatable {
 
     package init(error: ErrorCode) { self.error = error }
 
+    /// Records that workers hold or could get now; an upper bound.
+    package var ready: Int64 { max(0, lag &- waiting &- archiving) }
+
     func write(to out: inout ByteWriter) {
         out.write(error.rawValue)
         out.write(leaderEpoch)
