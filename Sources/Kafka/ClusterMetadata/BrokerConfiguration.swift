@@ -24,7 +24,9 @@ package enum BrokerConfigurationKeys {
         DynamicSetting.allCases.map(\.key) + KafkaBrokerKeys.all + DeadLetterKeys.all
 
     /// Likewise below ``FeatureLevel/level4``; they hold for the whole cluster.
-    static let sinceLevel4 = [ClockAcceptance.key, UndoState.retentionKey]
+    static let sinceLevel4 = [
+        ClockAcceptance.key, UndoState.retentionKey, DeadLetterKeys.requireRead,
+    ]
 
     /// The keys that are no topic's default; only their dynamic values are known here.
     package static let ofNode = rates + sinceLevel3 + sinceLevel4

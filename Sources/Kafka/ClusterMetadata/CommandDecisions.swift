@@ -16,7 +16,7 @@ extension MetadataController {
         if let refusal = refusalDuringRestore(of: command.request) {
             return Decision(records: [], answer: .refused(refusal.outcome))
         }
-        origin = Origin(principal: command.principal, time: time)
+        origin = Origin(principal: command.principal, host: command.host, time: time)
         let before = decided
         var decision = carryOut(command)
         switch command.request {

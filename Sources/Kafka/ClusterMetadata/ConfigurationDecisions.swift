@@ -140,7 +140,14 @@ extension MetadataController {
         var configs = decided.configs(of: .group(id))
         let isNew = configs.isEmpty
         let changed = try apply(changes, to: &configs, badValue: .invalidConfig, Self.groupKey)
-        guard !changed.isEmpty else { return [] }
+        let authors = DeadLetterAuthors.records(
+            of: id,
+            after: changes,
+            leadingTo: configs,
+            by: origin,
+            in: decided
+        )
+        guard !changed.isEmpty else { return authors }
         try GroupConfigurationKey.check(
             changed,
             of: configs,
@@ -154,7 +161,7 @@ extension MetadataController {
                     + " the values of a group that is no longer used"
             )
         }
-        return changed.map { .entityConfig(.group(id), key: $0, value: configs[$0]) }
+        return changed.map { .entityConfig(.group(id), key: $0, value: configs[$0]) } + authors
     }
 
     private func configRecords(

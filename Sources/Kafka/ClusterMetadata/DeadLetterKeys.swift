@@ -1,7 +1,7 @@
 import KafkaProtocol
 
-/// The keys of KIP-1191 that are set for all brokers at once.
-enum DeadLetterKeys {
+/// The keys about dead letters that are set for all brokers at once.
+package enum DeadLetterKeys {
     static let autoCreate = key(
         "errors.deadletterqueue.auto.create.topics.enable",
         .boolean,
@@ -14,7 +14,17 @@ enum DeadLetterKeys {
         "dlq.",
         "What the name of a dead-letter topic must begin with."
     )
+    /// Those of KIP-1191.
     static let all = [autoCreate, prefix]
+
+    package static let requireReadName = "errors.deadletterqueue.require.read.enable"
+    static let requireRead = key(
+        requireReadName,
+        .boolean,
+        "false",
+        "Whether whoever names a group's dead-letter topic, or turns copies on, needs Read on the"
+            + " group's topics."
+    )
 
     private static func key(
         _ name: String,
@@ -52,5 +62,19 @@ enum DeadLetterKeys {
 extension MetadataImage {
     package var createsDeadLetterTopics: Bool {
         brokerConfigs[DeadLetterKeys.autoCreate.name] == "true"
+    }
+
+    package var deadLettersRequireRead: Bool {
+        brokerConfigs[DeadLetterKeys.requireReadName] == "true"
+    }
+
+    package func deadLetterTopic(of group: String) -> String? {
+        let key = GroupConfigurationKey.deadLetterTopic.definition.name
+        return entityConfigs.groups[group]?[key].flatMap { $0.isEmpty ? nil : $0 }
+    }
+
+    /// Sorted.
+    package func groups(sendingLettersTo topic: String) -> [String] {
+        configuredGroups.filter { deadLetterTopic(of: $0) == topic }
     }
 }

@@ -35,6 +35,8 @@ struct EntityConfigs: Sendable {
     /// No entry is empty, here and below.
     private(set) var brokers: [Int32: [String: String]] = [:]
     private(set) var groups = PersistentMap<String, [String: String]>()
+    /// By group; see ``DeadLetterAuthors``.
+    private(set) var deadLetterAuthors = PersistentMap<String, [String: String]>()
     private(set) var clientMetrics: [String: [String: String]] = [:]
 
     mutating func setDefault(_ key: String, to value: String?, at level: FeatureLevel) {
@@ -54,6 +56,8 @@ struct EntityConfigs: Sendable {
         }
         switch entity {
         case .broker(let id): brokers[id] = updated(brokers[id])
+        case .group(let id) where DeadLetterAuthors.keys.contains(key):
+            deadLetterAuthors[id] = updated(deadLetterAuthors[id])
         case .group(let id): groups[id] = updated(groups[id])
         case .clientMetrics(let name): clientMetrics[name] = updated(clientMetrics[name])
         }
@@ -75,8 +79,10 @@ struct EntityConfigs: Sendable {
                 .entityConfig(entity, key: $0.key, value: $0.value)
             }
         }
-        return brokers.keys.sorted().flatMap { records(.broker($0), brokers[$0]) }
-            + groups.keys.sorted().flatMap { records(.group($0), groups[$0]) }
+        let ofGroups = groups.keys.sorted().flatMap {
+            records(.group($0), groups[$0]) + records(.group($0), deadLetterAuthors[$0])
+        }
+        return brokers.keys.sorted().flatMap { records(.broker($0), brokers[$0]) } + ofGroups
             + clientMetrics.keys.sorted().flatMap { records(.clientMetrics($0), clientMetrics[$0]) }
     }
 }

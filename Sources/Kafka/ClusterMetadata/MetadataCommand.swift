@@ -46,6 +46,8 @@ package struct MetadataCommand: Sendable, Equatable {
     package var isRetry: Bool
     /// Who asked, for an ``UndoAct``; needs ``FeatureLevel/level4``.
     package var principal: String?
+    /// The address of ``principal``, for ``DeadLetterAuthors``; only with a principal.
+    package var host: String?
 
     package init(_ request: Request, isRetry: Bool = false) {
         self.request = request

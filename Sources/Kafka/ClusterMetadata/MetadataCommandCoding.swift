@@ -7,7 +7,7 @@ import KafkaWire
 /// Layout, in the fields of `MetadataFields.swift`:
 ///
 ///     command: version u8 (0) | is retry u8 | kind u8 | fields in the order of the case's labels
-///              version 1 has the principal text after the retry flag
+///              version 1 has the principal text after the retry flag, and 2 then the host text
 ///     answer:  version u8 (0) | kind u8 | fields in the order of the case's labels
 extension MetadataCommand {
     private enum Kind: UInt8 {
@@ -62,9 +62,12 @@ extension MetadataCommand {
 
     package func encoded() -> ByteSlice {
         var writer = ByteWriter(capacity: 256)
-        writer.write(UInt8(principal == nil ? 0 : 1))
+        writer.write(UInt8(principal == nil ? 0 : host == nil ? 1 : 2))
         writer.write(flag: isRetry)
-        if let principal { writer.write(text: principal) }
+        if let principal {
+            writer.write(text: principal)
+            if let host { writer.write(text: host) }
+        }
         writer.write(kind.rawValue)
         write(to: &writer)
         return writer.finishContiguous()
@@ -121,9 +124,10 @@ extension MetadataCommand {
     package init(decoding slice: ByteSlice) throws(MalformedBytes) {
         var reader = ByteReader(slice)
         let version: UInt8 = try reader.read()
-        guard version <= 1 else { throw .unsupportedVersion(Int16(version)) }
+        guard version <= 2 else { throw .unsupportedVersion(Int16(version)) }
         isRetry = try reader.readFlag()
-        principal = version == 1 ? try reader.readText() : nil
+        principal = version >= 1 ? try reader.readText() : nil
+        host = version == 2 ? try reader.readText() : nil
         let raw: UInt8 = try reader.read()
         guard let kind = Kind(rawValue: raw) else { throw .unsupportedVersion(Int16(raw)) }
         switch kind {

@@ -57,6 +57,7 @@ package struct MetadataController: Sendable {
     /// Who asks for the next decision, and when; an ``UndoAct`` records both.
     struct Origin: Sendable {
         var principal: String?
+        var host: String?
         /// Milliseconds since 1970.
         var time: Int64 = 0
     }

@@ -4,6 +4,7 @@ import KafkaAPIs
 import KafkaMessages
 import KafkaServer
 import NodeCore
+import Operations
 import Partitions
 import Platform
 import Security
@@ -21,6 +22,7 @@ struct ClientLayer: Sendable {
         _ partitions: PartitionLayer,
         _ control: ControlLayer,
         _ coordination: CoordinationLayer,
+        statistics: ClusterStatistics,
         clientMetrics: ClientMetricsReceiver,
         listeners: [ListenerSettings],
         gate: ProduceGate
@@ -44,6 +46,7 @@ struct ClientLayer: Sendable {
             metadata: control.metadata,
             groups: coordination.groups,
             shares: coordination.shares,
+            shareGroups: ShareGroupListing(statistics, published: boot.published),
             gate: gate,
             transactions: coordination.transactions,
             verifier: partitions.verifier,

@@ -126,6 +126,7 @@ package final class Node: Sendable {
             partitions,
             control,
             coordination,
+            statistics: operations.statistics,
             clientMetrics: operations.clientMetrics,
             listeners: listeners,
             gate: entry.gate

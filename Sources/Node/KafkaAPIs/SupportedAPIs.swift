@@ -33,6 +33,7 @@ package struct SupportedAPIs {
     let metadata: MetadataService
     let groups: GroupService
     let shares: ShareService
+    let queues: QueueChecks
     let gate: any ProduceAdmitting
     let transactions: TransactionService
     let verifier: TransactionVerifier
@@ -63,6 +64,7 @@ package struct SupportedAPIs {
         metadata: MetadataService,
         groups: GroupService,
         shares: ShareService,
+        shareGroups: any ShareGroupDirectory,
         gate: any ProduceAdmitting,
         transactions: TransactionService,
         verifier: TransactionVerifier,
@@ -83,6 +85,7 @@ package struct SupportedAPIs {
         self.metadata = metadata
         self.groups = groups
         self.shares = shares
+        queues = QueueChecks(shares.inspector, shareGroups, clock: platform.clock)
         self.gate = gate
         self.transactions = transactions
         self.verifier = verifier

@@ -10,6 +10,7 @@ package final class ShareService: Sendable {
     package let configurations: ShareConfigurations
     package let state: ShareStateClient
     package let archiveHold: ArchiveHold
+    package let inspector: QueueInspector
     /// The shards hold it weakly.
     private let sink: DeadLetterSink
 
@@ -33,6 +34,11 @@ package final class ShareService: Sendable {
             published: environment.published,
             staticConfigs: settings.brokerConfigs
         )
+        inspector = QueueInspector(
+            authorizer: metadata.authorizer,
+            staticConfigs: settings.brokerConfigs
+        )
+        let monitor = QueueMonitor(inspector, conditions: environment.conditions)
         var shards: [ShareShard] = []
         for shard in partitionShards {
             let context = ShareContext(
@@ -41,7 +47,7 @@ package final class ShareService: Sendable {
                 deadLetters: sink,
                 archiveHold: hold
             )
-            shards.append(await ShareShard.attach(context, samples, to: shard))
+            shards.append(await ShareShard.attach(context, samples, monitor, to: shard))
         }
         self.shards = shards
         archiveHold = hold

@@ -347,7 +347,9 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     ) async throws(MetadataProblem) -> MetadataAnswer {
         let isForClient = client != nil
         var command = command
-        if image.featureLevel >= .level4 { command.principal = client?.principal.description }
+        if image.featureLevel >= .level4 {
+            (command.principal, command.host) = (client?.principal.description, client?.host)
+        }
         let client = client.flatMap { published.forwarded($0, by: nodeID) }
         let deadline = clock.monotonicNanoseconds + Self.patience
         while true {

@@ -12,6 +12,7 @@ struct IncrementalAlterConfigsHandler: RequestHandler {
     let cache: MetadataCache
     let metadata: MetadataService
     let stores: (any DynamicStores)?
+    let queues: QueueChecks
 
     func handle(
         _ request: IncrementalAlterConfigsRequest,
@@ -21,6 +22,7 @@ struct IncrementalAlterConfigsHandler: RequestHandler {
             cache: cache,
             metadata: metadata,
             stores: stores,
+            queues: queues,
             validateOnly: request.validateOnly,
             context: context
         )
@@ -56,6 +58,7 @@ struct AlterConfigsHandler: RequestHandler {
     let cache: MetadataCache
     let metadata: MetadataService
     let stores: (any DynamicStores)?
+    let queues: QueueChecks
 
     func handle(
         _ request: AlterConfigsRequest,
@@ -65,6 +68,7 @@ struct AlterConfigsHandler: RequestHandler {
             cache: cache,
             metadata: metadata,
             stores: stores,
+            queues: queues,
             validateOnly: request.validateOnly,
             context: context
         )

@@ -7,14 +7,25 @@ extension SupportedAPIs {
             IncrementalAlterConfigsHandler(
                 cache: $0.cache,
                 metadata: $0.metadata,
-                stores: $0.settings.stores
+                stores: $0.settings.stores,
+                queues: $0.queues
             )
         },
         API {
-            AlterConfigsHandler(cache: $0.cache, metadata: $0.metadata, stores: $0.settings.stores)
+            AlterConfigsHandler(
+                cache: $0.cache,
+                metadata: $0.metadata,
+                stores: $0.settings.stores,
+                queues: $0.queues
+            )
         },
         API {
-            DescribeConfigsHandler(cache: $0.cache, settings: $0.settings, listeners: $0.listeners)
+            DescribeConfigsHandler(
+                cache: $0.cache,
+                settings: $0.settings,
+                listeners: $0.listeners,
+                queues: $0.queues
+            )
         },
         API { ListConfigResourcesHandler(cache: $0.cache, isolation: $0.isolation) },
     ]

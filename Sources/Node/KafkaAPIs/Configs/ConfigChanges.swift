@@ -27,6 +27,7 @@ struct ConfigChanges {
     let cache: MetadataCache
     let metadata: MetadataService
     let stores: (any DynamicStores)?
+    let queues: QueueChecks
     let validateOnly: Bool
     let context: RequestContext
 
@@ -90,7 +91,7 @@ struct ConfigChanges {
             // At this level the defaults are the only broker's own values.
             request = .alterBrokerConfigs(alterations, validateOnly: validateOnly)
         case .broker(let id): return try await alter(.broker(id), alterations, in: image)
-        case .group(let id): return try await alter(.group(id), alterations, in: image)
+        case .group(let id): return try await alter(group: id, alterations, in: image)
         case .clientMetrics(let name):
             return try await alter(.clientMetrics(name), alterations, in: image)
         case .loggers:
@@ -105,6 +106,27 @@ struct ConfigChanges {
         }
         try await metadata.write(MetadataCommand(request), for: context.identity)
             .requireDone()
+    }
+
+    private func alter(
+        group id: String,
+        _ alterations: [MetadataCommand.ConfigAlteration],
+        in image: MetadataImage
+    ) async throws(MetadataProblem) {
+        let details = try await queues.admit(alterations, of: id, by: context.access, in: image)
+        func audit(_ code: ErrorCode) {
+            for detail in details where !validateOnly {
+                context.access.audit(.init("group:\(id)", detail, code: code.rawValue))
+            }
+        }
+        do {
+            try await alter(.group(id), alterations, in: image)
+        } catch {
+            audit(error.code)
+            throw error
+        }
+        audit(.none)
+        if !validateOnly { await queues.logWarnings(ofChanged: id) }
     }
 
     private func alter(

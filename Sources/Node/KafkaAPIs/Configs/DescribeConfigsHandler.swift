@@ -1,8 +1,10 @@
+import Bytes
 import ClusterMetadata
 import ControlPlane
 import KafkaMessages
 import KafkaProtocol
 import KafkaServer
+import KafkaWire
 import NodeCore
 import RecordAPIs
 import Security
@@ -13,6 +15,7 @@ struct DescribeConfigsHandler: RequestHandler {
     let cache: MetadataCache
     let settings: BrokerSettings
     let listeners: [ListenerSettings]
+    let queues: QueueChecks
 
     private typealias Resource = DescribeConfigsRequest.DescribeConfigsResource
     private typealias ResourceResult = DescribeConfigsResponse.DescribeConfigsResult
@@ -74,6 +77,16 @@ struct DescribeConfigsHandler: RequestHandler {
             result.resourceType = resource.resourceType
             result.resourceName = resource.resourceName
             response.results.append(result)
+        }
+        // One resource at most, since its warnings take a call to every coordinator.
+        if request.unknownTaggedFields.contains(where: { $0.tag == PrivateTag.queueWarnings }),
+            let first = resources.first, response.results[0].errorCode == 0
+        {
+            let lines = await queues.warnings(about: Self.name(of: first), for: context.access)
+            let text = ByteSlice(lines.joined(separator: "\n"))
+            response.results[0].unknownTaggedFields = [
+                TaggedField(tag: PrivateTag.queueWarnings, data: text)
+            ]
         }
         return response
     }

@@ -12,24 +12,27 @@ package actor ShareShard: LoopActor {
     package nonisolated let loop: EventLoop
     nonisolated let context: ShareContext
     private let metrics: ShareMetrics
+    private let monitor: QueueMonitor
     private let refusalLog: LogLimiter
     /// By Raft group: the partitions that this node leads, and that a share group has used.
     private var led: [UInt64: LedPartition] = [:]
     private var isMaintaining = false
 
-    private init(_ context: ShareContext, _ metrics: ShareMetrics) {
+    private init(_ context: ShareContext, _ metrics: ShareMetrics, _ monitor: QueueMonitor) {
         loop = context.loop
         self.context = context
         self.metrics = metrics
+        self.monitor = monitor
         refusalLog = LogLimiter(every: .seconds(600), clock: context.loop.clock)
     }
 
     static func attach(
         _ context: ShareContext,
         _ metrics: ShareMetrics,
+        _ monitor: QueueMonitor,
         to shard: isolated PartitionShard
     ) -> ShareShard {
-        let observer = ShareShard(context, metrics)
+        let observer = ShareShard(context, metrics, monitor)
         shard.features.add(observer)
         return observer
     }
@@ -124,7 +127,7 @@ package actor ShareShard: LoopActor {
         repeat {
             for partition in sorted { partition.maintain() }
             reportProblems()
-            await sampleMetrics()
+            await sample()
             if led.isEmpty { break }
             await loop.sleep(nanoseconds: Self.maintenanceInterval)
         } while true
@@ -152,15 +155,19 @@ package actor ShareShard: LoopActor {
         )
     }
 
-    private func sampleMetrics() async {
+    private func sample() async {
         var samples: [ShareMetrics.Sample] = []
+        var readings: [QueueMonitor.Reading] = []
         for led in sorted {
-            let groups = led.partition.log.shares.groups.keys.sorted()
-            for group in groups.prefix(metrics.maxSamples - samples.count) {
-                samples.append(.init(group, led.partition.id, await led.summary(of: group)))
+            for group in led.partition.log.shares.groups.keys.sorted() {
+                let summary = await led.summary(of: group)
+                readings.append(.init(group, in: led.partition, summary))
+                guard samples.count < metrics.maxSamples else { continue }
+                samples.append(.init(group, led.partition.id, summary))
             }
         }
         metrics.set(samples, of: loop.index)
+        monitor.update(readings, of: loop.index, now: loop.clock.monotonicNanoseconds)
     }
 
     private func leadershipChanged(of partition: Partition, leads: Bool) {

@@ -94,6 +94,20 @@ enum ConfigSubscriptions: Command {
 
 /// What `set` and `unset` share.
 enum ConfigUpdate {
+    /// The JSON is a list of the changed keys, so each of them carries the warnings, if any.
+    private struct Outcome: Printable {
+        let table: Table
+        let warnings: [String]
+
+        var text: String { table.text }
+
+        var json: JSONValue {
+            guard !warnings.isEmpty else { return table.json }
+            let cell = Cell.list(warnings.map { .text($0) })
+            return Table(table.columns + ["warnings"], rows: table.rows.map { $0 + [cell] }).json
+        }
+    }
+
     static let details =
         "Keys of retention, cleanup, tiering and write caching can lose records, so they ask first."
 
@@ -147,7 +161,10 @@ enum ConfigUpdate {
         } until: {
             pending(in: $0).isEmpty
         }
-        context.output.print(table { change in .name(new.first { $0.key == change.key }?.value) })
+        let warnings = await resource.warnings(context, cluster)
+        let result = table { change in .name(new.first { $0.key == change.key }?.value) }
+        context.output.print(Outcome(table: result, warnings: warnings))
+        for warning in warnings { context.output.warn(warning) }
         if !context.target.isChronik, !pending(in: new).isEmpty {
             context.output.warn(
                 "the change was accepted, but the broker does not show it for "

@@ -1,6 +1,10 @@
 import Arguments
+import Bytes
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
+import KafkaProtocol
+import KafkaWire
 import Platform
 
 /// A key with its value, and where that comes from.
@@ -133,11 +137,41 @@ enum ConfigResource: CustomStringConvertible {
 
     /// All keys, sorted; the cluster's defaults have only those that were set.
     func read(from cluster: ClusterClient) async throws(ClientError) -> [ConfigEntry] {
+        try await describe(in: cluster).configs.map(ConfigEntry.init).sorted { $0.key < $1.key }
+    }
+
+    /// How a group's configuration, or a topic's, loses or discloses the jobs of share groups.
+    ///
+    /// Only Chronik has any; a failure to read them is noted.
+    func warnings(_ context: CommandContext, _ cluster: ClusterClient) async -> [String] {
+        switch self {
+        case .topic, .group: guard context.target.isChronik else { return [] }
+        case .broker, .cluster, .loggers, .clientMetrics: return []
+        }
+        do {
+            let asked = TaggedField(tag: PrivateTag.queueWarnings, data: ByteSlice())
+            let fields = try await describe(in: cluster, tags: [asked]).unknownTaggedFields
+            let text = fields.first { $0.tag == asked.tag }?.data.array ?? []
+            return text.split(separator: UInt8(ascii: "\n")).map {
+                String(decoding: $0, as: UTF8.self)
+            }
+        } catch {
+            let cause = CommandError(error).message ?? ""
+            context.output.note("note: the warnings about queues could not be read: \(cause)")
+            return []
+        }
+    }
+
+    private func describe(
+        in cluster: ClusterClient,
+        tags: [TaggedField] = []
+    ) async throws(ClientError) -> DescribeConfigsResponse.DescribeConfigsResult {
         var resource = DescribeConfigsRequest.DescribeConfigsResource()
         (resource.resourceType, resource.resourceName) = (address.type, address.name)
         resource.configurationKeys = nil
         var request = DescribeConfigsRequest()
         (request.resources, request.includeSynonyms) = ([resource], true)
+        request.unknownTaggedFields = tags
         let response = try await cluster.send(request, to: address.destination, versions: 1...4) {
             $0.results.map(\.errorCode)
         }
@@ -146,7 +180,7 @@ enum ConfigResource: CustomStringConvertible {
         }
         let subject = "the configuration of \(self)"
         try ClientError.check(result.errorCode, subject, message: result.errorMessage)
-        return result.configs.map(ConfigEntry.init).sorted { $0.key < $1.key }
+        return result
     }
 
     /// Makes all of the changes or none.

@@ -1,0 +1,106 @@
+import Security
+
+/// Which of a share group's dead letters have the key and value of their record.
+package enum DeadLetterCopies: Comparable, Sendable {
+    case none, ofExpiredJobs, all
+
+    init(_ configs: [String: String]) {
+        let value = configs[GroupConfigurationKey.copiesDeadLetters.definition.name]
+        self = value.map { $0 == "true" ? .all : .none } ?? .ofExpiredJobs
+    }
+}
+
+/// A change of a group's configuration that names its dead-letter topic, or sends more there.
+package struct DeadLetterChange: Sendable, Equatable {
+    package let topic: String
+    package let copies: DeadLetterCopies
+    /// Also if the group had that topic already: this is how another principal takes it over.
+    package let namesTopic: Bool
+
+    /// `nil` for any other change.
+    package init?(
+        _ changes: [(key: String, change: MetadataController.ConfigChange)],
+        to old: [String: String]
+    ) {
+        let target = GroupConfigurationKey.deadLetterTopic.definition
+        var new = old
+        for key in [target, GroupConfigurationKey.copiesDeadLetters.definition] {
+            switch changes.last(where: { $0.key == key.name })?.change {
+            case .set(let text)?: new[key.name] = key.type.canonical(text)
+            case .delete?: new[key.name] = nil
+            case .append?, .subtract?, nil: break
+            }
+        }
+        guard let topic = new[target.name], !topic.isEmpty else { return nil }
+        self.topic = topic
+        copies = DeadLetterCopies(new)
+        namesTopic = changes.contains { $0.key == target.name }
+        guard namesTopic || copies > DeadLetterCopies(old) else { return nil }
+    }
+}
+
+/// Who made a group's ``DeadLetterChange``s; from ``FeatureLevel/level4`` on.
+///
+/// They are stored as configuration records of the group, under keys that no client can set or
+/// see, so snapshots and recovery points have them. A value is the host, a space and the principal.
+enum DeadLetterAuthors {
+    private static let ofTopic = "errors.deadletterqueue.author.topic"
+    /// Who has turned copies on since the topic was named.
+    private static let ofCopies = "errors.deadletterqueue.author.copies"
+    static let keys = [ofTopic, ofCopies]
+    /// A longer one stays unknown, since a snapshot of the metadata is one batch.
+    private static let maxValueBytes = 512
+
+    /// The records that keep the authors in step with the changes, which lead to `configs`.
+    static func records(
+        of group: String,
+        after changes: [(key: String, change: MetadataController.ConfigChange)],
+        leadingTo configs: [String: String],
+        by origin: MetadataController.Origin,
+        in image: MetadataImage
+    ) -> [MetadataRecord] {
+        guard image.featureLevel >= .level4 else { return [] }
+        let old = image.entityConfigs.deadLetterAuthors[group] ?? [:]
+        var new = old
+        if let change = DeadLetterChange(changes, to: image.configs(of: .group(group))) {
+            // A link has no principal, and the earlier authors have not agreed to its change.
+            let author = value(for: origin)
+            if change.namesTopic || author == nil { new = [:] }
+            new[change.namesTopic ? ofTopic : ofCopies] = author
+        } else if configs[GroupConfigurationKey.deadLetterTopic.definition.name, default: ""] == ""
+        {
+            new = [:]
+        }
+        return keys.filter { new[$0] != old[$0] }.map {
+            .entityConfig(.group(group), key: $0, value: new[$0])
+        }
+    }
+
+    private static func value(for origin: MetadataController.Origin) -> String? {
+        guard let host = origin.host, let principal = origin.principal else { return nil }
+        let value = "\(host) \(principal)"
+        return value.utf8.count <= maxValueBytes ? value : nil
+    }
+
+    static func clients(in stored: [String: String]) -> [ClientIdentity]? {
+        let clients = keys.compactMap { stored[$0]?.utf8 }.compactMap { value -> ClientIdentity? in
+            guard let space = value.firstIndex(of: UInt8(ascii: " ")),
+                let principal = Principal(
+                    String(decoding: value[space...].dropFirst(), as: UTF8.self)
+                )
+            else { return nil }
+            let host = String(decoding: value[..<space], as: UTF8.self)
+            return ClientIdentity(principal: principal, host: host, listener: "")
+        }
+        return stored[ofTopic] != nil && clients.count == stored.count ? clients : nil
+    }
+}
+
+extension MetadataImage {
+    /// Who named the group's dead-letter topic, and who has turned copies on since.
+    ///
+    /// `nil` if that is not known: the topic was named below feature level 4, or by a link.
+    package func deadLetterAuthors(of group: String) -> [ClientIdentity]? {
+        entityConfigs.deadLetterAuthors[group].flatMap(DeadLetterAuthors.clients)
+    }
+}

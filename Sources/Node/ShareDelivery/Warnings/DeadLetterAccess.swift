@@ -1,0 +1,57 @@
+import ClusterMetadata
+import KafkaProtocol
+import KafkaWire
+import NodeCore
+import Security
+
+/// Whether those who chose a group's dead-letter topic may read the records that go there.
+///
+/// A letter has at least its record's headers, so this does not depend on copies. It goes by the
+/// present ACLs, for the address from which each principal made its change.
+struct DeadLetterAccess: Sendable {
+    private static let remedy =
+        "set errors.deadletterqueue.topic.name again as a principal with Read on that topic"
+
+    private let authorizer: Authorizer
+
+    init(_ authorizer: Authorizer) { self.authorizer = authorizer }
+
+    /// Throws if the cluster demands Read, and letters from `source` to `target` lack it.
+    func check(_ group: String, from source: String, to target: String) throws(ShareError) {
+        let image = authorizer.published.current
+        guard image.deadLettersRequireRead, authorizer.enforcesAcls else { return }
+        guard image.deadLetterTopic(of: group) == target else {
+            throw ShareError(.requestTimedOut, "the group's dead-letter topic has just changed")
+        }
+        guard let reason = lack(of: group, on: source, in: image) else { return }
+        throw ShareError(
+            .topicAuthorizationFailed,
+            "\(DeadLetterKeys.requireReadName) is true, and \(reason)"
+        )
+    }
+
+    func warning(of group: String, reading source: String, in image: MetadataImage) -> QueueWarning?
+    {
+        guard let target = image.deadLetterTopic(of: group), authorizer.enforcesAcls,
+            let reason = lack(of: group, on: source, in: image)
+        else { return nil }
+        let predicate =
+            image.deadLettersRequireRead
+            ? "writes no dead letters to \(target), since" : "sends dead letters to \(target), but"
+        return QueueWarning(.lettersWithoutRead, of: group, in: source, "\(predicate) \(reason)")
+    }
+
+    private func lack(of group: String, on source: String, in image: MetadataImage) -> String? {
+        guard let authors = image.deadLetterAuthors(of: group) else {
+            return "it is not known whether whoever configured the letters may read the topic"
+                + " \(source); \(Self.remedy), at feature level 4"
+        }
+        let author = authors.first {
+            !authorizer.permissions(of: $0).operations(on: .topic, source).contains(.read)
+        }
+        return author.map {
+            "\($0.principal.description.wireText.debugDescription), who configured the letters, may"
+                + " not read the topic \(source); grant that, or \(Self.remedy)"
+        }
+    }
+}
