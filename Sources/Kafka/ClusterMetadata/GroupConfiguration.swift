@@ -48,6 +48,8 @@ package struct ShareGroupConfiguration: Sendable, Equatable {
     package var ordersByKey: Bool
     package var deadLetterTopic: String?
     package var copiesDeadLetters: Bool
+    /// The same for a record that retention is about to remove: unless copies are turned off by name.
+    package var copiesExpiredJobs: Bool
     /// How long beyond a topic's retention its log is kept for the group's unsettled records.
     package var retentionExtensionMs: Int64
 
@@ -74,6 +76,8 @@ package struct ShareGroupConfiguration: Sendable, Equatable {
         ordersByKey = lookup.text(.ordering) == "key"
         deadLetterTopic = lookup.text(.deadLetterTopic)
         copiesDeadLetters = lookup.text(.copiesDeadLetters) == "true"
+        let copies = lookup.layers(of: GroupConfigurationKey.copiesDeadLetters.definition)
+        copiesExpiredJobs = copiesDeadLetters || copies.first?.source == .builtIn
         retentionExtensionMs = lookup.number(.retentionExtension)
     }
 }

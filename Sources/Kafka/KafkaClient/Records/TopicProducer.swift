@@ -41,9 +41,10 @@ package final class TopicProducer {
     package private(set) var acknowledged = 0
     /// By partition, the offset after the last acknowledged record, if the broker named it.
     package private(set) var nextOffsets: [Int32: Int64] = [:]
+    /// For the batches that are not built yet.
+    package var compressor: Compressor
     private let cluster: ClusterClient
     private let topic: String
-    private let compressor: Compressor
     private let identity: ProducerIdentity
     private var lanes: [Int32: Lane] = [:]
     private var maxBatchRecords = Int.max

@@ -10,6 +10,7 @@ struct GroupQueries {
 
     struct Commit {
         let offset: Int64
+        var metadata = ""
         /// In milliseconds since 1970; only Chronik gives it, from release 0.4.0 on.
         var time: Int64?
     }
@@ -108,6 +109,7 @@ struct GroupQueries {
 
     func commit(
         _ offsets: Offsets,
+        metadata: String = "",
         in group: String,
         as member: ConsumerMembership? = nil
     ) async throws(ClientError) -> [TopicPartition: Result<Void, ClientError>] {
@@ -129,6 +131,7 @@ struct GroupQueries {
                     var entry = OffsetCommitRequest.OffsetCommitRequestPartition()
                     entry.partitionIndex = index
                     entry.committedOffset = offsets[.init(topic: name, partition: index)] ?? -1
+                    entry.committedMetadata = metadata
                     return entry
                 }
                 return topic
@@ -179,6 +182,7 @@ struct GroupQueries {
                         var reader = ByteReader(field?.data ?? ByteSlice())
                         offsets[id] = Commit(
                             offset: entry.committedOffset,
+                            metadata: entry.metadata ?? "",
                             time: try? reader.read(Int64.self)
                         )
                     }

@@ -1,0 +1,64 @@
+import Bytes
+import KafkaMessages
+import KafkaProtocol
+
+/// A record of a dead-letter topic (KIP-1191).
+package struct DeadLetter: Sendable {
+    package enum Content: Sendable {
+        case copy(TopicProducer.Message, source: TopicPartition)
+        /// It can never be sent back, for this reason.
+        case unusable(String)
+    }
+
+    package static let headerPrefix = "__dlq.errors."
+
+    package let offset: Int64
+    /// When it was written, in milliseconds since 1970.
+    package let timestamp: Int64
+    /// These are `nil` if the record does not say.
+    package let group: String?
+    package let origin: TopicPartition?
+    package let originOffset: Int64?
+    package let deliveries: Int?
+    package let reason: String?
+    package let content: Content
+
+    package init(_ record: Record) {
+        // A letter that was made of another has the headers of both, and its own last.
+        func header(_ name: String) -> String? {
+            record.headers.last { $0.key == Self.headerPrefix + name }?.value
+                .map { String(wireBytes: $0.array) }
+        }
+        (offset, timestamp) = (record.offset.rawValue, record.timestamp)
+        (group, reason) = (header("group"), header("message"))
+        originOffset = header("offset").flatMap { Int64($0) }
+        deliveries = header("delivery.count").flatMap { Int($0) }
+        guard group != nil, let topic = header("topic"),
+            let partition = header("partition").flatMap({ Int32($0) }), partition >= 0
+        else {
+            (origin, content) = (nil, .unusable("it lacks the headers of a dead letter"))
+            return
+        }
+        let source = TopicPartition(topic: topic, partition: partition)
+        origin = source
+        guard record.key != nil || record.value != nil, header("incomplete") == nil else {
+            let place = originOffset.map { "offset \($0) of " } ?? ""
+            content = .unusable("it has no copy of the record at \(place)\(source)")
+            return
+        }
+        var message = TopicProducer.Message(key: record.key, value: record.value)
+        message.headers = record.headers.filter {
+            !$0.key.utf8.starts(with: Self.headerPrefix.utf8)
+        }
+        .map { ($0.key, $0.value) }
+        content = .copy(message, source: source)
+    }
+
+    /// Where it is sent back to; `nil` if it cannot be.
+    package var source: TopicPartition? {
+        if case .copy(_, let source) = content { source } else { nil }
+    }
+
+    /// A record that names no group counts as a letter of each, so that it is reported.
+    package func belongs(to group: String) -> Bool { (self.group ?? group) == group }
+}
