@@ -29,4 +29,8 @@ package struct NodeCoordinators: InternalTopicOwners {
     package func topicDeleted(_ topic: MetadataImage.Topic) async {
         await groups.broadcast { $0.topicDeleted(topic.name, id: topic.id, now: $1) }
     }
+
+    package func topicsGrew() async {
+        await groups.broadcast { $0.shares.topicsGrew(now: $1) }
+    }
 }

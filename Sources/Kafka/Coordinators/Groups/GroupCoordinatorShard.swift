@@ -522,6 +522,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
         }
         history.removeExpired(now: now, &effects)
         shareGroups.forgetDeletedTopics(now: now, &effects)
+        // A group's `share.auto.offset.reset` may have changed.
+        shareGroups.startUnattended(now: now, &effects)
         return effects
     }
 

@@ -13,6 +13,9 @@ package protocol InternalTopicOwners: Sendable {
     func makeState(of id: TopicPartition, on loop: EventLoop) async -> (any ReplicatedState)?
 
     func topicDeleted(_ topic: MetadataImage.Topic) async
+
+    /// Partitions were added, topics created or brought back, or mirrors promoted.
+    func topicsGrew() async
 }
 
 /// Starts and removes this node's replicas as the committed metadata says, in its order.
@@ -129,6 +132,11 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
             queue += topic.partitions.map { .forget(groupID: $0.groupID) }
         }
         forgetOffsets(of: delta.deletedTopics)
+        if delta.linksChanged || !delta.createdTopics.isEmpty
+            || delta.partitions.contains(where: { $0.old == nil })
+        {
+            Task(executorPreference: loop) { [coordinators] in await coordinators.topicsGrew() }
+        }
         // A name is given up before another topic takes it.
         let changed = delta.reconfiguredTopics
         queue += changed.filter(\.isKept).map { .configure(topicID: $0.id) }

@@ -16,6 +16,7 @@ import WriteAheadLog
     private struct NoCoordinators: InternalTopicOwners {
         func makeState(of id: TopicPartition, on loop: EventLoop) -> (any ReplicatedState)? { nil }
         func topicDeleted(_ topic: MetadataImage.Topic) {}
+        func topicsGrew() {}
     }
 
     private static let place = TopicPartition(topic: "notes", partition: 0)

@@ -27,7 +27,10 @@ package struct SavedShareGroup: Sendable {
         for (id, saved) in topics.sortedByTopic {
             guard let count = image.topic(id)?.partitions.count else { continue }
             // The new cluster numbers its Raft groups anew.
-            var topic = ShareTopic(firstRaftGroup: 0, initialCount: saved.initialCount)
+            var topic = ShareTopic(
+                firstRaftGroup: 0,
+                initialCount: min(saved.initialCount, Int32(count))
+            )
             for (index, var partition) in saved.partitions where Int(index) < count {
                 switch partition.stage {
                 case .started, .starting(.latest), .starting(.duration):

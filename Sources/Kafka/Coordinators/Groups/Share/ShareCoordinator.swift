@@ -113,6 +113,13 @@ package struct ShareCoordinator {
         }
     }
 
+    /// Partitions were added, topics created or brought back, or mirrors promoted.
+    package func topicsGrew(now: Int64) -> GroupEffects {
+        var effects = GroupEffects()
+        groups.startUnattended(now: now, &effects)
+        return effects
+    }
+
     /// `nil` if no share group has the id.
     package func describe(_ id: String) -> ShareGroupDescribeResponse.DescribedGroup? {
         groups.entries[id].map {

@@ -42,6 +42,8 @@ final class ShareGroups {
         fileprivate(set) var waiters: [Waiter] = []
         fileprivate var deadlines: [String: Int64] = [:]
         fileprivate var isExpiryQueued = false
+        /// When to try again the starts that could not be written.
+        fileprivate var nextStart: Int64?
         private var delivery = Delivery.due(at: .min)
         private var retryDelay = ShareGroups.retryDelays.lowerBound
 
@@ -263,13 +265,40 @@ final class ShareGroups {
             return followUp(id, now: now, &effects)
         }
         commit(changes + [.epoch(entry.group.nextEpoch)], of: id, now: now, &effects) {
-            code,
-            _,
-            now in
+            [unowned self] code, effects, now in
             entry.endAttempt(isComplete: isComplete && code == .none, now: now)
             // Members may subscribe to what was just deleted.
             entry.checkedTopics = nil
+            // A reset may have left partitions out, and a deletion has held starts back.
+            if code == .none { startUnattended(id, now: now, &effects) }
         }
+    }
+
+    /// Starts the groups wherever that needs no member; writes nothing for a group that has no such place.
+    func startUnattended(now: Int64, _ effects: inout GroupEffects) {
+        for id in entries.keys.sorted() { startUnattended(id, now: now, &effects) }
+    }
+
+    private func startUnattended(_ id: String, now: Int64, _ effects: inout GroupEffects) {
+        entries[id]?.nextStart = nil
+        context.decisions.submit(on: id, for: nil, now: now, &effects) {
+            [unowned self] effects, now in
+            guard let group = try? group(id, creating: false) else { return }
+            let changes = ShareStarts(group: group, image: context.image(), groups: self)
+                .unattended()
+            guard !changes.isEmpty else { return }
+            guard (try? checkMemory(for: changes, of: group)) != nil else {
+                return postponeStart(of: id, now: now)
+            }
+            commit(changes, of: id, now: now, &effects) { [unowned self] code, _, now in
+                if code != .none { postponeStart(of: id, now: now) }
+            }
+        }
+    }
+
+    private func postponeStart(of id: String, now: Int64) {
+        entries[id]?.nextStart = now + Self.retryDelays.upperBound
+        context.earliest.note(now + Self.retryDelays.upperBound)
     }
 
     /// Forgets the topics that are gone; their delivery state went with their partitions.
@@ -301,8 +330,13 @@ final class ShareGroups {
 
     /// Removes the members whose time is up, follows up on intents, and notes the deadlines that remain.
     func expire(now: Int64, _ effects: inout GroupEffects) {
-        let active = entries.filter { !$1.deadlines.isEmpty || $1.group.pendingCount > 0 }
+        let active = entries.filter {
+            !$1.deadlines.isEmpty || $1.group.pendingCount > 0 || $1.nextStart != nil
+        }
         for (id, entry) in active.sorted(by: { $0.key < $1.key }) {
+            if let time = entry.nextStart {
+                time <= now ? startUnattended(id, now: now, &effects) : context.earliest.note(time)
+            }
             followUp(id, now: now, &effects)
             guard !overdueMembers(of: entry, now: now).isEmpty, !entry.isExpiryQueued else {
                 continue
@@ -336,6 +370,8 @@ final class ShareGroups {
             for member in entry.group.members.keys { renewSession(of: member, in: id, now: now) }
             followUp(id, now: now, &effects)
         }
+        // Topics may have grown while nobody led.
+        startUnattended(now: now, &effects)
     }
 
     func unload(_ effects: inout GroupEffects) {

@@ -89,7 +89,8 @@ struct ShareHeartbeat {
                 names.formUnion(subscription.subscribedTopicNames)
             }
         }
-        var changes = starts(of: names.sorted(), in: group, image)
+        var changes = ShareStarts(group: group, image: image, groups: groups)
+            .subscribed(to: names.sorted())
         // A start is final, and an old image may lack the topic or its `share.auto.offset.reset`.
         if isMetadataInDoubt,
             !changes.isEmpty
@@ -135,29 +136,6 @@ struct ShareHeartbeat {
             .fencedMemberEpoch,
             "the member is in epoch \(known.epoch), not \(request.memberEpoch); join again"
         )
-    }
-
-    /// The intents for the partitions of these topics in which the group has no state.
-    private func starts(
-        of names: [String],
-        in group: ShareGroup,
-        _ image: MetadataImage
-    ) -> [ShareChange] {
-        names.compactMap { name in
-            guard let topic = image.topic(name), !topic.isInternal else { return nil }
-            var state = group.topics[topic.id] ?? ShareTopic(topic)
-            let missing = (0..<Int32(topic.partitions.count)).filter { state.partitions[$0] == nil }
-            guard !missing.isEmpty else { return nil }
-            let (epoch, start) = (groups.nextStateEpoch(), groups.defaultStart(of: id))
-            for index in missing {
-                // All that a partition holds which was added later is new to the group (KAFKA-20742).
-                let stage = ShareTopic.Stage.starting(
-                    index < state.initialCount ? start : .earliest
-                )
-                state.partitions[index] = .init(stateEpoch: epoch, stage: stage)
-            }
-            return .topic(topic.id, state)
-        }
     }
 
     // MARK: The assignment

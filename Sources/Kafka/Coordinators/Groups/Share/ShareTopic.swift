@@ -27,9 +27,15 @@ struct ShareTopic: Equatable, Sendable {
 
     /// The Raft group of the topic's first partition, which dates the topic's creation.
     var firstRaftGroup: UInt64
-    /// How many partitions the topic had when the group first used it.
+    /// How many partitions the topic had when the group first used it, or its name.
     var initialCount: Int32
     var partitions: [Int32: Partition] = [:]
+    /// The topic is kept for an undo, and the group has followed its name to a new topic.
+    ///
+    /// So offsets that are deleted there stay deleted. From feature level 4 on.
+    var isReplaced = false
+
+    var isDeleting: Bool { partitions.values.contains { $0.stage == .deleting } }
 
     var started: [Int32] { partitions.filter { $0.value.stage == .started }.keys.sorted() }
 
@@ -58,9 +64,9 @@ extension ShareTopic {
 
     /// Layout: version i16 | first Raft group u64 | initial count i32 | count u32 | per partition:
     /// index i32, state epoch i64, stage u8, the start's offset or duration i64, and for
-    /// stage 6 a ``SavedDelivery``.
+    /// stage 6 a ``SavedDelivery``. The version is 1 if the topic is replaced, and else 0.
     func write(to writer: inout ByteWriter) {
-        writer.write(Int16(0))
+        writer.write(Int16(isReplaced ? 1 : 0))
         writer.write(firstRaftGroup)
         writer.write(initialCount)
         writer.write(UInt32(partitions.count))
@@ -85,8 +91,9 @@ extension ShareTopic {
 
     init(from reader: inout ByteReader) throws(MalformedBytes) {
         let version = try reader.readInt16()
-        guard version == 0 else { throw .unsupportedVersion(version) }
+        guard version == 0 || version == 1 else { throw .unsupportedVersion(version) }
         self.init(firstRaftGroup: try reader.read(), initialCount: try reader.read())
+        isReplaced = version == 1
         for _ in 0..<(try reader.readUInt32()) {
             let (index, epoch): (Int32, Int64) = (try reader.read(), try reader.read())
             let (code, number): (UInt8, Int64) = (try reader.read(), try reader.read())
