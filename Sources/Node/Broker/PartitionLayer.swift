@@ -143,6 +143,7 @@ extension ShardEnvironment {
         calls = { [weak network = boot.network] in network }
         stateMemory = StateMemory(broker, in: boot.metrics)
         directWrites = broker.directWrites
+        shareWaitingRecords = broker.shareWaitingRecords
         directWriteMetrics = DirectWriteMetrics(in: boot.metrics)
         segmentDisk = SegmentDisk(
             broker.segmentWrites,

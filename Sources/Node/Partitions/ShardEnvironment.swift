@@ -51,6 +51,7 @@ package struct ShardEnvironment: Sendable {
     /// To ask the other nodes; `nil` where there are none.
     package var calls: @Sendable () -> (any NodeCalls)? = { nil }
     package var stateMemory = StateMemory()
+    package var shareWaitingRecords = BrokerSettings().shareWaitingRecords
     package var directWrites = DirectWriteLimits()
     package var directWriteMetrics = DirectWriteMetrics()
     package var segmentDisk: SegmentDisk?

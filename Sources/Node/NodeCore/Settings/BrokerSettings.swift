@@ -63,6 +63,8 @@ package struct BrokerSettings: Sendable {
     /// For simulations: what a fetch session skips is read all the same, and compared.
     package var checksSkippedReads = false
     package var maxShareSessions = Defaults.maxShareSessions
+    /// Per share group and partition, the records that wait in memory; more are read again when due.
+    package var shareWaitingRecords = 20_000
     package var fetchMaxBytes = Defaults.fetchMaxBytes
     package var connection = ConnectionLimits()
     package var authorization = AuthorizationSettings()

@@ -129,7 +129,15 @@ struct ShareStateServer: NodeCallHandler {
                 switch action {
                 case .delete: decided = .delete
                 case .start(let start):
-                    decided = .start(at: try await offset(for: start, in: partition, shard.context))
+                    let first = try await offset(for: start, in: partition, shard.context)
+                    let compacted = QueueSource(partition: partition, context: shard.context)
+                        .compactedEnd
+                    let state = ShareProgress(
+                        stateEpoch: stateEpoch,
+                        start: first,
+                        compactedBefore: compacted
+                    )
+                    decided = first < compacted ? .restore(state) : .start(at: first)
                 case .restore(let bytes):
                     guard let saved = try? ShareProgress(decoding: bytes) else {
                         throw ShareError(.corruptMessage)

@@ -57,18 +57,26 @@ final class LedPartition: @unchecked Sendable {
         throw ShareError(.policyViolation)
     }
 
-    /// Frees idle groups, and starts those that owe dead letters, which wait for no member.
+    /// Frees idle groups, and starts those that owe dead letters or may have waiting records, which
+    /// are written and counted without a member.
     func maintain() {
         for group in active { group.freeIfIdle() }
         removeRetired()
         let groups = partition.log.shares.groups
-        let owing = groups.filter { byGroup[$0] == nil && $1.ranges.contains(where: \.isArchiving) }
+        let owing = groups.filter {
+            byGroup[$0] == nil && ($1.archivingCount > 0 || mayWait($0, $1))
+        }
         // The letters that a mirror's groups owe are its source's to write, until the promotion.
         if !partition.configuration.mirror.isUnpromoted {
             for group in owing.keys.sorted() { _ = try? activate(group) }
         }
         let starts = Set(groups.values.map(start))
         timestamps = timestamps.filter { starts.contains($0.key) }
+    }
+
+    private func mayWait(_ group: String, _ progress: ShareProgress) -> Bool {
+        start(of: progress) < partition.log.logEndOffset.rawValue
+            && context.configurations[group].hasWaits
     }
 
     private func removeRetired() {
@@ -85,27 +93,29 @@ final class LedPartition: @unchecked Sendable {
         var summary = SharePartitionSummary(error: .none)
         summary.leaderEpoch = leaderEpoch
         let log = partition.log
+        let isCommitted = context.configurations[group].readsCommitted
+        let logEnd = (isCommitted ? log.lastStableOffset : log.logEndOffset).rawValue
+        // A record that is not read yet would count as ready.
+        if let progress = log.shares.groups[group], mayWait(group, progress),
+            !partition.configuration.mirror.isUnpromoted
+        {
+            await (try? activate(group))?.readAhead(to: logEnd)
+        }
         guard let progress = log.shares.groups[group] else { return summary }
         let (logStart, start) = (log.visibleStartOffset.rawValue, start(of: progress))
-        let isCommitted = context.configurations[group].readsCommitted
-        let end = max(start, (isCommitted ? log.lastStableOffset : log.logEndOffset).rawValue)
-        func count(_ ranges: [ShareUpdate]) -> Int64 { ranges.reduce(0) { $0 + $1.offsets.length } }
+        let end = max(start, logEnd)
         summary.startOffset = start
-        summary.lag = count(progress.unsettled(in: start..<end))
-        summary.archiving = count(progress.ranges.filter(\.isArchiving))
+        summary.lag = progress.unsettledCount(in: start..<end)
+        summary.archiving = progress.archivingCount
         summary.redeliveries = progress.totals.redeliveries
         summary.deadLetters = progress.totals.deadLetters
         summary.discarded = progress.totals.discarded
-        summary.expired = progress.totals.expired
+        // Only a group in use commits what retention has taken, and none commits what is hidden.
+        summary.expired = progress.totals.expired &+ progress.releasedCount(in: 0..<logStart)
         if let active = byGroup[group], active.progress != nil {
             summary.inFlight = Int64(active.window.lockedCount)
-            summary.waiting = Int64(active.window.delayedCount)
-            summary.expired &+= active.withheldCount
-        } else {
-            // Only a group in use commits what retention has taken.
-            summary.expired &+= count(
-                progress.unsettled(in: 0..<logStart).filter { !$0.isArchiving }
-            )
+            summary.waiting = active.waitingCount(before: end)
+            summary.expired &-= Int64(active.window.inFlightCount(before: logStart))
         }
         if summary.lag > 0 { summary.oldestTimestamp = await timestamp(at: start) }
         return summary

@@ -36,7 +36,7 @@ final class ShareContext: @unchecked Sendable {
 
     var now: Moment {
         Moment(
-            wall: loop.clock.wallMilliseconds,
+            wall: environment.clusterClock.now,
             monotonic: loop.clock.monotonicNanoseconds / .milliseconds(1)
         )
     }

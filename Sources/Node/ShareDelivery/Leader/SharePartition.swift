@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaProtocol
+import KafkaWire
 import LogStorage
 import NodeCore
 import Partitions
@@ -23,13 +24,7 @@ final class SharePartition: @unchecked Sendable {
         case retired
     }
 
-    private static let readBytes = 1 << 20
-    private static let cacheBytes = 8 << 20
-    /// What is left of those and of the window while the memory is full.
-    private static let leastBytes = 64 << 10
-    private static let leastRecords = 128
-    /// For all groups of a partition, whose checkpoint holds their ranges.
-    private static let maxCommittedBytes = 8 << 20
+    private static let idleAfter = Int64.seconds(5)
     private static let retryInterval = Int64.milliseconds(100)
     /// Each timeout scans the window.
     ///
@@ -42,6 +37,7 @@ final class SharePartition: @unchecked Sendable {
     private let stateEpoch: Int64
     private let leaderEpoch: Int32
     private var state = State.serving
+    private let source: QueueSource
     private var queue: ShareQueue
     private var imageVersion: UInt64
     private let charge: MemoryCharge
@@ -56,8 +52,9 @@ final class SharePartition: @unchecked Sendable {
     private var timer: (timer: LoopTimer, due: Int64)?
     private var readError: ShareError?
     private var (isReading, isConfirming, isProposalDue) = (false, false, false)
-    /// Of the last acquisition or acknowledgement, by the monotonic clock.
-    private var lastUse: Int64
+    /// By the monotonic clock: its start, and the last acquisition or acknowledgement.
+    private let startTime: Int64
+    private var lastUse: Int64?
 
     init(
         _ group: String,
@@ -72,16 +69,17 @@ final class SharePartition: @unchecked Sendable {
         self.context = context
         stateEpoch = progress.stateEpoch
         imageVersion = context.environment.published.version
-        queue = ShareQueue(progress, context.configurations[group])
+        let configuration = context.configurations[group]
+        source = QueueSource(partition: partition, context: context)
+        queue = ShareQueue(progress, configuration, source.limits(for: configuration))
         charge = MemoryCharge(to: context.memory)
-        lastUse = context.loop.clock.monotonicNanoseconds
+        startTime = context.loop.clock.monotonicNanoseconds
         if !progress.ranges.isEmpty { CoverageMark.shareRangesResumed.hit() }
         deadLetters.start()
     }
 
     var isRetired: Bool { state == .retired }
     var window: RecordWindow { queue.window }
-    var withheldCount: Int64 { queue.withheld.reduce(0) { $0 + $1.length } }
     var deadLetterProblem: String? { deadLetters.problem }
 
     /// The committed state; `nil` once this object no longer serves it.
@@ -96,6 +94,19 @@ final class SharePartition: @unchecked Sendable {
 
     private var clock: Int64 { context.loop.clock.monotonicNanoseconds }
 
+    private var isIdle: Bool {
+        fetches.isEmpty && lastUse.map { clock - $0 > Self.idleAfter } ?? true
+    }
+
+    /// Why due records may not be reached.
+    var stall: String? {
+        guard let progress, queue.reader.isStalled(progress, queue.limits) else { return nil }
+        return
+            "share group \(group.wireText.prefix(255).debugDescription) reads no further in"
+            + " \(partition.id): too many of its waiting jobs lie between settled ones; add"
+            + " partitions, keep far-off jobs in a topic of their own, or raise memory.bytes"
+    }
+
     /// Follows the leadership, the log's start and the group's configuration.
     func refresh() {
         guard let progress else { return retire() }
@@ -105,6 +116,7 @@ final class SharePartition: @unchecked Sendable {
             let configuration = context.configurations[group]
             guard queue.isValid(under: configuration) else { return retire() }
             queue.configuration = configuration
+            queue.limits = source.limits(for: configuration)
         }
         // After an undo, the successor finds the withheld records in the committed state.
         let visibleStart = partition.log.visibleStartOffset.rawValue
@@ -173,17 +185,68 @@ final class SharePartition: @unchecked Sendable {
         proceed()
     }
 
+    /// Has the unsettled records below `offset` become dead letters; needs feature level 4.
+    func archiveOverdue(before offset: Int64) {
+        guard state == .serving else { return }
+        queue.archiveOverdue(before: offset)
+        proceed()
+    }
+
     /// Frees what has not been used for a while; a cached batch may hold a larger buffer alive.
+    ///
+    /// A group with waiting records stays, as its successor would have to read them all again.
     func freeIfIdle() {
         refresh()
-        let idle = clock - lastUse
-        if idle > .seconds(5) || queue.window.deliverableCount == 0 { queue.dropBatches() }
-        if idle > .seconds(60), fetches.isEmpty, queue.window.lockedCount == 0,
-            !deadLetters.isWriting
+        if isIdle || queue.window.deliverableCount == 0 { queue.dropBatches() }
+        // Without a fetch to take the error, a failed read is repeated only this often.
+        if isIdle { readError = nil }
+        let mayWait =
+            queue.configuration.hasWaits
+            && progress?.start ?? .max < source.end(for: queue.configuration)
+        if clock - (lastUse ?? startTime) > .seconds(60), fetches.isEmpty,
+            queue.window.lockedCount == 0,
+            !deadLetters.isWriting, !isReading, !mayWait
         {
             retire()
         }
         proceed()
+    }
+
+    // MARK: Waiting records
+
+    /// Reads up to `end` without a fetch, as far as the window has space; waits for a tenth of a second at most.
+    func readAhead(to end: Int64) async {
+        read()
+        for _ in 0..<20 where isReading && queue.reader.cursor < end {
+            await context.loop.sleep(nanoseconds: .milliseconds(5))
+        }
+    }
+
+    /// Of the records that are read.
+    func waitingCount(before end: Int64) -> Int64 {
+        progress.map { queue.waiting($0, now: context.now).count(before: end) } ?? 0
+    }
+
+    /// The oldest ones; fewer than there are if they lie far apart.
+    func waitingJobs(limit: Int) async -> [WaitingJob] {
+        await readAhead(to: source.end(for: queue.configuration))
+        var (jobs, next) = ([WaitingJob](), Int64(0))
+        for _ in 0..<64 where jobs.count < limit {
+            guard let before = progress,
+                let first = queue.waiting(before, now: context.now).firstOffset(from: next),
+                let excerpt = try? await source.read(
+                    first..<first + Int64(limit),
+                    for: queue.configuration
+                ),
+                let progress
+            else { break }
+            jobs += queue.waiting(progress, now: context.now).jobs(
+                in: excerpt,
+                limit: limit - jobs.count
+            )
+            next = excerpt.offsets.upperBound
+        }
+        return jobs
     }
 
     /// Starts whatever the last change of the queue calls for.
@@ -196,7 +259,11 @@ final class SharePartition: @unchecked Sendable {
             context.loop.execute { self.proposeUpdates() }
         }
         scheduleTimer()
-        guard let first = fetches.first, !isConfirming else { return }
+        guard let first = fetches.first else {
+            if isIdle && readError == nil || queue.reader.hasUnreadOverdue { read() }
+            return
+        }
+        guard !isConfirming else { return }
         if readError != nil || queue.canDeliver() { first.fire() } else { read() }
     }
 
@@ -305,30 +372,15 @@ final class SharePartition: @unchecked Sendable {
 
     // MARK: Reading
 
-    private var isShortOfMemory: Bool {
-        context.memory.isFull || partition.log.shares.byteCount > Self.maxCommittedBytes
-    }
-
-    private var windowLimit: Int {
-        isShortOfMemory
-            ? Self.leastRecords : queue.configuration.maxRecordLocks + ShareQueue.maxWaitingRecords
-    }
-
     /// Begins a read, unless one is under way or none would help.
     private func read() {
         guard !isReading, let progress else { return }
-        let (log, configuration) = (partition.log, queue.configuration)
-        let end = configuration.readsCommitted ? log.lastStableOffset : log.logEndOffset
-        var offset = queue.offsetToReread()
-        if offset != nil {
-            CoverageMark.shareBatchReread.hit()
-        } else if queue.window.deliverableCount < configuration.maxRecordLocks {
-            offset = queue.offsetToRead(progress, before: end.rawValue, windowLimit: windowLimit)
-        }
-        guard let offset else { return }
+        updateLimits(progress)
+        let end = source.end(for: queue.configuration)
+        guard let offsets = queue.nextRead(progress, end: end, now: context.now) else { return }
         isReading = true
         Task(executorPreference: context.loop) {
-            if !(await self.admitRecords(from: offset)) {
+            if !(await self.admitRecords(at: offsets)) {
                 await self.context.loop.sleep(nanoseconds: Self.retryInterval)
             }
             self.isReading = false
@@ -337,43 +389,31 @@ final class SharePartition: @unchecked Sendable {
         }
     }
 
+    private func updateLimits(_ progress: ShareProgress) {
+        queue.limits = source.limits(
+            for: queue.configuration,
+            stateBytes: progress.ranges.byteCount,
+            keyBytes: queue.reader.keyBytes,
+            isIdle: isIdle
+        )
+    }
+
     /// - Returns: False if nothing could be read.
-    private func admitRecords(from offset: Int64) async -> Bool {
-        let fields = queue.fields
-        var excerpt: LogExcerpt
+    private func admitRecords(at offsets: Range<Int64>) async -> Bool {
+        let excerpt: LogExcerpt
         do {
-            let found = try await context.read(
-                partition,
-                from: offset,
-                maxBytes: isShortOfMemory ? Self.leastBytes : Self.readBytes,
-                committed: queue.configuration.readsCommitted
-            )
-            guard let found else { return false }
+            guard let found = try await source.read(offsets, for: queue.configuration) else {
+                return false
+            }
             excerpt = found
         } catch {
             readError = error
             return false
         }
-        if excerpt.needsIndex(for: fields) {
-            excerpt = await context.environment.codecWorker.run { [excerpt] decoder in
-                var indexed = excerpt
-                indexed.index(fields, with: decoder)
-                return indexed
-            }
-        }
         guard let progress else { return true }
         readError = nil
-        queue.admit(
-            excerpt,
-            progress,
-            windowLimit: windowLimit,
-            cacheLimit: isShortOfMemory ? Self.leastBytes : Self.cacheBytes,
-            now: context.now
-        )
+        updateLimits(progress)
+        queue.admit(excerpt, progress, compactedEnd: source.compactedEnd, now: context.now)
         return true
     }
-}
-
-extension ShareUpdate {
-    var isArchiving: Bool { if case .archiving = outcome { true } else { false } }
 }

@@ -137,6 +137,7 @@ package actor ShareShard: LoopActor {
     private func reportProblems() {
         let (partitions, now) = (sorted, loop.clock.monotonicNanoseconds)
         report("dead_letters", partitions.flatMap(\.active).compactMap(\.deadLetterProblem))
+        report("share_state_full", partitions.flatMap(\.active).compactMap(\.stall))
         let refusals = partitions.compactMap { $0.refusal?.problem(at: now) }
         report("share_group_refused", refusals)
         guard let first = refusals.first else { return }

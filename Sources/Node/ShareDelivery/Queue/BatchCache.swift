@@ -18,8 +18,11 @@ struct BatchCache {
     func offsets(at place: Int) -> Range<Int64> { batches[place].offsets }
 
     /// The new batches are kept whatever the limit; to stay within it, all earlier ones go.
-    mutating func insert(_ new: [DataBatch], limit: Int) {
+    mutating func insert(_ new: [DataBatch], bufferBytes: Int, limit: Int) {
         guard let first = new.first, let last = new.last else { return }
+        // A few batches must not keep the whole buffer of their read alive.
+        let isSparse = 2 * new.reduce(0) { $0 + $1.batch.bytes.count } < bufferBytes
+        let new = isSparse ? new.map { $0.copied() } : new
         let added = new.reduce(0) { $0 + $1.byteCount }
         if byteCount + added > limit { self = BatchCache() }
         let replaced = places(of: first.offsets.lowerBound..<last.offsets.upperBound)

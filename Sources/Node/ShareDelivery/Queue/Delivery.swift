@@ -50,9 +50,10 @@ package struct DeliveryLimits: Sendable {
     /// last attempt is made alone, so that a record which crashes its worker takes no others into
     /// the dead letters.
     func groupSize(of record: RecordWindow.Record, limit: Int) -> Int {
+        guard record.deliveries > 0 else { return .max }
+        guard Int(record.deliveries) < limit - 1 else { return 1 }
         let excess = Int(record.deliveries) - max(2, (limit + 1) / 2)
         guard excess >= 0 else { return .max }
-        guard Int(record.deliveries) < limit - 1 else { return 1 }
         // A new leader takes the earlier deliveries to have been as large as they could be.
         let last = Int(record.lastDeliverySize)
         return max(1, (last > 0 ? last : requestedRecords >> excess) / 2)
@@ -94,5 +95,10 @@ package struct ShareError: Error, Sendable, Equatable {
         .invalidRecordState,
         "a record is not acquired by this member: its lock has expired, or the partition has a new"
             + " leader; acknowledge sooner, or raise share.record.lock.duration.ms"
+    )
+    static let overdue = ShareError(
+        .invalidRecordState,
+        "a lock cannot be renewed, because retention waits no longer for its record; acknowledge"
+            + " the record, or raise share.retention.extension.ms"
     )
 }

@@ -19,6 +19,15 @@ struct DataBatch: Sendable {
     /// Whether compaction has removed some of its records.
     var isThinned: Bool { Int64(batch.recordCount) != offsets.length }
 
+    /// The same batch without the buffer of the read that it came from.
+    func copied() -> DataBatch {
+        guard let batch = try? RecordBatch.framed(batch.bytes.copied()) else { return self }
+        var copy = DataBatch(batch)
+        // The index of an uncompressed batch refers to that buffer, and is cheap to build again.
+        if batch.codec != 0 { copy.index = index }
+        return copy
+    }
+
     func hasRecord(at offset: Int64) -> Bool {
         guard let index, index.covered.contains(offset) else { return offsets.contains(offset) }
         return !index.entries(in: offset..<offset + 1).isEmpty
@@ -27,16 +36,31 @@ struct DataBatch: Sendable {
 
 /// What a stretch of a partition's log has for a share group.
 struct LogExcerpt: Sendable {
+    /// What a record's delivery depends on.
+    struct Record {
+        let offset: Int64
+        let key: KeyHash
+        /// The newest of its batch.
+        let timestamp: Int64
+        /// 0 without the time header.
+        let header: Int64
+    }
+
     /// Uncompressed bytes after which indexing ends, so that other partitions get their turn.
     private static let maxIndexedBytes = 4 << 20
 
     /// Those of them that no batch has a record at have nothing to deliver.
     private(set) var offsets: Range<Int64>
     private(set) var batches: [DataBatch] = []
+    /// The offsets of markers and aborted batches, ascending.
+    private(set) var controlled: [Range<Int64>] = []
+    /// Of the buffer that its batches share.
+    let byteCount: Int
 
     /// `bytes` are the checked batches of a read; markers, gaps and `aborted` batches are left out.
     init(_ bytes: ByteSlice, offsets: Range<Int64>, aborted: [AbortedTransaction]) {
         self.offsets = offsets
+        byteCount = bytes.count
         let byProducer = Dictionary(grouping: aborted, by: \.producerID)
         var rest = bytes
         while let batch = try? RecordBatch.framed(rest) {
@@ -48,13 +72,72 @@ struct LogExcerpt: Sendable {
                 } == true
             // Kafka lets members acquire markers. librdkafka may never acknowledge one, and their
             // locks would keep records from being delivered.
-            if !batch.isControl, !batch.isGap, !isAborted { batches.append(DataBatch(batch)) }
+            guard !batch.isGap else { continue }
+            if batch.isControl || isAborted {
+                controlled.append(batch.offsets)
+            } else {
+                batches.append(DataBatch(batch))
+            }
         }
     }
 
     func batches(in offsets: Range<Int64>) -> ArraySlice<DataBatch> {
         let first = batches.firstPlace { $0.offsets.upperBound > offsets.lowerBound }
         return batches[first...].prefix { $0.offsets.lowerBound < offsets.upperBound }
+    }
+
+    /// Visits the records within `offsets` in ascending order, whatever their batches claim.
+    ///
+    /// - Returns: The offset of the record for which `visit` returned false.
+    @inline(__always)
+    func forEachRecord(in offsets: Range<Int64>, _ visit: (Record) -> Bool) -> Int64? {
+        var rest = offsets
+        for data in batches(in: offsets) {
+            let (timestamp, own) = (data.batch.maxTimestamp, data.offsets.clamped(to: rest))
+            rest = own.upperBound..<rest.upperBound
+            guard let index = data.index else {
+                for offset in own
+                where !visit(
+                    Record(offset: offset, key: .unordered, timestamp: timestamp, header: 0)
+                ) {
+                    return offset
+                }
+                continue
+            }
+            for entry in index.entries(in: own) {
+                let record = Record(
+                    offset: entry.offset,
+                    key: entry.key,
+                    timestamp: timestamp,
+                    header: entry.due
+                )
+                guard visit(record) else { return entry.offset }
+            }
+        }
+        return nil
+    }
+
+    /// Divides offsets without a record: those within `compacted` are lost, unless they are `controlled`.
+    func parts(
+        of gap: Range<Int64>,
+        lostWithin compacted: Range<Int64>
+    ) -> [(offsets: Range<Int64>, isLost: Bool)] {
+        var rest = compacted.clamped(to: gap)
+        var parts = [(offsets: gap.lowerBound..<rest.lowerBound, isLost: false)]
+        let first = controlled.firstPlace { $0.upperBound > rest.lowerBound }
+        for offsets in controlled[first...].prefix(while: { $0.lowerBound < rest.upperBound }) {
+            let own = offsets.clamped(to: rest)
+            parts += [(rest.lowerBound..<own.lowerBound, true), (own, false)]
+            rest = own.upperBound..<rest.upperBound
+        }
+        parts += [(rest, true), (rest.upperBound..<gap.upperBound, false)]
+        return parts.filter { !$0.offsets.isEmpty }
+    }
+
+    /// Leaves out the batches from `end` on.
+    mutating func end(at end: Int64) {
+        batches.removeSubrange(batches.firstPlace { $0.offsets.lowerBound >= end }...)
+        offsets = offsets.clamped(to: .min..<end)
     }
 
     func needsIndex(for fields: RecordIndex.Fields) -> Bool {

@@ -1,5 +1,7 @@
 import Bytes
+import ClusterMetadata
 import KafkaProtocol
+import KafkaWire
 import LogStorage
 import Platform
 
@@ -18,8 +20,7 @@ struct RecordIndex: Sendable {
         let offset: Int64
         /// In milliseconds since 1970; 0 without the header.
         let due: Int64
-        /// A hash: keys that collide share their order, which only delays them.
-        let key: UInt32?
+        let key: KeyHash
         /// In the uncompressed records of the batch.
         let bytes: Range<UInt32>
     }
@@ -93,7 +94,7 @@ struct RecordIndex: Sendable {
         return Entry(
             offset: baseOffset + Int64(record.offsetDelta),
             due: due,
-            key: key.map { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[$0])) },
+            key: key.map { KeyHash(UnsafeRawBufferPointer(rebasing: bytes[$0])) } ?? .unordered,
             bytes: UInt32(place.lowerBound)..<UInt32(place.upperBound)
         )
     }
@@ -141,6 +142,15 @@ struct RecordIndex: Sendable {
         bytes.patchBigEndian(Int32(count), at: 57)
         bytes.patchBigEndian(bytes.dropFirst(21).withUnsafeBytes { CRC32C.checksum($0) }, at: 17)
         return bytes
+    }
+}
+
+extension RecordIndex.Fields {
+    init(_ configuration: ShareGroupConfiguration) {
+        self.init(
+            key: configuration.ordersByKey,
+            dueHeader: configuration.deliveryTimeHeader?.wireBytes
+        )
     }
 }
 

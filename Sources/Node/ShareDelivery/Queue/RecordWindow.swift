@@ -1,13 +1,14 @@
 import LogStorage
 
-/// The unsettled records that the leader has read for one share group, by ascending offset.
+/// The unsettled records that the leader has in memory for one share group, by ascending offset.
 ///
 ///     delayed ─► available ─► locked ─► committing ─► available, delayed, archiving or gone
 ///
 /// The records of one key form a chain, of which only the first can be delivered. Invariants:
 ///
-/// - Offsets ascend, and a settled record never changes again.
-/// - A chain links exactly the unsettled records of its key, both ways, and ends at `lastOfKey`.
+/// - Offsets ascend, except between ``append(offset:key:deliveries:_:)`` and ``tidy()``.
+/// - A record that is gone never changes again.
+/// - A chain links exactly the window's records of its key, both ways.
 /// - The counters are those of the records, and no deliverable record lies below `deliverableFrom`.
 struct RecordWindow {
     enum Phase: Equatable {
@@ -18,51 +19,129 @@ struct RecordWindow {
         case locked(owner: UInt32, until: Int64)
         /// Its next phase is proposed, and not yet committed.
         case committing
+        /// It holds its key until its dead letter is written.
         case archiving
-        /// It keeps its place until the window is compacted.
-        case settled
+        /// Settled or deferred; it keeps its place until the window is tidied.
+        case gone
+
+        init(due: Int64, now: Int64) {
+            self = due > max(0, now) ? .delayed(until: due) : .available
+        }
     }
 
     struct Record {
         let offset: Int64
+        let key: KeyHash
         fileprivate(set) var phase: Phase
         fileprivate(set) var deliveries: Int16
-        /// How many records its last delivery had; 0 if that was another leader's.
+        /// How many records its last delivery had; 0 if that is not known.
         fileprivate(set) var lastDeliverySize: Int16 = 0
-        fileprivate let key: UInt32?
-        /// The offsets of its neighbours in its key's chain, or `noOffset`.
-        fileprivate var previous = noOffset
-        fileprivate var next = noOffset
+        /// The places of its neighbours in its key's chain, or `noPlace`.
+        fileprivate var previous = noPlace
+        fileprivate var next = noPlace
 
-        var isDeliverable: Bool { phase == .available && previous == noOffset }
+        var isGone: Bool { if case .gone = phase { true } else { false } }
+        var isLastOfKey: Bool { next == noPlace }
+
+        var isDeliverable: Bool {
+            if case .available = phase { previous == noPlace } else { false }
+        }
+
+        /// No member has it, and no update of it is on its way.
+        var isIdle: Bool {
+            switch phase {
+            case .available, .delayed: true
+            case .locked, .committing, .archiving, .gone: false
+            }
+        }
+
+        /// For its time or for its key.
+        var isWaiting: Bool { isIdle && !isDeliverable }
+    }
+
+    private struct Chain {
+        var last = noPlace
+        var length: Int32 = 0
     }
 
     /// With its entry in the table of keys, and the array's spare capacity.
     static let bytesPerRecord = 2 * MemoryLayout<Record>.stride
-    private static let noOffset: Int64 = -1
+    private static let noPlace: Int32 = -1
 
     private var records: [Record] = []
-    private var lastOfKey: [UInt32: Int64] = [:]
+    /// The records after so many were appended out of order.
+    private var sortedCount = 0
+    private var chains: [KeyHash: Chain] = [:]
     /// No deliverable record has a lower offset.
     private var deliverableFrom = Int64.max
+    /// No lock ends, and no delay, before these times.
+    private(set) var earliest = Moment(wall: .max, monotonic: .max)
     private(set) var count = 0
     private(set) var deliverableCount = 0
     private(set) var lockedCount = 0
-    private(set) var delayedCount = 0
+    private(set) var waitingCount = 0
 
-    /// Places stay valid until ``compact()``.
+    /// Places stay valid until ``tidy()``.
     subscript(place: Int) -> Record { records[place] }
 
-    var places: Range<Int> { records.indices }
+    var places: Range<Int> { 0..<sortedCount }
 
     func places(of offsets: Range<Int64>) -> Range<Int> {
-        let first = records.firstPlace { $0.offset >= offsets.lowerBound }
-        return first..<records[first...].firstPlace { $0.offset >= offsets.upperBound }
+        let first = records[..<sortedCount].firstPlace { $0.offset >= offsets.lowerBound }
+        return first..<place(of: offsets.upperBound, from: first)
+    }
+
+    /// The places of each of some ascending ranges.
+    func places(of ranges: some Sequence<Range<Int64>>) -> [Range<Int>] {
+        var end = 0
+        return ranges.map {
+            let first = place(of: $0.lowerBound, from: end)
+            end = place(of: $0.upperBound, from: first)
+            return first..<end
+        }
+    }
+
+    /// The first place from `first` on with at least that offset; quick if it is near.
+    func place(of offset: Int64, from first: Int) -> Int {
+        var (low, step) = (first, 1)
+        while low + step < sortedCount, records[low + step].offset < offset {
+            low += step
+            step *= 2
+        }
+        var high = min(low + step, sortedCount)
+        while low < high {
+            let middle = (low + high) / 2
+            if records[middle].offset >= offset { high = middle } else { low = middle + 1 }
+        }
+        return low
     }
 
     func hasRecord(in offsets: Range<Int64>) -> Bool {
-        places(of: offsets).contains { records[$0].phase != .settled }
+        places(of: offsets).contains { !records[$0].isGone }
     }
+
+    /// The parts of `offsets` at which the window has no record.
+    func gaps(in offsets: Range<Int64>) -> [Range<Int64>] {
+        var (gaps, start) = ([Range<Int64>](), offsets.lowerBound)
+        for place in places(of: offsets) where !records[place].isGone {
+            if start < records[place].offset { gaps.append(start..<records[place].offset) }
+            start = records[place].offset + 1
+        }
+        if start < offsets.upperBound { gaps.append(start..<offsets.upperBound) }
+        return gaps
+    }
+
+    /// The records below `offset` that are locked, or whose update is not committed yet.
+    func inFlightCount(before offset: Int64) -> Int {
+        places(of: 0..<offset).count {
+            switch records[$0].phase {
+            case .locked, .committing: true
+            case .available, .delayed, .archiving, .gone: false
+            }
+        }
+    }
+
+    func chainLength(of key: KeyHash) -> Int { Int(chains[key]?.length ?? 0) }
 
     /// The place of the oldest deliverable record.
     mutating func firstDeliverable() -> Int? {
@@ -76,18 +155,23 @@ struct RecordWindow {
     }
 
     func firstDeliverable(from place: Int) -> Int? {
-        records[place...].firstIndex { $0.isDeliverable }
+        guard deliverableCount > 0 else { return nil }
+        return records[place...].firstIndex { $0.isDeliverable }
     }
 
-    /// Adds a record after all others; `key` is a hash, or `nil` for a record that needs no order.
-    mutating func append(offset: Int64, key: UInt32?, deliveries: Int16, _ phase: Phase) {
-        let before = records.last?.offset ?? .min
-        precondition(offset > before, "offset \(offset) is appended after \(before)")
-        var record = Record(offset: offset, phase: phase, deliveries: deliveries, key: key)
-        if let key, let last = lastOfKey.updateValue(offset, forKey: key) {
-            record.previous = last
-            relink(next: offset, insteadOf: Self.noOffset, after: last)
+    /// Adds a record after all others of its key; the offsets of one read ascend.
+    mutating func append(offset: Int64, key: KeyHash, deliveries: Int16, _ phase: Phase) {
+        var record = Record(offset: offset, key: key, phase: phase, deliveries: deliveries)
+        let place = Int32(records.count)
+        if key != .unordered {
+            func extend(_ chain: inout Chain) {
+                record.previous = chain.last
+                chain = Chain(last: place, length: chain.length + 1)
+            }
+            extend(&chains[key, default: Chain()])
+            if record.previous != Self.noPlace { records[Int(record.previous)].next = place }
         }
+        if sortedCount == records.count, offset > records.last?.offset ?? .min { sortedCount += 1 }
         records.append(record)
         tally(record, 1)
     }
@@ -100,87 +184,121 @@ struct RecordWindow {
         }
     }
 
-    /// Notes that the records at `offsets` were part of a delivery of `size` records.
-    mutating func setDeliverySize(_ size: Int, of offsets: Range<Int64>) {
-        for place in places(of: offsets) { records[place].lastDeliverySize = Int16(clamping: size) }
+    /// Notes that some records were part of a delivery of `size` records.
+    mutating func setDeliverySize(_ size: Int, of places: Range<Int>) {
+        for place in places { records[place].lastDeliverySize = Int16(clamping: size) }
     }
 
     mutating func set(_ place: Int, to phase: Phase) {
-        precondition(phase != .settled, "\(records[place]) is settled within its chain")
+        if case .gone = phase { preconditionFailure("\(records[place]) goes within its chain") }
         change(place) { $0.phase = phase }
     }
 
     /// Takes a record out, which may make the next one of its key deliverable.
-    mutating func settle(_ place: Int) {
+    ///
+    /// - Returns: Whether it was the only record of a key.
+    @discardableResult
+    mutating func remove(_ place: Int) -> Bool {
         let record = records[place]
-        change(place) { $0.phase = .settled }
-        guard let key = record.key else { return }
-        if record.previous != Self.noOffset {
-            relink(next: record.next, insteadOf: record.offset, after: record.previous)
+        change(place) { $0.phase = .gone }
+        guard record.key != .unordered else { return false }
+        if record.previous != Self.noPlace { records[Int(record.previous)].next = record.next }
+        if record.next != Self.noPlace {
+            change(Int(record.next)) { $0.previous = record.previous }
         }
-        if record.next != Self.noOffset {
-            change(self.place(of: record.next)) {
-                precondition($0.previous == record.offset, "\($0) does not follow \(record)")
-                $0.previous = record.previous
+        guard record.previous != Self.noPlace || record.next != Self.noPlace else {
+            let chain = chains.removeValue(forKey: record.key)
+            precondition(chain?.last == Int32(place), "\(record) is not the end of its chain")
+            return true
+        }
+        func shorten(_ chain: inout Chain) {
+            precondition(chain.length > 1, "\(record) has neighbours in a chain of \(chain.length)")
+            chain.length -= 1
+            if record.next == Self.noPlace { chain.last = record.previous }
+        }
+        shorten(&chains[record.key, default: Chain()])
+        return false
+    }
+
+    /// Ends the delays that are over, and returns the places of the locks that are.
+    mutating func advance(to now: Moment) -> [Int] {
+        guard now.wall >= earliest.wall || now.monotonic > earliest.monotonic else { return [] }
+        earliest = Moment(wall: .max, monotonic: .max)
+        var expired: [Int] = []
+        for place in places {
+            switch records[place].phase {
+            case .delayed(let due): set(place, to: Phase(due: due, now: now.wall))
+            case .locked(_, let deadline) where deadline < now.monotonic: expired.append(place)
+            case .locked(_, let deadline): earliest.monotonic = min(earliest.monotonic, deadline)
+            case .available, .committing, .archiving, .gone: break
             }
-        } else {
-            let last =
-                record.previous == Self.noOffset
-                ? lastOfKey.removeValue(forKey: key)
-                : lastOfKey.updateValue(record.previous, forKey: key)
-            precondition(last == record.offset, "the chain of \(record) ends at \(last ?? -1)")
         }
+        return expired
     }
 
-    /// Frees the places of settled records once they are the greater part.
-    mutating func compact() {
-        guard count < records.count - count else { return }
-        records = records.filter { $0.phase != .settled }
-        precondition(records.count == count, "\(records.count) records are counted as \(count)")
-        precondition(lastOfKey.count <= count, "\(lastOfKey.count) chains of \(count) records")
-        if count == 0 { lastOfKey = [:] }
-    }
-
-    /// The place of a record that a chain names.
-    private func place(of offset: Int64) -> Int {
-        let place = records.firstPlace { $0.offset >= offset }
-        precondition(
-            place < records.count && records[place].offset == offset
-                && records[place].phase != .settled,
-            "a chain names offset \(offset), which has no unsettled record"
-        )
-        return place
-    }
-
-    private mutating func relink(next: Int64, insteadOf old: Int64, after offset: Int64) {
-        let place = place(of: offset)
-        precondition(records[place].next == old, "\(records[place]) is not followed by \(old)")
-        records[place].next = next
+    /// Restores the order, and frees the places of gone records once they are the greater part.
+    mutating func tidy() {
+        guard sortedCount < records.count || count < records.count - count else { return }
+        var kept: [Record] = []
+        kept.reserveCapacity(count)
+        var moved = [Int32](repeating: Self.noPlace, count: records.count)
+        var (left, right) = (0, sortedCount)
+        while left < sortedCount || right < records.count {
+            let takesLeft =
+                right == records.count
+                || left < sortedCount && records[left].offset <= records[right].offset
+            let place = takesLeft ? left : right
+            if takesLeft { left += 1 } else { right += 1 }
+            guard !records[place].isGone else { continue }
+            let before = kept.last?.offset ?? .min
+            precondition(records[place].offset > before, "\(records[place]) follows \(before)")
+            moved[place] = Int32(kept.count)
+            kept.append(records[place])
+        }
+        precondition(kept.count == count, "\(kept.count) records are counted as \(count)")
+        (records, sortedCount) = (kept, count)
+        kept = []
+        guard !chains.isEmpty else { return chains = [:] }
+        func move(_ place: inout Int32) { if place != Self.noPlace { place = moved[Int(place)] } }
+        for place in records.indices {
+            move(&records[place].previous)
+            move(&records[place].next)
+        }
+        var index = chains.startIndex
+        while index != chains.endIndex {
+            move(&chains.values[index].last)
+            chains.formIndex(after: &index)
+        }
     }
 
     @inline(__always)
     private mutating func change(_ place: Int, _ body: (inout Record) -> Void) {
-        precondition(records[place].phase != .settled, "\(records[place]) changes again")
+        precondition(!records[place].isGone, "\(records[place]) changes again")
         tally(records[place], -1)
         body(&records[place])
         tally(records[place], 1)
         precondition(
-            min(deliverableCount, lockedCount, delayedCount) >= 0
-                && deliverableCount + lockedCount + delayedCount <= count,
-            "\(deliverableCount) deliverable, \(lockedCount) locked, \(delayedCount) delayed of \(count)"
+            min(deliverableCount, lockedCount, waitingCount) >= 0
+                && deliverableCount + lockedCount + waitingCount <= count,
+            "\(deliverableCount) deliverable, \(lockedCount) locked, \(waitingCount) waiting of \(count)"
         )
     }
 
     @inline(__always)
     private mutating func tally(_ record: Record, _ step: Int) {
         switch record.phase {
-        case .settled: return
-        case .locked: lockedCount += step
-        case .delayed: delayedCount += step
-        case .available where record.previous == Self.noOffset:
+        case .gone: return
+        case .locked(_, let deadline):
+            lockedCount += step
+            if step > 0 { earliest.monotonic = min(earliest.monotonic, deadline) }
+        case .delayed(let due):
+            waitingCount += step
+            if step > 0 { earliest.wall = min(earliest.wall, due) }
+        case .available where record.previous == Self.noPlace:
             deliverableCount += step
             if step > 0 { deliverableFrom = min(deliverableFrom, record.offset) }
-        case .available, .committing, .archiving: break
+        case .available: waitingCount += step
+        case .committing, .archiving: break
         }
         count += step
     }

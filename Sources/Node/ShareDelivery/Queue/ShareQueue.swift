@@ -1,54 +1,50 @@
 import Bytes
 import ClusterMetadata
 import KafkaProtocol
-import KafkaWire
 import LogStorage
 import Platform
 
-/// A reading of both clocks, in milliseconds: due times outlive a leader, and locks do not.
-struct Moment {
-    var wall: Int64
-    var monotonic: Int64
-}
-
 /// The leader's decisions for one share group in one partition; no clock and no I/O.
 ///
-/// It reads the log in order, from the committed ``ShareProgress`` on. Acquiring changes only this
-/// memory. Every other change of a record is a ``ShareUpdate``, and takes effect once it is committed.
+/// It reads the log from the committed ``ShareProgress`` on. Acquiring changes only this memory.
+/// Every other change of a record is a ``ShareUpdate``, and takes effect once it is committed.
 struct ShareQueue {
-    /// How many records may be unsettled beside the locked ones before reading pauses.
-    static let maxWaitingRecords = 20_000
+    /// Milliseconds by which the clock may step back before the waits are checked again.
+    private static let maxUnnoticedStep: Int64 = 250
 
-    var configuration: ShareGroupConfiguration
+    var configuration: ShareGroupConfiguration {
+        didSet {
+            if configuration.retryBackoffMaxMs < oldValue.retryBackoffMaxMs { isReviewDue = true }
+        }
+    }
+    var limits: QueueLimits
     private(set) var window = RecordWindow()
+    private(set) var reader: QueueReader
     private var cache = BatchCache()
-    /// Every unsettled record below it is in the window, or withheld.
-    private var cursor: Int64
-    private var updates: [ShareUpdate] = []
-    /// No lock ends, and no delay, before these times.
-    private var earliest = Moment(wall: .max, monotonic: .max)
+    private var updates = PendingUpdates()
     /// Records below it cannot be read again.
     private var logStart: Int64 = 0
     /// Records below it are not delivered, though the log may still hide them.
     private(set) var visibleStart: Int64 = 0
-    /// The hidden records that are unsettled and not in the window; they expire once they are gone.
-    private(set) var withheld: [Range<Int64>] = []
+    /// The wall clock's greatest lead over the monotonic one since the last review.
+    private var clockLead = Int64.min
+    /// Whether waits may have come to outlast their maximum.
+    private var isReviewDue = false
 
-    init(_ progress: ShareProgress, _ configuration: ShareGroupConfiguration) {
+    init(_ progress: ShareProgress, _ configuration: ShareGroupConfiguration, _ limits: QueueLimits)
+    {
         self.configuration = configuration
-        cursor = progress.start
+        self.limits = limits
+        reader = QueueReader(start: progress.start)
     }
 
-    var byteCount: Int { window.count * RecordWindow.bytesPerRecord + cache.byteCount }
+    var byteCount: Int {
+        window.count * RecordWindow.bytesPerRecord + cache.byteCount + reader.byteCount
+    }
 
     var hasUpdates: Bool { !updates.isEmpty }
 
-    var fields: RecordIndex.Fields {
-        RecordIndex.Fields(
-            key: configuration.ordersByKey,
-            dueHeader: configuration.deliveryTimeHeader?.wireBytes
-        )
-    }
+    private var rules: WaitRules { WaitRules(configuration, corrects: limits.defers) }
 
     /// Whether the records in the window were read as this configuration would read them.
     func isValid(under other: ShareGroupConfiguration) -> Bool {
@@ -58,146 +54,111 @@ struct ShareQueue {
             && other.deliveryTimeHeader == configuration.deliveryTimeHeader
     }
 
+    func waiting(_ progress: ShareProgress, now: Moment) -> WaitingRecords {
+        WaitingRecords(
+            window: window,
+            deferred: reader.deferred,
+            progress: progress,
+            rules: rules,
+            now: now.wall
+        )
+    }
+
     // MARK: Reading the log
 
     /// The offset of the oldest deliverable record, if its batch must be read again.
-    mutating func offsetToReread() -> Int64? {
+    private mutating func offsetToReread() -> Int64? {
         guard let first = window.firstDeliverable() else { return nil }
         return cache.place(of: window[first].offset) == nil ? window[first].offset : nil
     }
 
-    /// Where to go on reading; `nil` at the log's `end`, and while the window is almost full.
-    func offsetToRead(_ progress: ShareProgress, before end: Int64, windowLimit: Int) -> Int64? {
-        let offset = progress.firstUnsettled(from: cursor)
-        return offset < end && window.count < windowLimit - windowLimit / 16 ? offset : nil
+    /// The offsets to read, below the log's `end`; `nil` if no read would help.
+    mutating func nextRead(_ progress: ShareProgress, end: Int64, now: Moment) -> Range<Int64>? {
+        if !limits.isIdle, let offset = offsetToReread() {
+            CoverageMark.shareBatchReread.hit()
+            return offset..<reader.cursor
+        }
+        return reader.nextRead(progress, window, limits, end: end, now: now.wall)
     }
 
-    /// Takes in a read that began at ``offsetToReread()`` or ``offsetToRead(_:before:windowLimit:)``.
+    /// Takes in a read of ``nextRead(_:end:now:)``, from a log that is compacted below `compactedEnd`.
     mutating func admit(
         _ excerpt: LogExcerpt,
         _ progress: ShareProgress,
-        windowLimit: Int,
-        cacheLimit: Int,
+        compactedEnd: Int64,
         now: Moment
     ) {
+        followClock(now)
+        let compacted = min(progress.compactedBefore, compactedEnd)..<compactedEnd
         // Compaction may have removed records since they were first read.
-        for place in window.places(of: excerpt.offsets) where isWaiting(place) {
+        for place in window.places(of: excerpt.offsets) where window[place].isIdle {
             let offset = window[place].offset
             if excerpt.batches(in: offset..<offset + 1).first?.hasRecord(at: offset) != true {
                 CoverageMark.shareRecordCompacted.hit()
-                propose(.skipped, for: place)
+                propose(compacted.contains(offset) ? .expired : .skipped, for: place)
             }
         }
-        if cursor < excerpt.offsets.upperBound {
-            let unread = max(cursor, excerpt.offsets.lowerBound)..<excerpt.offsets.upperBound
-            let isComplete = progress.unsettled(in: unread).allSatisfy {
-                admit($0, from: excerpt, windowLimit: windowLimit, now: now.wall)
-            }
-            if isComplete { cursor = unread.upperBound }
-        }
-        cache.insert(excerpt.batches.filter { window.hasRecord(in: $0.offsets) }, limit: cacheLimit)
+        let input = QueueReader.Input(
+            progress: progress,
+            rules: rules,
+            limits: limits,
+            compacted: compacted,
+            ordersByKey: configuration.ordersByKey,
+            now: now.wall
+        )
+        let shown = excerpt.offsets.clamped(to: max(logStart, visibleStart)..<Int64.max)
+        reader.admit(excerpt, in: shown, input, to: &window, &updates)
+        evictIfCrowded()
+        guard !limits.isIdle else { return }
+        cache.insert(
+            excerpt.batches.filter { window.hasRecord(in: $0.offsets) },
+            bufferBytes: excerpt.byteCount,
+            limit: limits.cacheBytes
+        )
     }
 
-    /// - Returns: False if the window has filled before the range's end.
-    private mutating func admit(
-        _ range: ShareUpdate,
-        from excerpt: LogExcerpt,
-        windowLimit: Int,
-        now: Int64
-    ) -> Bool {
-        cursor = range.offsets.lowerBound
-        func add(_ offset: Int64, key: UInt32?, due: Int64) -> Bool {
-            // The window ascends, whatever the batches claim.
-            guard offset >= cursor else { return true }
-            guard window.count < windowLimit else { return false }
-            skip(to: offset, in: range)
-            cursor = offset + 1
-            guard case .released(let deliveries, let retry) = range.outcome else {
-                window.append(offset: offset, key: key, deliveries: 0, .archiving)
-                return true
-            }
-            #if CHRONIK_PLANT
-            if deliveries > 0, PlantedMistake.inForce == .keyOrderNotRebuilt {
-                let waiting = self.phase(due: max(due, retry), now: now)
-                window.append(offset: offset, key: nil, deliveries: deliveries, waiting)
-                return true
-            }
-            if deliveries > 0, PlantedMistake.inForce == .backoffForgotten {
-                window.append(offset: offset, key: key, deliveries: deliveries, .available)
-                return true
-            }
-            #endif
-            let phase = phase(due: max(due, retry), now: now)
-            window.append(offset: offset, key: key, deliveries: deliveries, phase)
-            return true
-        }
-        for data in excerpt.batches(in: range.offsets) {
-            let delay = configuration.deliveryDelayMs
-            let due = delay > 0 ? min(data.batch.maxTimestamp, .max - delay) + delay : 0
-            let isComplete =
-                data.index?.entries(in: range.offsets).allSatisfy {
-                    add($0.offset, key: $0.key, due: max(due, $0.due))
-                }
-                ?? data.offsets.clamped(to: range.offsets).allSatisfy {
-                    add($0, key: nil, due: due)
-                }
-            guard isComplete else { return false }
-        }
-        skip(to: range.offsets.upperBound, in: range)
-        return true
-    }
-
-    /// Settles the offsets up to the next record; dead letters are owed even without their records.
-    private mutating func skip(to end: Int64, in range: ShareUpdate) {
-        guard cursor < end else { return }
-        if case .released = range.outcome { note(ShareUpdate(cursor..<end, .skipped)) }
-        cursor = end
+    private mutating func evictIfCrowded() {
+        guard limits.defers, window.waitingCount > limits.waiting * 7 / 8 else { return }
+        reader.evict(from: &window, downTo: limits.waiting / 2)
     }
 
     /// Gives up what the log no longer has; a locked record can still be acknowledged.
     mutating func expire(before start: Int64, _ progress: ShareProgress) {
         guard start > logStart else { return }
+        var lost = (logStart..<start).clamped(to: progress.start..<Int64.max)
         logStart = start
-        for offsets in withheld where offsets.lowerBound < start {
-            note(ShareUpdate(offsets.clamped(to: 0..<start), .expired))
-        }
-        withheld = withheld.filter { $0.upperBound > start }.map {
-            $0.clamped(to: start..<Int64.max)
-        }
-        for place in window.places(of: 0..<start) where isWaiting(place) {
+        for place in window.places(of: 0..<start) where window[place].isIdle {
             CoverageMark.shareRecordsExpired.hit()
             propose(.expired, for: place)
         }
-        guard cursor < start else { return }
-        for range in progress.unsettled(in: cursor..<start) {
-            if case .released = range.outcome { note(ShareUpdate(range.offsets, .expired)) }
+        // Dead letters are owed even without their records.
+        let owed = progress.ranges.archiving(in: lost, limit: .max).map(\.offsets)
+        for kept in owed + [lost.upperBound..<lost.upperBound] {
+            for gap in window.gaps(in: lost.lowerBound..<kept.lowerBound)
+            where progress.firstUnsettled(from: gap.lowerBound) < gap.upperBound {
+                updates.add(gap, .expired)
+            }
+            lost = kept.upperBound..<lost.upperBound
         }
-        cursor = start
+        reader.pass(to: start, progress, ordersByKey: configuration.ordersByKey)
     }
 
     /// Passes over what the log hides, as ``expire(before:_:)`` would, but commits nothing.
     mutating func withhold(before start: Int64, _ progress: ShareProgress) {
         guard start > visibleStart else { return }
         visibleStart = start
-        for place in window.places(of: 0..<start) where isWaiting(place) { withhold(place) }
-        window.compact()
-        guard cursor < start else { return }
-        for range in progress.unsettled(in: cursor..<start) {
-            if case .released = range.outcome { withhold(range.offsets) }
-        }
-        cursor = start
+        for place in window.places(of: 0..<start) where window[place].isIdle { remove(place) }
+        window.tidy()
+        reader.pass(to: start, progress, ordersByKey: configuration.ordersByKey)
     }
 
-    private mutating func withhold(_ place: Int) {
-        withhold(window[place].offset..<window[place].offset + 1)
-        window.settle(place)
-    }
-
-    private mutating func withhold(_ offsets: Range<Int64>) {
-        guard let last = withheld.last, last.upperBound == offsets.lowerBound else {
-            return withheld.append(offsets)
+    /// Archives the records below `offset` instead of delivering them; a locked one once its lock ends.
+    mutating func archiveOverdue(before offset: Int64) {
+        guard offset != reader.overdueBefore else { return }
+        reader.setOverdue(before: offset)
+        for place in window.places(of: 0..<offset) where window[place].isIdle {
+            propose(.archiving(deliveries: window[place].deliveries, .expired), for: place)
         }
-        withheld[withheld.count - 1] = last.lowerBound..<offsets.upperBound
     }
 
     mutating func dropBatches() { cache = BatchCache() }
@@ -221,6 +182,7 @@ struct ShareQueue {
         // Records that have failed often are delivered only with their like.
         let size = limits.isUntouched ? groupSize(at: next, limits) : .max
         let deadline = now.monotonic + configuration.lockDurationMs
+        var locked: [Range<Int>] = []
         while !limits.isUsedUp, let first = window.firstDeliverable(from: next) {
             let most = min(
                 configuration.maxRecordLocks - window.lockedCount,
@@ -228,7 +190,7 @@ struct ShareQueue {
                 limits.isStrict ? limits.records : .max
             )
             guard most > 0, let batch = cache.place(of: window[first].offset) else { break }
-            let places = first..<window.places(of: cache.offsets(at: batch)).upperBound
+            let places = first..<window.place(of: cache.offsets(at: batch).upperBound, from: first)
             next = places.upperBound
             let chosen = runs(in: places, atMost: most) {
                 window[$0].isDeliverable && groupSize(at: $0, limits) == size
@@ -248,11 +210,9 @@ struct ShareQueue {
             }
             delivery.batches.append(bytes)
             limits.take(records: delivery.recordCount - before, bytes: bytes.count)
-            earliest.monotonic = min(earliest.monotonic, deadline)
+            locked += chosen
         }
-        for range in delivery.acquired {
-            window.setDeliverySize(delivery.recordCount, of: range.offsets)
-        }
+        for run in locked { window.setDeliverySize(delivery.recordCount, of: run) }
         if size < .max, delivery.recordCount > 0 { limits.useUp() }
         return delivery
     }
@@ -288,17 +248,19 @@ struct ShareQueue {
         by owner: UInt32,
         now: Moment
     ) throws(ShareError) {
-        for acknowledgement in acknowledgements {
-            let held = window.places(of: acknowledgement.offsets).count { isLocked($0, by: owner) }
+        let found = window.places(of: acknowledgements.lazy.map(\.offsets))
+        for (acknowledgement, places) in zip(acknowledgements, found) {
+            let held = places.count { isLocked($0, by: owner) }
             guard acknowledgement.kind == .gap || Int64(held) == acknowledgement.offsets.length
             else { throw .notAcquired }
-            guard acknowledgement.kind != .renew || configuration.allowsRenewal else {
+            guard acknowledgement.kind == .renew else { continue }
+            guard configuration.allowsRenewal else {
                 throw ShareError(.invalidRecordState, "share.renew.acknowledge.enable is false")
             }
+            guard acknowledgement.offsets.lowerBound >= reader.overdueBefore else { throw .overdue }
         }
-        for acknowledgement in acknowledgements {
-            for place in window.places(of: acknowledgement.offsets) where isLocked(place, by: owner)
-            {
+        for (acknowledgement, places) in zip(acknowledgements, found) {
+            for place in places where isLocked(place, by: owner) {
                 switch acknowledgement.kind {
                 case .gap: propose(.skipped, for: place)
                 case .accept: propose(.accepted, for: place)
@@ -308,7 +270,6 @@ struct ShareQueue {
                 case .renew:
                     let deadline = now.monotonic + configuration.lockDurationMs
                     window.set(place, to: .locked(owner: owner, until: deadline))
-                    earliest.monotonic = min(earliest.monotonic, deadline)
                 }
             }
         }
@@ -322,27 +283,43 @@ struct ShareQueue {
         }
     }
 
-    /// Milliseconds until ``advance(to:)`` may have something to do.
+    /// Milliseconds until ``advance(to:)`` may have something to do, or a deferred record is due.
     func timeout(from now: Moment) -> Int64? {
-        let lock = window.lockedCount > 0 ? earliest.monotonic - now.monotonic : nil
-        let delay = window.delayedCount > 0 ? earliest.wall - max(0, now.wall) : nil
-        return lock.map { min($0, delay ?? .max) } ?? delay
+        let wall = max(0, now.wall)
+        guard window.waitingCount > 0 || !reader.deferred.isEmpty else {
+            return window.lockedCount > 0 ? window.earliest.monotonic - now.monotonic : nil
+        }
+        // A span that is due already waits for space in the window, not for a time.
+        let span = reader.deferred.earliestDue > wall ? reader.deferred.earliestDue : .max
+        let lock = window.lockedCount > 0 ? window.earliest.monotonic - now.monotonic : .max
+        return isReviewDue ? 0 : min(lock, min(window.earliest.wall, span) - wall)
     }
 
     /// Ends the locks and delays whose time is over.
     mutating func advance(to now: Moment) {
-        guard now.wall >= earliest.wall || now.monotonic > earliest.monotonic else { return }
-        earliest = Moment(wall: .max, monotonic: .max)
-        for place in window.places {
-            switch window[place].phase {
-            case .delayed(let due): window.set(place, to: phase(due: due, now: now.wall))
-            case .locked(_, let deadline) where deadline < now.monotonic:
-                CoverageMark.shareLockExpired.hit()
-                release(place, backingOffFrom: now.wall)
-            case .locked(_, let deadline): earliest.monotonic = min(earliest.monotonic, deadline)
-            case .available, .committing, .archiving, .settled: break
+        followClock(now)
+        for place in window.advance(to: now) {
+            CoverageMark.shareLockExpired.hit()
+            release(place, backingOffFrom: now.wall)
+        }
+    }
+
+    /// After a step back, the waiting records are read again, which corrects their due times.
+    private mutating func followClock(_ now: Moment) {
+        let lead = now.wall - now.monotonic
+        clockLead = max(clockLead, lead)
+        if lead < clockLead - Self.maxUnnoticedStep {
+            clockLead = lead
+            if configuration.deliveryDelayMs > 0 || configuration.retryBackoffMs > 0 {
+                isReviewDue = true
             }
         }
+        guard isReviewDue else { return }
+        guard limits.defers else { return isReviewDue = false }
+        reader.evict(from: &window, downTo: 0)
+        reader.review()
+        // A record stays while an update of a later one of its key is on its way.
+        isReviewDue = window.waitingCount > 0
     }
 
     private mutating func release(_ place: Int, backingOffFrom now: Int64?) {
@@ -350,75 +327,61 @@ struct ShareQueue {
         guard deliveries < configuration.deliveryLimit else {
             return propose(.archiving(deliveries: deliveries, .exhausted), for: place)
         }
-        var due: Int64 = 0
-        if let now, configuration.retryBackoffMs > 0 {
-            let doubled = configuration.retryBackoffMs << min(deliveries - 1, 30)
-            // The clock's reading is rounded down.
-            due = now + 1 + min(doubled, configuration.retryBackoffMaxMs)
-        }
+        let due = now.map { rules.endOfBackoff(after: deliveries, now: $0) } ?? 0
         propose(.released(deliveries: deliveries, due: due), for: place)
     }
 
     // MARK: Updates
 
     /// What is to be proposed, ascending and without overlap.
-    mutating func takeUpdates() -> [ShareUpdate] {
-        defer { updates = [] }
-        let sorted = updates.sorted { $0.offsets.lowerBound < $1.offsets.lowerBound }
-        for (update, next) in zip(sorted, sorted.dropFirst()) {
-            precondition(
-                update.offsets.upperBound <= next.offsets.lowerBound,
-                "\(update) overlaps \(next)"
-            )
-        }
-        return sorted
-    }
+    mutating func takeUpdates() -> [ShareUpdate] { updates.take() }
 
     /// Takes in committed updates: its own, and those that settle dead letters.
     mutating func committed(_ updates: [ShareUpdate], now: Moment) {
         guard let first = updates.first, let last = updates.last else { return }
-        for update in updates {
-            for place in window.places(of: update.offsets) where window[place].phase != .settled {
+        for (update, places) in zip(updates, window.places(of: updates.lazy.map(\.offsets))) {
+            for place in places where !window[place].isGone {
                 switch update.outcome {
-                case .released where window[place].offset < logStart: propose(.expired, for: place)
-                case .released where window[place].offset < visibleStart: withhold(place)
-                case .released(_, let due): window.set(place, to: phase(due: due, now: now.wall))
-                case .archiving: window.set(place, to: .archiving)
-                case .accepted, .skipped, .expired, .discarded, .deadLettered: window.settle(place)
+                case .released(_, let due): released(place, until: due, now: now.wall)
+                case .archiving where window[place].key != .unordered:
+                    window.set(place, to: .archiving)
+                case .archiving, .accepted, .skipped, .expired, .discarded, .deadLettered:
+                    remove(place)
                 }
             }
         }
-        window.compact()
+        window.tidy()
         cache.removeSettled(in: first.offsets.lowerBound..<last.offsets.upperBound, of: window)
+        evictIfCrowded()
+        followClock(now)
+    }
+
+    private mutating func released(_ place: Int, until due: Int64, now: Int64) {
+        let (offset, deliveries) = (window[place].offset, window[place].deliveries)
+        if offset < logStart {
+            propose(.expired, for: place)
+        } else if offset < visibleStart {
+            remove(place)
+        } else if offset < reader.overdueBefore {
+            propose(.archiving(deliveries: deliveries, .expired), for: place)
+        } else if let due = rules.wait(deliveries: deliveries, committed: due, now: now).corrected {
+            propose(.released(deliveries: deliveries, due: due), for: place)
+        } else {
+            window.set(place, to: .init(due: due, now: now))
+        }
+    }
+
+    private mutating func remove(_ place: Int) {
+        if window.remove(place) { reader.keyEnded(window[place].key) }
     }
 
     private mutating func propose(_ outcome: ShareUpdate.Outcome, for place: Int) {
         window.set(place, to: .committing)
-        note(ShareUpdate(window[place].offset..<window[place].offset + 1, outcome))
-    }
-
-    private mutating func note(_ update: ShareUpdate) {
-        guard let last = updates.last, last.offsets.upperBound == update.offsets.lowerBound,
-            last.outcome == update.outcome
-        else { return updates.append(update) }
-        updates[updates.count - 1].offsets = last.offsets.lowerBound..<update.offsets.upperBound
-    }
-
-    private mutating func phase(due: Int64, now: Int64) -> RecordWindow.Phase {
-        guard due > max(0, now) else { return .available }
-        earliest.wall = min(earliest.wall, due)
-        return .delayed(until: due)
+        updates.add(window[place].offset..<window[place].offset + 1, outcome)
     }
 
     private func isLocked(_ place: Int, by owner: UInt32) -> Bool {
         if case .locked(owner, _) = window[place].phase { true } else { false }
-    }
-
-    private func isWaiting(_ place: Int) -> Bool {
-        switch window[place].phase {
-        case .available, .delayed: true
-        case .locked, .committing, .archiving, .settled: false
-        }
     }
 }
 

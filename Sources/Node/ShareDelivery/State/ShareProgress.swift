@@ -10,6 +10,10 @@ import Platform
 /// Locks are not part of it: a record that is in flight looks as it did before its delivery.
 ///
 ///     state epoch i64, frontier i64, the four totals i64, the unsettled ranges as ``ShareUpdate``s
+///
+/// From feature level 4 on there is a second layout, for a state that the first cannot hold well. Its
+/// frontier has all bits inverted, and the totals are followed by ``compactedBefore`` i64 and the
+/// packed ``UnsettledRanges``.
 package struct ShareProgress: Sendable, Equatable {
     /// Counts of records since the group started here, or was reset.
     package struct Totals: Sendable, Equatable {
@@ -24,94 +28,89 @@ package struct ShareProgress: Sendable, Equatable {
 
     /// Sums and differences of lower offsets do not overflow.
     package static let offsetLimit: Int64 = 1 << 62
-    private static let undelivered = ShareUpdate.Outcome.released(deliveries: 0, due: 0)
 
     package private(set) var stateEpoch: Int64
     /// No update has reached this offset or a later one.
-    private var frontier: Int64
-    /// What is unsettled below the frontier, ascending; each is `released` or `archiving`.
-    package private(set) var ranges: [ShareUpdate] = []
+    private(set) var frontier: Int64
+    /// What is unsettled below the frontier.
+    package private(set) var ranges = UnsettledRanges()
     package private(set) var totals = Totals()
+    /// The log was compacted up to here before the group started, so gaps below it are no loss.
+    private(set) var compactedBefore: Int64 = 0
 
-    package init(stateEpoch: Int64, start: Int64) {
+    package init(stateEpoch: Int64, start: Int64, compactedBefore: Int64 = 0) {
         self.stateEpoch = stateEpoch
+        self.compactedBefore = compactedBefore
         frontier = start
     }
 
     /// The first offset that is not settled.
-    package var start: Int64 { ranges.first?.offsets.lowerBound ?? frontier }
+    package var start: Int64 { ranges.start ?? frontier }
+
+    /// Records whose dead letters are owed.
+    package var archivingCount: Int64 { ranges.archivingCount }
 
     package func firstUnsettled(from offset: Int64) -> Int64 {
-        let place = ranges.firstPlace { $0.offsets.upperBound > offset }
-        return max(offset, place < ranges.count ? ranges[place].offsets.lowerBound : frontier)
+        guard offset > start, offset < frontier else { return max(offset, start) }
+        var later = ranges.overlapping(offset..<frontier)
+        return later.next()?.offsets.lowerBound ?? frontier
     }
 
     /// The unsettled parts of `offsets`, ascending; each is `released` or `archiving`.
-    package func unsettled(in offsets: Range<Int64>) -> [ShareUpdate] {
-        guard !offsets.isEmpty else { return [] }
-        let first = ranges.firstPlace { $0.offsets.upperBound > offsets.lowerBound }
-        var found = ranges[first...].prefix { $0.offsets.lowerBound < offsets.upperBound }.map {
-            ShareUpdate($0.offsets.clamped(to: offsets), $0.outcome)
-        }
-        if frontier < offsets.upperBound {
-            let rest = max(frontier, offsets.lowerBound)..<offsets.upperBound
-            found.append(ShareUpdate(rest, Self.undelivered))
-        }
-        return found
+    package func unsettled(in offsets: Range<Int64>) -> UnsettledRanges.Iterator {
+        let rest = offsets.clamped(to: frontier..<Int64.max)
+        return ranges.overlapping(
+            offsets,
+            then: rest.isEmpty ? nil : ShareUpdate(rest, .undelivered)
+        )
+    }
+
+    package func unsettledCount(in offsets: Range<Int64>) -> Int64 {
+        ranges.records(in: offsets).all + offsets.clamped(to: frontier..<Int64.max).length
+    }
+
+    /// As ``unsettledCount(in:)``, without the records whose dead letters are owed.
+    package func releasedCount(in offsets: Range<Int64>) -> Int64 {
+        let counts = ranges.records(in: offsets)
+        return counts.all - counts.archiving + offsets.clamped(to: frontier..<Int64.max).length
+    }
+
+    /// The first `limit` ranges whose dead letters are owed.
+    package func archiving(from offset: Int64, limit: Int) -> [ShareUpdate] {
+        ranges.archiving(in: offset..<Int64.max, limit: limit)
     }
 
     /// Applies updates that ascend and do not overlap; what is settled stays settled.
     package mutating func apply(_ updates: [ShareUpdate]) {
-        var old = ranges
-        ranges = []
-        if let end = updates.last?.offsets.upperBound, end > frontier {
-            old.append(ShareUpdate(frontier..<end, Self.undelivered))
-            frontier = end
-        }
-        var next = 0
-        for range in old {
+        guard let end = updates.last?.offsets.upperBound else { return }
+        let added = end > frontier ? ShareUpdate(frontier..<end, .undelivered) : nil
+        frontier = max(frontier, end)
+        var (next, totals) = (0, totals)
+        ranges.rewrite(near: updates, adding: added) { range, kept in
             var rest = range.offsets
             while !rest.isEmpty, next < updates.count {
                 let update = updates[next]
                 guard update.offsets.lowerBound < rest.upperBound else { break }
                 let overlap = update.offsets.clamped(to: rest)
                 if !overlap.isEmpty {
-                    keep(rest.lowerBound..<overlap.lowerBound, range.outcome)
-                    record(overlap, update.outcome)
+                    kept.add(rest.lowerBound..<overlap.lowerBound, range.outcome)
+                    totals.add(overlap.length, update.outcome, after: range.outcome)
+                    if !update.outcome.isSettled { kept.add(overlap, update.outcome) }
                     rest = overlap.upperBound..<rest.upperBound
                 }
                 if update.offsets.upperBound <= rest.upperBound { next += 1 }
             }
-            keep(rest, range.outcome)
+            kept.add(rest, range.outcome)
         }
-    }
-
-    private mutating func record(_ offsets: Range<Int64>, _ outcome: ShareUpdate.Outcome) {
-        let count = offsets.upperBound - offsets.lowerBound
-        switch outcome {
-        case .accepted, .skipped: break
-        case .expired: totals.expired &+= count
-        case .discarded: totals.discarded &+= count
-        case .deadLettered: totals.deadLetters &+= count
-        case .archiving: keep(offsets, outcome)
-        case .released:
-            totals.redeliveries &+= count
-            keep(offsets, outcome)
-        }
-    }
-
-    private mutating func keep(_ offsets: Range<Int64>, _ outcome: ShareUpdate.Outcome) {
-        guard !offsets.isEmpty else { return }
-        guard let last = ranges.last, last.offsets.upperBound == offsets.lowerBound,
-            last.outcome == outcome
-        else { return ranges.append(ShareUpdate(offsets, outcome)) }
-        ranges[ranges.count - 1].offsets = last.offsets.lowerBound..<offsets.upperBound
+        self.totals = totals
     }
 
     /// Forgets the offsets from `end` on, which a repaired log will assign again.
     mutating func truncate(at end: Int64) {
         guard frontier > end else { return }
-        ranges = unsettled(in: 0..<end)
+        ranges.rewrite(near: [ShareUpdate(end..<frontier, .skipped)], adding: nil) { range, kept in
+            kept.add(range.offsets.clamped(to: .min..<end), range.outcome)
+        }
         frontier = end
     }
 
@@ -127,37 +126,40 @@ package struct ShareProgress: Sendable, Equatable {
     package func limited(to other: ShareProgress) -> ShareProgress {
         var progress = self
         progress.truncate(at: other.frontier)
-        let (own, end) = (progress.ranges, progress.frontier)
-        progress.ranges = []
-        var offset: Int64 = 0
-        for range in own + [ShareUpdate(end..<end, Self.undelivered)] {
-            for reopened in other.unsettled(in: offset..<range.offsets.lowerBound) {
-                progress.keep(reopened.offsets, reopened.outcome)
+        let end = progress.frontier
+        var kept = UnsettledRanges.Builder()
+        var theirs = other.ranges.makeIterator()
+        var (offset, candidate) = (Int64(0), theirs.next())
+        for own in progress.ranges.overlapping(0..<end, then: ShareUpdate(end..<end, .undelivered))
+        {
+            while let range = candidate {
+                kept.add(range.offsets.clamped(to: offset..<own.offsets.lowerBound), range.outcome)
+                guard range.offsets.upperBound <= own.offsets.upperBound else { break }
+                candidate = theirs.next()
             }
-            progress.keep(range.offsets, range.outcome)
-            offset = range.offsets.upperBound
+            kept.add(own.offsets, own.outcome)
+            offset = own.offsets.upperBound
         }
+        progress.ranges = UnsettledRanges(kept)
         return progress
     }
 
     /// Whether both would do the same with the records from `offset` on.
     package func agrees(with other: ShareProgress, from offset: Int64) -> Bool {
         let offsets = offset..<max(offset, frontier, other.frontier)
-        func merged(_ state: ShareProgress) -> [ShareUpdate] {
-            var copy = ShareProgress(stateEpoch: 0, start: offsets.upperBound)
-            for range in state.unsettled(in: offsets) { copy.keep(range.offsets, range.outcome) }
-            return copy.ranges
+        func merged(_ state: ShareProgress) -> UnsettledRanges {
+            var kept = UnsettledRanges.Builder()
+            for range in state.unsettled(in: offsets) { kept.add(range.offsets, range.outcome) }
+            return UnsettledRanges(kept)
         }
-        return merged(self) == merged(other)
+        return unsettledCount(in: offsets) == other.unsettledCount(in: offsets)
+            && merged(self) == merged(other)
     }
 
     /// How many offsets from `offset` on are settled here, and not in `other`.
     package func settledCount(aheadOf other: ShareProgress, from offset: Int64) -> Int64 {
-        other.unsettled(in: min(offset, frontier)..<frontier).reduce(0) { count, range in
-            unsettled(in: range.offsets).reduce(count + range.offsets.length) {
-                $0 - $1.offsets.length
-            }
-        }
+        let offsets = min(offset, frontier)..<frontier
+        return limited(to: other).unsettledCount(in: offsets) - unsettledCount(in: offsets)
     }
 
     package func encoded() -> ByteSlice {
@@ -172,32 +174,63 @@ package struct ShareProgress: Sendable, Equatable {
     }
 
     package func write(to out: inout ByteWriter) {
+        let packs = ranges.count > UnsettledRanges.maxPlainCount || compactedBefore > 0
         for number in [
-            stateEpoch, frontier, totals.redeliveries, totals.deadLetters, totals.discarded,
-            totals.expired,
+            stateEpoch, packs ? ~frontier : frontier, totals.redeliveries, totals.deadLetters,
+            totals.discarded, totals.expired,
         ] { out.write(number) }
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .unsettledRecordsForgotten {
+        if PlantedMistake.inForce == .unsettledRecordsForgotten, !packs {
             return out.write([ShareUpdate]())
         }
         #endif
-        out.write(ranges)
+        guard packs else { return out.write(Array(ranges)) }
+        out.write(compactedBefore)
+        ranges.writePacked(to: &out)
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         stateEpoch = try reader.read()
-        frontier = try reader.readShareOffset()
+        let stored = try reader.readInt64()
+        frontier = stored < 0 ? ~stored : stored
         totals.redeliveries = try reader.read()
         totals.deadLetters = try reader.read()
         totals.discarded = try reader.read()
         totals.expired = try reader.read()
-        for range in try reader.readShareUpdates() {
-            switch range.outcome {
-            case .released where range.offsets.upperBound <= frontier,
-                .archiving where range.offsets.upperBound <= frontier:
-                ranges.append(range)
-            default: throw .invalidLength(range.offsets.lowerBound)
+        if stored < 0 {
+            compactedBefore = try reader.readShareOffset()
+            ranges = try UnsettledRanges(packedIn: &reader)
+        } else {
+            var kept = UnsettledRanges.Builder()
+            for range in try reader.readShareUpdates() {
+                guard !range.outcome.isSettled else {
+                    throw .invalidLength(range.offsets.lowerBound)
+                }
+                kept.add(range.offsets, range.outcome)
             }
+            ranges = UnsettledRanges(kept)
+        }
+        guard frontier >= ranges.end ?? 0, frontier < Self.offsetLimit else {
+            throw .invalidLength(frontier)
+        }
+    }
+}
+
+extension ShareProgress.Totals {
+    fileprivate mutating func add(
+        _ count: Int64,
+        _ outcome: ShareUpdate.Outcome,
+        after previous: ShareUpdate.Outcome
+    ) {
+        switch outcome {
+        case .accepted, .skipped, .archiving: break
+        case .expired: expired &+= count
+        case .discarded: discarded &+= count
+        case .deadLettered: deadLetters &+= count
+        case .released(let deliveries, _):
+            // An update that only corrects the due time follows no delivery.
+            if case .released(deliveries, _) = previous { break }
+            redeliveries &+= count
         }
     }
 }

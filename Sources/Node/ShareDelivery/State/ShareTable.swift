@@ -84,11 +84,11 @@ package struct ShareTable: Sendable, Equatable {
     package mutating func apply(_ command: ShareCommand) {
         let group = command.group
         if case .update(let updates) = command.action {
-            guard var progress = groups[group], progress.stateEpoch == command.stateEpoch else {
-                return
-            }
-            progress.apply(updates)
-            return set(group, to: progress)
+            guard groups[group]?.stateEpoch == command.stateEpoch else { return }
+            // In place: a copy would take time in proportion to the ranges.
+            byteCount -= groups[group]?.ranges.byteCount ?? 0
+            groups[group]?.apply(updates)
+            return byteCount += groups[group]?.ranges.byteCount ?? 0
         }
         guard command.stateEpoch > stateEpoch(of: group) ?? .min else { return }
         deletions.removeAll { $0.group == group }
@@ -104,8 +104,7 @@ package struct ShareTable: Sendable, Equatable {
     private mutating func set(_ group: String, to progress: ShareProgress?) {
         func bytes(_ progress: ShareProgress?) -> Int {
             guard let progress else { return 0 }
-            return Self.bytesPerGroup + group.utf8.count
-                + progress.ranges.count * MemoryLayout<ShareUpdate>.stride
+            return Self.bytesPerGroup + group.utf8.count + progress.ranges.byteCount
         }
         byteCount += bytes(progress) - bytes(groups[group])
         groups[group] = progress

@@ -9,7 +9,7 @@ package struct ShareUpdate: Sendable, Equatable {
         case accepted
         /// The offsets have no record to deliver: markers, gaps, aborted records.
         case skipped
-        /// Retention or DeleteRecords removed them before they were settled.
+        /// Retention, compaction or DeleteRecords removed them before they were settled.
         case expired
         /// Archived by a group without a dead-letter topic.
         case discarded
@@ -18,6 +18,15 @@ package struct ShareUpdate: Sendable, Equatable {
         case released(deliveries: Int16, due: Int64)
         /// Never to be delivered again, and settled once the dead letters are written.
         case archiving(deliveries: Int16, ArchiveCause)
+
+        static let undelivered = released(deliveries: 0, due: 0)
+
+        var isSettled: Bool {
+            switch self {
+            case .accepted, .skipped, .expired, .discarded, .deadLettered: true
+            case .released, .archiving: false
+            }
+        }
     }
 
     package var offsets: Range<Int64>
@@ -27,12 +36,16 @@ package struct ShareUpdate: Sendable, Equatable {
         self.offsets = offsets
         self.outcome = outcome
     }
+
+    var isArchiving: Bool { if case .archiving = outcome { true } else { false } }
 }
 
 package enum ArchiveCause: UInt8, Sendable {
     case rejected = 1
     /// The delivery limit was reached.
     case exhausted = 2
+    /// Retention could wait no longer; from feature level 4 on.
+    case expired = 3
 }
 
 extension ByteWriter {

@@ -1,0 +1,87 @@
+import ClusterMetadata
+import Coordinators
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+
+/// What a ``ShareQueue`` gets from its partition and node: excerpts of the log, and its limits.
+struct QueueSource {
+    private static let readBytes = 1 << 20
+    private static let cacheBytes = 8 << 20
+    /// The smallest read, cache and window, which remain under memory pressure.
+    private static let leastBytes = 64 << 10
+    private static let leastRecords = 128
+    /// For all groups of a partition, whose checkpoint holds their ranges.
+    private static let maxCommittedBytes = 8 << 20
+
+    let partition: Partition
+    let context: ShareContext
+
+    private var isShortOfMemory: Bool {
+        context.memory.isFull || partition.log.shares.byteCount > Self.maxCommittedBytes
+    }
+
+    private var isLevel4: Bool { context.environment.published.read { $0.featureLevel >= .level4 } }
+
+    /// Below it, compaction may have removed records; 0 while a group's start does not record that.
+    var compactedEnd: Int64 { isLevel4 ? CompactionState(partition.log.sections).upTo.rawValue : 0 }
+
+    func end(for configuration: ShareGroupConfiguration) -> Int64 {
+        let log = partition.log
+        return (configuration.readsCommitted ? log.lastStableOffset : log.logEndOffset).rawValue
+    }
+
+    /// `stateBytes` and `keyBytes` are what the group's committed ranges and its deferred keys take.
+    func limits(
+        for configuration: ShareGroupConfiguration,
+        stateBytes: Int = 0,
+        keyBytes: Int = 0,
+        isIdle: Bool = false
+    ) -> QueueLimits {
+        let isShort = isShortOfMemory
+        let waiting = min(
+            context.environment.shareWaitingRecords,
+            isShort ? Self.leastRecords / 2 : .max
+        )
+        return QueueLimits(
+            records: isShort ? Self.leastRecords : configuration.maxRecordLocks + waiting,
+            waiting: waiting,
+            deliverable: configuration.maxRecordLocks,
+            cacheBytes: isShort ? Self.leastBytes : Self.cacheBytes,
+            defers: isLevel4,
+            isIdle: isIdle,
+            mayCountKeys: keyBytes < 4 * Self.leastBytes
+                || !context.memory.isFull && keyBytes < context.memory.limit / 4 * 3,
+            mayGrowState: !isShort || stateBytes < Self.leastBytes
+        )
+    }
+
+    /// The first of `offsets`, indexed for the group; `nil` if nothing can be read now.
+    func read(
+        _ offsets: Range<Int64>,
+        for configuration: ShareGroupConfiguration
+    ) async throws(ShareError) -> LogExcerpt? {
+        var maxBytes = isShortOfMemory ? Self.leastBytes : Self.readBytes
+        let isBounded = offsets.upperBound < end(for: configuration)
+        if isBounded, offsets.lowerBound >= partition.log.logStartOffset.rawValue {
+            let wanted = Offset(offsets.lowerBound)..<Offset(offsets.upperBound)
+            maxBytes = min(maxBytes, Self.leastBytes + partition.log.estimatedBytes(of: wanted))
+        }
+        let found = try await context.read(
+            partition,
+            from: offsets.lowerBound,
+            maxBytes: maxBytes,
+            committed: configuration.readsCommitted
+        )
+        guard var excerpt = found else { return nil }
+        if isBounded { excerpt.end(at: offsets.upperBound) }
+        let fields = RecordIndex.Fields(configuration)
+        guard excerpt.needsIndex(for: fields) else { return excerpt }
+        return await context.environment.codecWorker.run { [excerpt] decoder in
+            var indexed = excerpt
+            indexed.index(fields, with: decoder)
+            return indexed
+        }
+    }
+}

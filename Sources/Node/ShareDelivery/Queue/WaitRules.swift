@@ -1,0 +1,71 @@
+import ClusterMetadata
+import Platform
+
+/// A reading of both clocks, in milliseconds: due times outlive a leader, and locks do not.
+struct Moment {
+    /// The cluster's time, which a jump of one system clock does not move.
+    var wall: Int64
+    var monotonic: Int64
+}
+
+/// When a share group's records are due; times are milliseconds since 1970.
+struct WaitRules {
+    struct Wait {
+        let due: Int64
+        /// An earlier due time that is to be committed, as a wrong clock or timestamp has made the
+        /// wait longer than its maximum.
+        var corrected: Int64?
+    }
+
+    /// Clocks that differ by less than this, and a quarter of the maximum, cause no correction.
+    private static let longestTolerance: Int64 = 1_000
+
+    private let delay: Int64
+    private let backoff: Int64
+    private let maxBackoff: Int64
+    /// From feature level 4 on.
+    private let corrects: Bool
+
+    init(_ configuration: ShareGroupConfiguration, corrects: Bool) {
+        delay = configuration.deliveryDelayMs
+        backoff = configuration.retryBackoffMs
+        maxBackoff = configuration.retryBackoffMaxMs
+        self.corrects = corrects
+    }
+
+    /// 0 without a back-off.
+    func endOfBackoff(after deliveries: Int16, now: Int64) -> Int64 {
+        guard backoff > 0 else { return 0 }
+        let doublings = min(Int(deliveries) - 1, backoff.leadingZeroBitCount - 2)
+        // The clock's reading is rounded down.
+        return now + 1 + min(backoff << doublings, maxBackoff)
+    }
+
+    /// `committed` is 0, the end of a back-off, or a correction; either replaces the delay.
+    func wait(
+        deliveries: Int16,
+        committed: Int64,
+        timestamp: Int64 = 0,
+        header: Int64 = 0,
+        now: Int64
+    ) -> Wait {
+        let isDelayed = deliveries == 0 && committed == 0 && delay > 0
+        let bounded = isDelayed ? min(timestamp, .max - delay) + delay : committed
+        let limit = deliveries == 0 ? delay : maxBackoff
+        let latest = now + 1 + limit
+        guard corrects, bounded > latest + min(limit / 4, Self.longestTolerance) else {
+            return Wait(due: max(bounded, header))
+        }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .waitNotCorrected { return Wait(due: max(bounded, header)) }
+        #endif
+        return header > latest ? Wait(due: header) : Wait(due: bounded, corrected: latest)
+    }
+}
+
+extension ShareGroupConfiguration {
+    /// Whether a record can wait for a time or for its key.
+    var hasWaits: Bool {
+        deliveryDelayMs > 0 || deliveryTimeHeader != nil || retryBackoffMs > 0 || ordersByKey
+    }
+}
