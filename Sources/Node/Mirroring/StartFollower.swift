@@ -11,7 +11,7 @@ import RaftRuntime
 ///
 /// | the records below the source's start | are |
 /// |---|---|
-/// | those that the topic's retention explains | deleted |
+/// | those that the topic's retention explains | deleted, once the ``RecordHold`` needs none |
 /// | any others | hidden under an act, once the link's positions have passed them |
 /// | back by an undo, or from before a divergence | left to the topic's retention |
 final class StartFollower: @unchecked Sendable {
@@ -158,7 +158,8 @@ final class StartFollower: @unchecked Sendable {
         let isExpired = await retention(on: shard).explains(target, sourceEnd: sourceEnd)
         // Records that stayed before a gap would let consumers pass it without an error.
         let isOvertaken = seen.start > log.logEndOffset.rawValue
-        let limit = isExpired == true || isOvertaken ? target : min(target, limit(on: shard))
+        let allowed = isExpired == true ? firstNeeded(on: shard) : limit(on: shard)
+        let limit = isOvertaken ? target : min(target, allowed)
         guard limit > writer.start else {
             retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
             guard !hasHidden, mayMove(on: shard) else { return }
@@ -170,7 +171,7 @@ final class StartFollower: @unchecked Sendable {
                 .explains(target, sourceEnd: sourceEnd)
         }
         if isExpired == true, !hasHidden {
-            if mayMove(on: shard) { delete(before: target) }
+            if mayMove(on: shard) { delete(before: limit) }
             return
         }
         // A deletion would take the hidden records along, so steady retention extends their act.
@@ -187,6 +188,13 @@ final class StartFollower: @unchecked Sendable {
         }
         guard writer.start < limit else { return CoverageMark.mirrorStartFollowed.hit() }
         retryAt = loop.clock.monotonicNanoseconds + Self.retryInterval
+    }
+
+    /// A job that the source has settled is settled here only once its outputs are mirrored.
+    private func firstNeeded(on shard: PartitionShard) -> Int64 {
+        let hold = shard.assumeIsolated { $0.features.recordHold }
+        return hold?.firstNeeded(in: partition, by: shard.environment.published.current).rawValue
+            ?? .max
     }
 
     private func limit(on shard: PartitionShard) -> Int64 {

@@ -179,6 +179,17 @@ package actor PartitionShard: LoopActor {
         }
     }
 
+    /// Checks one partition ahead of its time, because the ``RecordHold`` keeps less of it.
+    package func applyRetention(to partition: Partition) {
+        guard !partition.isRemoved else { return }
+        retention.run(
+            on: [partition],
+            observers: features.observers,
+            flusher: flusher,
+            isDiskFull: status.isDiskFull
+        )
+    }
+
     private func scheduleFirstRetention() {
         firstRetention.schedule(on: loop, interval: environment.retentionNanoseconds) {
             [weak self] in
@@ -277,6 +288,11 @@ package actor PartitionShard: LoopActor {
             clock: environment.clusterClock
         )
         if !partition.isInternal { partition.traffic.nodeRecords = environment.producedRecords }
+        if let hold = features.recordHold {
+            log.holdRetention { [weak partition, weak hold] first in
+                partition.flatMap { hold?.firstKept(in: $0, from: first) } ?? first
+            }
+        }
         partitions[start.groupID] = partition
         partitionsByName[start.id] = partition
         flusher.follow(partition)

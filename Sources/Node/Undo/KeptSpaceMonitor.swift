@@ -74,9 +74,6 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         ) { Double(figures.yielded.load(ordering: .relaxed)) }
     }
 
-    /// The free space below which acts yield; produces wait once a quarter of it is used too.
-    static func reserve(ofDisk total: Int) -> Int { max(total / 20, min(total / 4, 2 << 30)) }
-
     /// The oldest acts that keep so many bytes here; a topic's bytes count equally for its acts.
     static func acts(
         freeing wanted: Int,
@@ -149,7 +146,8 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
             (isWatching, lastProgress) = (false, nil)
             return nil
         }
-        let (free, reserve) = await space()
+        let space = await DiskSpace.measure(in: cluster.shards[0].environment, on: worker)
+        let (free, reserve) = (space.free, space.reserve)
         if free >= reserve { (freeing.bytes, lastProgress) = (0, nil) }
         let wanted = reserve - free - freeing.bytes
         let isNewShortage = wanted > 0 && lastProgress == nil
@@ -163,6 +161,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         }
         if now >= nextMeasuring, !isYielding { await yield(bytes: wanted, at: now) }
         let isFreeing = isYielding || freeing.bytes > 0
+        // Produces wait once a quarter of the reserve is used too.
         let holds = isFreeing && free < reserve / 4 * 3
         gate.hold(until: holds ? lastProgress.map { $0 + Self.maxHold } : nil)
         guard isFreeing || free >= reserve else { return Self.intervals.upperBound }
@@ -190,20 +189,6 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
             }
             let now = loop.clock.monotonicNanoseconds
             (freeing, lastProgress) = ((freeing.bytes + act.bytes, now + Self.settlingTime), now)
-        }
-    }
-
-    /// Of the disk that has the segments; one that cannot be measured counts as empty.
-    private func space() async -> (free: Int, reserve: Int) {
-        let environment = cluster.shards[0].environment
-        let (files, directory) = (environment.files, environment.dataDirectory)
-        return await worker.run {
-            let topics = directory + "/topics"
-            let path = files.exists(topics) ? topics : directory
-            guard let free = try? files.availableBytes(path),
-                let total = try? files.totalBytes(path)
-            else { return (.max, 0) }
-            return (free, Self.reserve(ofDisk: total))
         }
     }
 }

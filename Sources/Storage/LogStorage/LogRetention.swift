@@ -10,6 +10,8 @@ import Platform
 ///
 /// What is in memory alone is a segment in the making: it grows old as one, and is written when one
 /// would be closed. Otherwise new records would keep old ones there for ever.
+///
+/// No limit moves the start past the ``hold``. The local copies of uploaded records are not held.
 struct LogRetention {
     enum Check { case all, withoutExpiry }
 
@@ -30,14 +32,17 @@ struct LogRetention {
     var unflushedSince: Int64?
     var segmentGrowth = LastGrowth()
     private var logGrowth = LastGrowth()
+    /// See ``PartitionLog/holdRetention(_:)``.
+    fileprivate var hold: (Offset) -> Offset = { _ in Offset(.max) }
 
     /// `now` is in milliseconds since 1970.
     mutating func decide(for log: PartitionLog, now: Int64, _ check: Check) -> Decision {
         let isTiered = log.remote.isTiered
         let limits = isTiered ? Self.localLimits(of: log) : Self.limits(of: log, check)
         if log.unflushedBytes > 0, unflushedSince == nil { unflushedSince = now }
-        var drop = segmentsToDrop(of: log, before: Self.neededFrom(in: log), limits, now: now)
-        if isTiered { drop = min(drop, Self.segmentsNotNeeded(of: log)) }
+        let due = segmentsToDrop(of: log, before: Self.neededFrom(in: log), limits, now: now)
+        let kept = isTiered ? Self.firstNotUploaded(in: log) : hold(log.logStartOffset)
+        var drop = min(due, log.segments.firstPlace { $0.nextOffset > kept })
         let isDeferred = log.isNewestHeld && drop == log.segments.count
         if isDeferred { drop = max(0, drop - 1) }
         deferred = isDeferred ? check : nil
@@ -47,8 +52,14 @@ struct LogRetention {
             drop < log.segments.count && log.segments.last?.size != 0
             && log.visibleStartOffset >= log.flushedOffset && !log.hidden.entries.isEmpty
         guard isTiered else {
-            let start = start(of: log, from: log.logStartOffset, without: drop, limits, now: now)
-            return Decision(drop: drop, logStart: start, flushes: isOld, sealsNewest: seals)
+            let gone = isDeferred ? drop : due
+            let start = start(of: log, from: log.logStartOffset, without: gone, limits, now: now)
+            return Decision(
+                drop: drop,
+                logStart: min(start, kept),
+                flushes: isOld,
+                sealsNewest: seals
+            )
         }
         let isOverLimit = limits.retentionBytes >= 0 && log.byteCount > limits.retentionBytes
         let isFull = isOverLimit && log.unflushedBytes >= limits.segmentBytes
@@ -65,10 +76,19 @@ struct LogRetention {
         start(of: log, from: log.logStartOffset, Self.limits(of: log, check), now: now)
     }
 
-    /// Where the limits put the start of a log whose records below `first` are deleted.
-    ///
-    /// Records that are both local and remote count once, as their segments.
+    /// Where the limits and the hold put the start of a log whose records below `first` are deleted.
     mutating func start(
+        of log: PartitionLog,
+        from first: Offset,
+        _ limits: LogConfiguration,
+        now: Int64
+    ) -> Offset {
+        let start = unheldStart(of: log, from: first, limits, now: now)
+        return start > first ? min(start, hold(first)) : start
+    }
+
+    /// Records that are both local and remote count once, as their segments.
+    mutating func unheldStart(
         of log: PartitionLog,
         from first: Offset,
         _ limits: LogConfiguration,
@@ -110,7 +130,8 @@ struct LogRetention {
             ? log.visibleStartOffset : log.logStartOffset
     }
 
-    private static func localRetention(of log: PartitionLog) -> LogConfiguration.LocalRetention? {
+    fileprivate static func localRetention(of log: PartitionLog) -> LogConfiguration.LocalRetention?
+    {
         log.staysWhole || log.remoteStore?.isConfirmed == false
             ? nil : log.configuration.localRetention
     }
@@ -134,10 +155,10 @@ struct LogRetention {
         return limits
     }
 
-    /// How many of the oldest segments have only records that are deleted or in the bucket.
-    private static func segmentsNotNeeded(of log: PartitionLog) -> Int {
+    /// All records below it are deleted or in the bucket.
+    private static func firstNotUploaded(in log: PartitionLog) -> Offset {
         #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .localDroppedBeforeUpload { return log.segments.count }
+        if PlantedMistake.inForce == .localDroppedBeforeUpload { return Offset(.max) }
         #endif
         var safe = log.uploadedEndOffset
         if !log.lostObjects.isEmpty {
@@ -146,7 +167,7 @@ struct LogRetention {
             }
             if let lost { safe = max(lost.offsets.lowerBound, log.logStartOffset) }
         }
-        return log.segments.firstPlace { $0.nextOffset > safe }
+        return safe
     }
 
     private mutating func segmentsToDrop(
@@ -206,6 +227,17 @@ extension PartitionLog {
 }
 
 extension PartitionLog {
+    /// Has each decision of retention ask for the first record to keep, at or after an offset.
+    ///
+    /// `hold` is called during that decision, so it must not ask the log about its retention.
+    package func holdRetention(_ hold: @escaping (Offset) -> Offset) { retention.hold = hold }
+
+    /// Whether keeping the records below `offset` takes space on this node's disk for long.
+    package func needsDisk(before offset: Offset) -> Bool {
+        let usesBucket = remote.isTiered && LogRetention.localRetention(of: self) != nil
+        return offset > (usesBucket ? uploadedEndOffset : localStartOffset)
+    }
+
     /// Where retention puts the start of a tiered log; the leader replicates that.
     package func tieredStart(now: Int64, expires: Bool = true) -> Offset {
         retention.tieredStart(of: self, now: now, expires ? .all : .withoutExpiry)

@@ -17,7 +17,8 @@ import RaftRuntime
 /// | `dropBefore` | such a report is `delete.retention.ms` old |
 ///
 /// An absent replica holds nothing up: it gets a snapshot, or cleans before it serves. While turning
-/// compaction on can be undone, no decision removes a record that the topic's copy lacks.
+/// compaction on can be undone, no decision removes a record that the topic's copy lacks. None
+/// reaches a record that the ``RecordHold`` needs.
 final class CompactionPlanner {
     private static let callTimeout = Int64.seconds(2)
 
@@ -32,6 +33,7 @@ final class CompactionPlanner {
     private let environment: ShardEnvironment
     private let manager: RaftReplicaManager
     private let flusher: SegmentFlusher
+    private let features: PartitionFeatures
     private let progress: CleanerProgressTable
     private let configurations: CurrentConfigurations
     /// Without one, a topic with a copy is not compacted.
@@ -41,6 +43,7 @@ final class CompactionPlanner {
         environment: ShardEnvironment,
         manager: RaftReplicaManager,
         flusher: SegmentFlusher,
+        features: PartitionFeatures,
         progress: CleanerProgressTable,
         configurations: CurrentConfigurations
     ) {
@@ -49,6 +52,7 @@ final class CompactionPlanner {
         self.environment = environment
         self.manager = manager
         self.flusher = flusher
+        self.features = features
         self.progress = progress
     }
 
@@ -68,10 +72,13 @@ final class CompactionPlanner {
         return isBusy
     }
 
-    /// The metadata as of now, if a record is due to be removed: a node's own may lack a copy.
+    /// The metadata as of now, if a record is due to be removed: a node's own may lack a copy, or
+    /// a setting that holds records.
     private func currentImage(for partitions: [Partition]) async -> MetadataImage? {
         let own = environment.published.current
-        guard own.featureLevel >= .level4 else { return own }
+        guard own.featureLevel >= .level4 || partitions.contains(where: \.hasFeatureState) else {
+            return own
+        }
         let isDue = partitions.contains { partition in
             guard partition.leaderEpoch != nil, let policy = CompactionPolicy(partition, clock)
             else {
@@ -102,7 +109,12 @@ final class CompactionPlanner {
             time: now
         )
         var command = current
-        let wanted = upTo(of: partition, policy)
+        let due = upTo(of: partition, policy)
+        features.recordHold?.compactionIsDue(in: partition, before: due)
+        let needed =
+            image.flatMap { features.recordHold?.firstNeeded(in: partition, by: $0) }
+            ?? Offset(.max)
+        let wanted = needed >= due ? due : upTo(of: partition, policy, atMost: needed)
         let copied = image.map { copiedEnd(of: partition, wanted: wanted, in: $0) } ?? .zero
         command.upTo = copied >= wanted ? wanted : upTo(of: partition, policy, atMost: copied)
         if let reports, !reports.isIncomplete {
@@ -114,9 +126,8 @@ final class CompactionPlanner {
                 min(clean, log.remote.cleanedThrough)
             )
         }
-        if copied >= state.upTo {
-            command.dropBefore = policy.dropBefore(state: state, now: now)
-        }
+        let dropBefore = policy.dropBefore(state: state, now: now)
+        if copied >= state.upTo, needed >= dropBefore { command.dropBefore = dropBefore }
         guard command != current else { return command.upTo < wanted }
         let payload = RaftPayload(PartitionCommand.compact(command).encoded())
         // What is refused or lost is decided again by the next check, of this leader or the next.

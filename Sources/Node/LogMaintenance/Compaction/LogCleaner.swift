@@ -55,6 +55,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
             environment: shard.environment,
             manager: shard.manager,
             flusher: shard.flusher,
+            features: shard.features,
             progress: progress,
             configurations: maintenance.configurations
         )

@@ -117,7 +117,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     }
 
     /// A flush found no free space, and none has succeeded since.
-    var isDiskFull: Bool { probe != nil }
+    package var isDiskFull: Bool { probe != nil }
 
     func follow(_ partition: Partition) { entries[partition.groupID] = Entry(partition) }
 

@@ -82,8 +82,19 @@ extension PartitionLog {
         milliseconds: Int64,
         now: Int64
     ) -> Offset {
+        retention.start(of: self, from: visibleStartOffset, limits(bytes, milliseconds), now: now)
+    }
+
+    /// Where it would put it if nothing held it back (``holdRetention(_:)``).
+    package func unheldStart(retainingBytes bytes: Int64, milliseconds: Int64, now: Int64) -> Offset
+    {
+        let limits = limits(bytes, milliseconds)
+        return retention.unheldStart(of: self, from: visibleStartOffset, limits, now: now)
+    }
+
+    private func limits(_ bytes: Int64, _ milliseconds: Int64) -> LogConfiguration {
         var limits = configuration
         (limits.retentionBytes, limits.retentionMilliseconds) = (bytes, milliseconds)
-        return retention.start(of: self, from: visibleStartOffset, limits, now: now)
+        return limits
     }
 }

@@ -16,6 +16,7 @@ struct GroupConfigRules {
         "share.delivery.time.header": .opens, "share.ordering": .opens,
         "share.auto.offset.reset": .skips, "share.delivery.count.limit": .loses,
         deadLetterKey: .loses, "errors.deadletterqueue.copy.record.enable": .loses,
+        "share.retention.extension.ms": .loses,
     ]
     /// These decide how often a job is delivered, so a default of the source's brokers follows too.
     private static let pinnedShareKeys: Set = [
