@@ -99,6 +99,8 @@ package enum NodeOperation: UInt8, Sendable {
     case shareGroupUses = 210
     /// A link's ``DeliveryImport`` for a group's coordinator. Since feature level 4.
     case importDeliveries = 211
+    /// A share group's waiting jobs in a partition: see ``WaitingJobsCall``. Since feature level 4.
+    case waitingJobs = 220
     /// A follower lacks the space for held jobs: see ``SpaceShortageCall``. Since feature level 4.
     case spaceShortage = 221
 }
