@@ -154,6 +154,7 @@ UNLISTED |= {
     "errors.deadletterqueue.auto.create.topics.enable",
     "errors.deadletterqueue.copy.record.enable",
     "errors.deadletterqueue.group.enable",
+    "errors.deadletterqueue.require.read.enable",
     "errors.deadletterqueue.topic.name",
     "errors.deadletterqueue.topic.name.prefix",
     "share.assignment.interval.ms",
