@@ -49,7 +49,7 @@ package enum TopicWriteCaching: Sendable, Equatable {
             let wait = replicas == 1 ? "" : ", and the partition then waits for all its replicas"
             let letters =
                 acceptsDeadLetters
-                ? " That includes dead letters, whose records are not delivered again." : ""
+                ? " Dead letters are synced nevertheless." : ""
             return "\(Self.key) acknowledges records before they are synced: \(cause) can lose"
                 + " those of the last \(Self.syncMilliseconds / 1000) seconds\(wait).\(letters)"
         }

@@ -26,7 +26,8 @@ package final class ShareService: Sendable {
         let sink = DeadLetterSink(
             shards: partitionShards,
             metadata: metadata,
-            staticConfigs: settings.brokerConfigs
+            staticConfigs: settings.brokerConfigs,
+            metrics: metrics
         )
         let hold = ArchiveHold(clock: partitionShards[0].loop.clock)
         let samples = ShareMetrics(in: metrics, maxSeries: settings.maxMetricSeries)

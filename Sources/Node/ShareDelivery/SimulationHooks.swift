@@ -6,6 +6,9 @@ extension CoverageMark {
     package static let deadLettersWritten = Self("dead-letters-written")
     package static let deadLettersRetried = Self("dead-letters-retried")
     package static let deadLettersHeld = Self("dead-letters-held")
+    package static let deadLetterOversized = Self("dead-letter-oversized")
+    package static let deadLetterReduced = Self("dead-letter-reduced")
+    package static let deadLetterCircleBroken = Self("dead-letter-circle-broken")
     package static let shareUpdatesProposed = Self("share-updates-proposed")
     /// For the partition's Raft group.
     package static let shareLocksDropped = Self("share-locks-dropped")
@@ -15,8 +18,10 @@ extension CoverageMark {
 
     package static let shareDeliveryMarks: [Self] = [
         shareLockExpired, shareBatchReread, deadLettersWritten, deadLettersRetried,
-        deadLettersHeld, shareUpdatesProposed, shareRangesResumed, shareRecordsExpired,
-        shareRecordCompacted, shareLocksDropped,
+        deadLettersHeld, deadLetterOversized, deadLetterReduced, deadLetterCircleBroken,
+        shareUpdatesProposed, shareRangesResumed, shareRecordsExpired,
+        shareRecordCompacted, shareLocksDropped, shareRecordsDeferred, shareDeferredReread,
+        shareKeySearched, shareWaitCorrected,
     ]
 }
 
@@ -26,6 +31,8 @@ extension PlantedMistake {
     package static let acknowledgementNotAwaited = Self()
     /// A record is archived while its dead letter is on its way.
     package static let archivedBeforeLetter = Self()
+    /// A record whose letter would exceed the target's limit is settled without one.
+    package static let oversizedLetterDropped = Self()
     /// A new leader does not look at the keys of records that were delivered before.
     package static let keyOrderNotRebuilt = Self()
     /// A new leader does not wait for the back-off of released records.

@@ -53,11 +53,13 @@ final class CachedPartition: EntryCachePolicy {
     }
 
     /// A transaction's commit is synced at its coordinator, and must not outlive its records.
+    ///
+    /// The same holds for the settling of a job and its dead letter.
     private func mustBeSynced(_ batch: RecordBatch) -> Bool {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .transactionCached { return batch.isGap }
         #endif
-        return batch.isTransactional || batch.isControl || batch.isGap
+        return batch.isTransactional || batch.isControl || batch.isGap || batch.holdsDeadLetters
     }
 
     /// Makes old entries durable; returns false once nothing is cached and the mark is cleared.

@@ -109,7 +109,7 @@ final class BatchIntake: @unchecked Sendable {
             inlineBatches -= 1
         }
         do {
-            let checked = try rules.check(batch, with: decoder)
+            let checked = try rules.adapted(to: batch).check(batch, with: decoder)
             // Only a batch in a backlog can wait for the registry.
             guard schemaCheck(of: partition)?.violation(in: checked) == nil else { return nil }
             return .success(checked.batch)
@@ -219,7 +219,7 @@ extension RecordRules {
 
 extension Compressor {
     /// `nil` where batches keep their producer's codec.
-    fileprivate init?(setting: TopicCompression) {
+    package init?(setting: TopicCompression) {
         switch setting {
         case .producer: return nil
         case .uncompressed: self.init(.none)

@@ -87,7 +87,7 @@ package final class CodecWorker: @unchecked Sendable {
             // What a bad batch has cost is not known, and counts as the most.
             var bytes = RecordDecoder.maxRecordBytes
             do throws(InvalidBatch) {
-                let checked = try job.rules.check(batch, with: decoder)
+                let checked = try job.rules.adapted(to: batch).check(batch, with: decoder)
                 let violation = job.schemas?.violation(in: checked)
                 outcomes.append(
                     violation.map { .failure(.unknownSchema($0)) } ?? .success(checked.batch)

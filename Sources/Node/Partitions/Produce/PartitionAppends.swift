@@ -21,6 +21,7 @@ package struct AppendItem: Sendable {
     /// Whether a marker has the epoch after its transaction's (KIP-890).
     var bumpsEpoch = false
     var isFromRegistry = false
+    package var isFromDeadLetterWriter = false
     /// With it, the batch is appended only at that offset, which counts uncommitted records too.
     ///
     /// If the log ends elsewhere, the result is `offsetOutOfRange`.
@@ -93,6 +94,9 @@ extension PartitionShard {
 
     /// Has a batch's records checked, and then appends it.
     func submit(_ entry: BatchIntake.Entry, to partition: Partition, _ inlineBatches: inout Int) {
+        if entry.item.batch.holdsDeadLetters, !entry.item.isFromDeadLetterWriter {
+            return entry.wait.settle(entry.slot, Self.writerOnly.result)
+        }
         // The broker's own batches need no check, nor do those that a follower refuses.
         let checked =
             partition.isInternal || partition.leaderEpoch == nil || entry.item.batch.isControl
@@ -204,6 +208,10 @@ extension PartitionShard {
         "the partition's segments cannot be written"
     )
     private static let registryOnly = AppendProblem(.invalidTopicException, SchemasTopic.refusal)
+    private static let writerOnly = AppendProblem(
+        .invalidRecord,
+        "the base sequence \(RecordBatch.deadLetterSequence) marks the broker's dead letters; send -1"
+    )
     private static let registryUnavailable = AppendProblem(
         .requestTimedOut,
         "this node does not know the records' schema, and cannot read the schema registry now"

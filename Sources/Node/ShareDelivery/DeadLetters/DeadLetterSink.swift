@@ -15,20 +15,51 @@ final class DeadLetterSink: NodeCallHandler {
     struct Target: Sendable {
         let topic: String
         let partition: MetadataImage.Partition
-        let maxBatchBytes: Int
+        let configuration: EffectiveTopicConfiguration
+
+        /// What to do about a refusal that does not pass by itself.
+        func remedy(for error: ErrorCode) -> String? {
+            switch error {
+            case .invalidRecord:
+                let compaction = configuration.compaction.map { _ in
+                    "set its cleanup.policy=delete, since a compacted topic needs keys"
+                }
+                let schemas = configuration.schemaValidation.map { _ in
+                    "turn its schema validation off, since a letter may fit no schema"
+                }
+                let remedies = [compaction, schemas].compactMap(\.self)
+                return remedies.isEmpty ? nil : remedies.joined(separator: "; ")
+            case .messageTooLarge, .invalidTimestamp:
+                return "upgrade the leader of its partition: only releases before 0.4.0 refuse that"
+            case .notEnoughReplicas: return "start its replicas, or lower its min.insync.replicas"
+            case .kafkaStorageError: return "free space on its nodes, or repair their disks"
+            default: return nil
+            }
+        }
     }
 
     static let operations: [NodeOperation] = [.appendDeadLetters]
     private static let timeoutMilliseconds: Int32 = 5_000
-    /// Below the limit of a call's payload.
-    private static let maxBatchBytes = 7 << 20
     private static let acceptanceKey = TopicConfigurationKey.acceptsDeadLetters
 
     let metadata: MetadataService
+    let incidents: DeadLetterIncidents
+    /// A round holds about 3 MiB, unless a record is larger.
+    let rounds = RoundLimit(8)
     private let shards: [PartitionShard]
     private let staticConfigs: [String: String]
 
-    init(shards: [PartitionShard], metadata: MetadataService, staticConfigs: [String: String]) {
+    init(
+        shards: [PartitionShard],
+        metadata: MetadataService,
+        staticConfigs: [String: String],
+        metrics: MetricsRegistry
+    ) {
+        incidents = DeadLetterIncidents(
+            shards[0].environment,
+            clock: shards[0].loop.clock,
+            metrics: metrics
+        )
         self.shards = shards
         self.metadata = metadata
         self.staticConfigs = staticConfigs
@@ -60,10 +91,17 @@ final class DeadLetterSink: NodeCallHandler {
                 "set \(Self.acceptanceKey)=true on the topic \(name)"
             )
         }
+        guard !topic.isReadOnly else {
+            throw ShareError(
+                .policyViolation,
+                "the topic \(name) is a read-only mirror; promote it, or give the group another"
+                    + " errors.deadletterqueue.topic.name"
+            )
+        }
         return Target(
             topic: name,
             partition: topic.partitions[Int(source) % topic.partitions.count],
-            maxBatchBytes: min(configuration.maxMessageBytes, Self.maxBatchBytes)
+            configuration: configuration
         )
     }
 
@@ -103,7 +141,7 @@ final class DeadLetterSink: NodeCallHandler {
             error = (try? ErrorCode(from: &reader)) ?? .requestTimedOut
         }
         guard error == .none else {
-            let hint = error == .invalidRecord ? "; a compacted topic needs keys" : ""
+            let hint = target.remedy(for: error).map { "; " + $0 } ?? ""
             throw ShareError(error, "the topic \(target.topic) answers \(error.name)\(hint)")
         }
     }
@@ -138,7 +176,8 @@ final class DeadLetterSink: NodeCallHandler {
         guard partition.configuration.acceptsDeadLetters, !partition.isInternal else {
             return .policyViolation
         }
-        let item = AppendItem(partition: partition.id, groupID: groupID, batch: batch)
+        var item = AppendItem(partition: partition.id, groupID: groupID, batch: batch)
+        item.isFromDeadLetterWriter = true
         return await shard.append([item], timeoutMilliseconds: timeoutMilliseconds)[0].error
     }
 }

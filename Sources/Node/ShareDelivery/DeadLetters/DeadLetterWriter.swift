@@ -1,9 +1,11 @@
 import Bytes
 import ClusterMetadata
+import Compression
 import ControlPlane
 import KafkaProtocol
 import KafkaWire
 import LogStorage
+import NodeCore
 import Partitions
 import Platform
 
@@ -16,6 +18,7 @@ final class DeadLetterWriter: @unchecked Sendable {
     private static let rangesPerRound = 4_096
     private static let readBytes = 1 << 20
     private static let retryInterval = Int64.milliseconds(200)
+    private static let maxPreserved = 1_024
     private static let holdInterval = Int64.milliseconds(10)
     /// Elections and moves end sooner.
     private static let reportedAfter = Int64.seconds(5)
@@ -23,8 +26,8 @@ final class DeadLetterWriter: @unchecked Sendable {
     private unowned let owner: SharePartition
     private let context: ShareContext
     private(set) var isWriting = false
-    /// Letters before it are too large for the target, and must not hold up the later ones.
-    private var position: Int64 = 0
+    /// The unreadable batches whose bytes this topic has been given.
+    private var preserved: (topic: String, batches: [Int64: String]) = ("", [:])
     private var failure: (since: Int64, error: ShareError)?
 
     init(of owner: SharePartition) {
@@ -53,34 +56,19 @@ final class DeadLetterWriter: @unchecked Sendable {
     }
 
     private func owed() -> [ShareUpdate] {
-        let ranges = (owner.progress?.ranges ?? []).lazy.filter { [position] in
-            $0.isArchiving && $0.offsets.upperBound > position
-        }
-        return ranges.prefix(Self.rangesPerRound).map {
-            ShareUpdate($0.offsets.clamped(to: position..<Int64.max), $0.outcome)
-        }
+        owner.progress?.archiving(from: 0, limit: Self.rangesPerRound) ?? []
     }
 
     private func run() async {
-        while true {
-            let ranges = owed()
-            if ranges.isEmpty {
-                guard position > 0 else { break }
-                position = 0
-                await context.loop.sleep(nanoseconds: 5 * Self.retryInterval)
-                continue
-            }
+        while case let ranges = owed(), !ranges.isEmpty {
             do {
                 try await commit(try await archive(ranges))
-                if position == 0 { failure = nil }
+                failure = nil
             } catch {
                 CoverageMark.deadLettersRetried.hit()
                 failure = (failure?.since ?? context.loop.clock.monotonicNanoseconds, error)
-                guard error.code != .messageTooLarge else {
-                    position = ranges[0].offsets.lowerBound + 1
-                    continue
-                }
-                await context.loop.sleep(nanoseconds: Self.retryInterval)
+                // Each attempt may read and build a whole round.
+                await context.loop.sleep(nanoseconds: (problem == nil ? 1 : 5) * Self.retryInterval)
             }
         }
         (isWriting, failure) = (false, nil)
@@ -98,33 +86,31 @@ final class DeadLetterWriter: @unchecked Sendable {
             configuration = context.configurations.resolve(owner.group, in: image)
         }
         guard let topic = configuration.deadLetterTopic else {
-            return ranges.map { ShareUpdate($0.offsets, .discarded) }
+            return ranges.map {
+                guard case .archiving(_, .expired) = $0.outcome else {
+                    return ShareUpdate($0.offsets, .discarded)
+                }
+                return ShareUpdate($0.offsets, .expired)
+            }
         }
         let source = owner.partition.id
+        try DeadLetterAccess(sink.metadata.authorizer).check(
+            owner.group,
+            from: source.topic,
+            to: topic
+        )
         let target = try await sink.target(named: topic, forPartition: source.partition)
-        let format = DeadLetterBatch.Format(
+        let format = DeadLetter.Format(
             source: source,
             group: owner.group,
+            target: topic,
+            maxBytes: target.configuration.maxMessageBytes,
+            compressor: Compressor(setting: target.configuration.compression),
             copiesRecords: configuration.copiesDeadLetters,
-            maxBytes: target.maxBatchBytes
+            copiesExpiredJobs: configuration.copiesExpiredJobs,
+            timestamp: context.environment.clusterClock.timestamp
         )
-        let (batch, settled) = try await letters(for: ranges, format)
-        guard batch.bytes.count <= target.maxBatchBytes else {
-            throw ShareError(
-                .messageTooLarge,
-                "the letter for offset \(ranges[0].offsets.lowerBound) has \(batch.bytes.count) bytes;"
-                    + " raise max.message.bytes of the topic \(topic), or set"
-                    + " errors.deadletterqueue.copy.record.enable=false"
-            )
-        }
-        #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .archivedBeforeLetter {
-            Task(executorPreference: context.loop) { try? await sink.append(batch, to: target) }
-            return settled
-        }
-        #endif
-        try await sink.append(batch, to: target)
-        CoverageMark.deadLettersWritten.hit()
+        let settled = try await write(ranges, format, to: target, through: sink)
         while context.archiveHold.isHeld {
             CoverageMark.deadLettersHeld.hit()
             await context.loop.sleep(nanoseconds: Self.holdInterval)
@@ -132,10 +118,53 @@ final class DeadLetterWriter: @unchecked Sendable {
         return settled
     }
 
+    /// One round; it throws only if nothing is written.
+    private func write(
+        _ ranges: [ShareUpdate],
+        _ format: DeadLetter.Format,
+        to target: DeadLetterSink.Target,
+        through sink: DeadLetterSink
+    ) async throws(ShareError) -> [ShareUpdate] {
+        await sink.rounds.acquire()
+        defer { sink.rounds.release() }
+        guard owner.progress != nil else { throw ShareError(.notLeaderOrFollower) }
+        if preserved.topic != target.topic || preserved.batches.count >= Self.maxPreserved {
+            preserved = (target.topic, [:])
+        }
+        var settled: [ShareUpdate] = []
+        for letters in try await letters(for: ranges, format) {
+            do {
+                if let batch = letters.batch { try await append(batch, to: target, through: sink) }
+            } catch {
+                if settled.isEmpty { throw error }
+                break
+            }
+            settled += letters.settled
+            preserved.batches.merge(letters.preserved) { $1 }
+            sink.incidents.report(letters, format, on: context.loop)
+        }
+        return settled
+    }
+
+    private func append(
+        _ batch: RecordBatch,
+        to target: DeadLetterSink.Target,
+        through sink: DeadLetterSink
+    ) async throws(ShareError) {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .archivedBeforeLetter {
+            Task(executorPreference: context.loop) { try? await sink.append(batch, to: target) }
+            return
+        }
+        #endif
+        try await sink.append(batch, to: target)
+        CoverageMark.deadLettersWritten.hit()
+    }
+
     private func letters(
         for ranges: [ShareUpdate],
-        _ format: DeadLetterBatch.Format
-    ) async throws(ShareError) -> (batch: RecordBatch, settled: [ShareUpdate]) {
+        _ format: DeadLetter.Format
+    ) async throws(ShareError) -> [DeadLetterBatch] {
         let first = ranges[0].offsets.lowerBound
         var (end, batches) = (owner.partition.log.visibleStartOffset.rawValue, [DataBatch]())
         if first >= end {
@@ -153,9 +182,14 @@ final class DeadLetterWriter: @unchecked Sendable {
         let covered = ranges.prefix { $0.offsets.lowerBound < end }.map {
             ShareUpdate($0.offsets.clamped(to: first..<end), $0.outcome)
         }
-        let now = context.now.wall
-        return await context.environment.codecWorker.run { [batches] in
-            DeadLetterBatch.make(for: covered, from: batches, format, decoder: $0, now: now)
+        return await context.environment.codecWorker.run { [batches, preserved] in
+            DeadLetterRound.batches(
+                for: covered,
+                from: batches,
+                format,
+                preserved: preserved.batches,
+                decoder: $0
+            )
         }
     }
 

@@ -1,0 +1,166 @@
+import Bytes
+import Compression
+import KafkaProtocol
+import KafkaWire
+import Partitions
+
+/// The letter for one record (KIP-1191), before it is part of a batch.
+struct DeadLetter {
+    typealias Header = (key: String, value: ByteSlice?)
+
+    /// What the letters of one round have in common.
+    struct Format: Sendable {
+        let source: TopicPartition
+        let group: String
+        let target: String
+        /// The target's `max.message.bytes`, and its codec if it has one.
+        var maxBytes: Int
+        var compressor: Compressor?
+        /// Whether a letter has the record's key and value; it always has its headers.
+        var copiesRecords: Bool
+        var copiesExpiredJobs: Bool
+        let timestamp: Int64
+
+        func copies(_ cause: ArchiveCause) -> Bool {
+            cause == .expired ? copiesExpiredJobs : copiesRecords
+        }
+
+        func emptyBatch() -> RecordBatchBuilder {
+            var builder = RecordBatchBuilder(baseTimestamp: timestamp)
+            builder.baseSequence = RecordBatch.deadLetterSequence
+            return builder
+        }
+    }
+
+    /// Why a letter cannot stand in for its record; the value of its header `incomplete`.
+    enum Omission: String {
+        case size
+        case unreadable
+    }
+
+    static let headerPrefix = "__dlq.errors."
+    /// Below the limit of a call's payload.
+    static let maxBatchBytes = 7 << 20
+    static let batchTooLarge = ", and is too large for this topic"
+    private static let topicHeader = headerPrefix + "topic"
+    private static let maxChain = 16
+
+    var key: ByteSlice?
+    var value: ByteSlice?
+    /// The record's own.
+    var headers: [Header] = []
+    /// The broker's headers of a record that is a letter itself, the oldest first.
+    var history: [Header] = []
+    /// Follows the reason in the message.
+    var note = ""
+    var omission: Omission?
+    let offset: Int64
+    let cause: ArchiveCause
+    private let deliveries: Int16
+
+    init(offset: Int64, deliveries: Int16, cause: ArchiveCause) {
+        (self.offset, self.deliveries, self.cause) = (offset, deliveries, cause)
+    }
+
+    /// Whether the record is a letter that the target has had, or the last of a chain.
+    func closesCircle(_ format: Format) -> Bool {
+        guard !history.isEmpty else { return false }
+        // The first names the job's own topic, where it was not a letter.
+        let earlier = history.filter { $0.key == Self.topicHeader }.dropFirst()
+        return format.source.topic == format.target || earlier.count + 1 >= Self.maxChain
+            || earlier.contains { $0.value == ByteSlice(format.target) }
+    }
+
+    /// The broker's headers, which come last.
+    func context(_ format: Format) -> [Header] {
+        let reason =
+            switch cause {
+            case .rejected: "rejected by a member"
+            case .exhausted: "the delivery limit was reached"
+            case .expired: "retention could not keep it any longer"
+            }
+        var context = history
+        func add(_ name: String, _ value: ByteSlice) {
+            context.append((Self.headerPrefix + name, value))
+        }
+        add("topic", ByteSlice(format.source.topic))
+        add("partition", ByteSlice(String(format.source.partition)))
+        add("offset", ByteSlice(String(offset)))
+        add("group", ByteSlice(format.group.wireBytes))
+        add("delivery.count", ByteSlice(String(deliveries)))
+        add("message", ByteSlice(reason + note))
+        if let omission { add("incomplete", ByteSlice(omission.rawValue)) }
+        return context
+    }
+
+    /// At least what the headers take in a record.
+    static func byteCount(of headers: [Header]) -> Int {
+        headers.reduce(0) { $0 + $1.key.utf8.count + ($1.value?.count ?? 0) + 10 }
+    }
+
+    /// A batch of this letter alone; what the target cannot take is left out of both.
+    ///
+    /// `origin` is the batch that the record came in.
+    mutating func fit(from origin: RecordBatch?, _ format: Format) -> RecordBatch {
+        while true {
+            let context = context(format)
+            var builder = format.emptyBatch()
+            builder.append(key: key, value: value, headers: headers + context)
+            let plain = builder.finish()
+            if plain.bytes.count <= RecordDecoder.maxRecordBytes {
+                let stored = Self.stored(plain, format)
+                let limit = Self.limit(for: origin, beside: context, format)
+                if stored.bytes.count <= limit { return stored }
+            }
+            guard leaveOutMore() else { return plain }
+        }
+    }
+
+    private static func stored(_ plain: RecordBatch, _ format: Format) -> RecordBatch {
+        let compressor =
+            format.compressor
+            ?? Compressor(plain.bytes.count > min(format.maxBytes, maxBatchBytes) ? .zstd : .none)
+        guard compressor.codec != .none else { return plain }
+        let records = plain.bytes.dropFirst(RecordBatch.headerBytes)
+        let compressed = plain.replacingPayload(
+            with: records.withUnsafeBytes(compressor.compress),
+            codec: compressor.codec
+        )
+        return format.compressor == nil && compressed.bytes.count >= plain.bytes.count
+            ? plain : compressed
+    }
+
+    /// The target's limit is for the job: neither our headers count, nor that our codec does worse.
+    private static func limit(
+        for origin: RecordBatch?,
+        beside context: [Header],
+        _ format: Format
+    ) -> Int {
+        if let origin, origin.bytes.count <= format.maxBytes,
+            format.compressor.map({ $0.codec == origin.compression }) ?? true
+        {
+            return maxBatchBytes
+        }
+        return min(format.maxBytes + byteCount(of: context), maxBatchBytes)
+    }
+
+    /// - Returns: False if nothing of the record is left.
+    private mutating func leaveOutMore() -> Bool {
+        let part: String
+        if value != nil {
+            (value, part) = (nil, "its value is")
+        } else if !headers.isEmpty {
+            (headers, part) = ([], "its value and headers are")
+        } else if key != nil {
+            (key, part) = (nil, "the record is")
+        } else {
+            return false
+        }
+        if omission == .unreadable {
+            note = note.prefix { $0 != "," } + Self.batchTooLarge
+        } else {
+            (omission, note) = (.size, "; \(part) left out: too large for this topic")
+        }
+        return true
+    }
+}

@@ -1,0 +1,239 @@
+import Bytes
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+
+/// Builds the dead letters for the first records that are owed, in bounded memory and time.
+struct DeadLetterRound: ~Copyable {
+    private static let batchBytes = 512 << 10
+    /// The round ends with the letter that passes one of these.
+    private static let maxLetterBytes = 2 << 20
+    private static let maxBatches = 64
+    /// Bounds the memory for a record of nothing but empty headers.
+    private static let maxHeaders = 10_000
+    /// More than a record takes beside its key, value and headers.
+    private static let recordOverhead = 32
+
+    private let format: DeadLetter.Format
+    private var owed: ArraySlice<ShareUpdate>
+    private var preserved: [Int64: String]
+    private var finished: [DeadLetterBatch] = []
+    private var current = DeadLetterBatch()
+    private var builder: RecordBatchBuilder
+    private var letterBytes = 0
+
+    private init(_ owed: [ShareUpdate], _ format: DeadLetter.Format, _ preserved: [Int64: String]) {
+        self.format = format
+        self.owed = owed[...]
+        self.preserved = preserved
+        builder = format.emptyBatch()
+    }
+
+    /// Batches that settle the first records of `ranges`, at least one.
+    ///
+    /// `ranges` are archiving, ascend and lie within `batches` as far as the log has their records.
+    /// `preserved` is that of the batches that were written before.
+    static func batches(
+        for ranges: [ShareUpdate],
+        from batches: [DataBatch],
+        _ format: DeadLetter.Format,
+        preserved: [Int64: String] = [:],
+        decoder: RecordDecoder
+    ) -> [DeadLetterBatch] {
+        var round = Self(ranges, format, preserved)
+        var (decoded, end) = (0, Int64.max)
+        for data in batches {
+            round.addMissing(before: data.offsets.lowerBound)
+            guard decoded < CodecWorker.bytesPerJob else {
+                end = data.offsets.lowerBound
+                break
+            }
+            if round.next(before: data.offsets.upperBound) != nil {
+                decoded += round.add(from: data, decoder)
+            }
+        }
+        round.addMissing(before: end)
+        round.finishBatch()
+        return round.finished
+    }
+
+    /// The first record that is owed, unless the round is full.
+    private func next(before end: Int64) -> DeadLetter? {
+        guard letterBytes < Self.maxLetterBytes, finished.count < Self.maxBatches,
+            let range = owed.first, range.offsets.lowerBound < end,
+            case .archiving(let deliveries, let cause) = range.outcome
+        else { return nil }
+        let offset = range.offsets.lowerBound
+        return DeadLetter(offset: offset, deliveries: deliveries, cause: cause)
+    }
+
+    // MARK: Reading
+
+    /// - Returns: What that has cost, in uncompressed bytes.
+    private mutating func add(from data: DataBatch, _ decoder: RecordDecoder) -> Int {
+        var (cost, problem) = (CodecWorker.bytesPerJob, String?.none)
+        do {
+            let records = try decoder.recordBytes(of: data.batch)
+            let count = Self.soundRecords(of: data, in: records)
+            if count != data.batch.recordCount { problem = "its records are malformed" }
+            add(count, records: records, of: data, problem: problem)
+            cost = records.count
+        } catch .decompressedTooLarge(let limit) {
+            problem = "it decompresses to more than \(limit) bytes"
+        } catch {
+            problem = "it cannot be decompressed"
+        }
+        addAbsent(from: data, before: data.offsets.upperBound, problem: problem)
+        return cost
+    }
+
+    /// How many records at the start are well formed, at rising offsets of the batch.
+    private static func soundRecords(of data: DataBatch, in records: ByteSlice) -> Int32 {
+        records.withUnsafeBytes { raw in
+            var (walker, count, previous) = (RecordWalker(raw), Int32(0), Int32(-1))
+            while count < data.batch.recordCount, let record = try? walker.next(),
+                record.offsetDelta > previous, record.offsetDelta <= data.batch.lastOffsetDelta
+            {
+                (count, previous) = (count + 1, record.offsetDelta)
+            }
+            return count
+        }
+    }
+
+    private mutating func add(
+        _ count: Int32,
+        records: ByteSlice,
+        of data: DataBatch,
+        problem: String?
+    ) {
+        records.withUnsafeBytes { raw in
+            var walker = RecordWalker(raw)
+            for _ in 0..<count {
+                let start = walker
+                guard let record = try? walker.next() else { return }
+                let offset = data.batch.offset(of: record).rawValue
+                guard let first = owed.first else { return }
+                if first.offsets.lowerBound > offset { continue }
+                addAbsent(from: data, before: offset, problem: problem)
+                guard var letter = next(before: data.offsets.upperBound) else { return }
+                guard letter.offset == offset else { continue }
+                if format.copies(letter.cause) {
+                    letter.key = record.key.map { records[$0] }
+                    letter.value = record.value.map { records[$0] }
+                }
+                Self.copyHeaders(at: start, of: records, in: data.batch, to: &letter)
+                add(letter, from: data.batch)
+            }
+        }
+    }
+
+    /// A producer's headers with our prefix are dropped, so a letter's history is always true.
+    private static func copyHeaders(
+        at start: RecordWalker,
+        of records: ByteSlice,
+        in batch: RecordBatch,
+        to letter: inout DeadLetter
+    ) {
+        var walker = start
+        _ = try? walker.next { name, value in
+            let key = records[name].withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
+            if key.utf8.starts(with: DeadLetter.headerPrefix.utf8) {
+                guard batch.holdsDeadLetters, letter.history.count < maxHeaders else { return }
+                letter.history.append((key, value.map { records[$0] }))
+            } else if letter.headers.count < maxHeaders {
+                letter.headers.append((key, value.map { records[$0] }))
+            } else {
+                letter.note = "; only its first headers are copied"
+            }
+        }
+    }
+
+    private mutating func addMissing(before end: Int64) {
+        while var letter = next(before: end) {
+            letter.note = "; the topic no longer has the record"
+            add(letter, from: nil)
+        }
+    }
+
+    /// For offsets of the batch without a record; with a `problem`, it may hold them nevertheless.
+    private mutating func addAbsent(from data: DataBatch, before end: Int64, problem: String?) {
+        guard let problem else { return addMissing(before: end) }
+        while var letter = next(before: end) {
+            (letter.note, letter.omission) = (
+                "; its batch cannot be read (\(problem))", .unreadable
+            )
+            if let whereabouts = preserved[data.offsets.lowerBound] {
+                letter.note += whereabouts
+            } else if format.copies(letter.cause) {
+                letter.note += ", and is this letter's value"
+                letter.value = data.batch.bytes
+            }
+            add(letter, from: data.batch)
+        }
+    }
+
+    // MARK: Writing
+
+    /// `letter` is for the first offset that is owed.
+    private mutating func add(_ letter: DeadLetter, from origin: RecordBatch?) {
+        let rest = letter.offset + 1..<owed[owed.startIndex].offsets.upperBound
+        if rest.isEmpty { owed.removeFirst() } else { owed[owed.startIndex].offsets = rest }
+        guard !letter.closesCircle(format) else {
+            current.count(.circle, at: letter.offset)
+            return current.settle(letter.offset, as: .discarded)
+        }
+        let headers = letter.headers + letter.context(format)
+        let size =
+            Self.recordOverhead + (letter.key?.count ?? 0) + (letter.value?.count ?? 0)
+            + DeadLetter.byteCount(of: headers)
+        letterBytes += size
+        // The target's codec may make a batch a little longer.
+        let limit = min(Self.batchBytes, format.maxBytes - format.maxBytes / 8)
+        if builder.byteCount + size > limit { finishBatch() }
+        guard builder.byteCount + size <= limit else { return addAlone(letter, size, from: origin) }
+        builder.append(key: letter.key, value: letter.value, headers: headers)
+        settle(letter, from: origin)
+    }
+
+    private mutating func addAlone(_ whole: DeadLetter, _ size: Int, from origin: RecordBatch?) {
+        var letter = whole
+        current.batch = letter.fit(from: origin, format)
+        if size > format.maxBytes { current.isOversized = true }
+        #if CHRONIK_PLANT
+        if current.isOversized, PlantedMistake.inForce == .oversizedLetterDropped {
+            current.batch = nil
+        }
+        #endif
+        settle(letter, from: origin, isReduced: letter.note != whole.note)
+        finishBatch()
+    }
+
+    private mutating func settle(
+        _ letter: DeadLetter,
+        from origin: RecordBatch?,
+        isReduced: Bool = false
+    ) {
+        current.settle(letter.offset, as: .deadLettered)
+        guard let omission = letter.omission else { return }
+        current.count(isReduced ? .tooLarge : .unreadable, at: letter.offset)
+        guard omission == .unreadable, let origin else { return }
+        guard letter.value != nil || isReduced else { return }
+        let whereabouts =
+            isReduced
+            ? DeadLetter.batchTooLarge
+            : ", and is the value of the letter for offset \(letter.offset)"
+        preserved[origin.baseOffset.rawValue] = whereabouts
+        current.preserved[origin.baseOffset.rawValue] = whereabouts
+    }
+
+    private mutating func finishBatch() {
+        guard !current.settled.isEmpty else { return }
+        var full = format.emptyBatch()
+        swap(&full, &builder)
+        if full.count > 0 { current.batch = full.finish() }
+        finished.append(current)
+        current = DeadLetterBatch()
+    }
+}

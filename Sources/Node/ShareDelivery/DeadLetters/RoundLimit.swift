@@ -1,0 +1,32 @@
+import NodeCore
+import Platform
+import Synchronization
+
+/// Lets few of a node's writers hold records and letters in memory at once, in their order of arrival.
+final class RoundLimit: Sendable {
+    private let state: Mutex<(free: Int, waiting: Queue<Signal>)>
+
+    init(_ count: Int) { state = Mutex((count, Queue())) }
+
+    /// ``release()`` must follow.
+    func acquire() async {
+        let signal: Signal? = state.withLock {
+            guard $0.free == 0 else {
+                $0.free -= 1
+                return nil
+            }
+            let signal = Signal()
+            $0.waiting.append(signal)
+            return signal
+        }
+        await signal?.wait()
+    }
+
+    func release() {
+        let next: Signal? = state.withLock {
+            if $0.waiting.isEmpty { $0.free += 1 }
+            return $0.waiting.popFirst()
+        }
+        next?.fire()
+    }
+}
