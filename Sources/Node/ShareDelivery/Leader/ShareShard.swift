@@ -125,10 +125,12 @@ package actor ShareShard: LoopActor {
 
     private func maintain() async {
         repeat {
+            // Leadership can end while `sample` waits; one more round then clears what it reported.
+            let isLast = led.isEmpty
             for partition in sorted { partition.maintain() }
             reportProblems()
             await sample()
-            if led.isEmpty { break }
+            if isLast, led.isEmpty { break }
             await loop.sleep(nanoseconds: Self.maintenanceInterval)
         } while true
         isMaintaining = false
