@@ -4,7 +4,7 @@ import Platform
 
 extension GroupProgress {
     /// What `describe` prints: the same first fields for every group, then those of its kind.
-    func details(coordinator: Int32?) -> Details {
+    func details(coordinator: Int32?, warnings: [String]) -> Details {
         var details = Details([
             "group": .name(group.id), "protocol": .text(group.protocolName),
             "state": .name(group.state),
@@ -15,8 +15,11 @@ extension GroupProgress {
         switch group.kind {
         case .classic, .consumer: details.tables = [("members", members()), ("offsets", offsets)]
         case .share:
-            details.fields += shareTotals
-            details.tables = [("members", members()), ("offsets", shareOffsets)]
+            details.fields += Self.figures(of: positions)
+            details.tables = [
+                ("members", members()), ("offsets", shareOffsets),
+                ("warnings", Table(["warning"], rows: warnings.map { [.text($0)] })),
+            ]
         case .streams(let topology):
             details.fields.append(("topology_epoch", .integer(topology?.epoch)))
             let members = members(adding: ["process", "active_tasks", "standby_tasks"]) {
@@ -47,33 +50,39 @@ extension GroupProgress {
         )
     }
 
-    private static var shareCounts: [(name: String, value: (ShareFigures) -> Int64?)] {
-        [
-            ("in_flight", \.inFlight), ("waiting", \.waiting), ("redeliveries", \.redeliveries),
-            ("dead_letters", \.deadLetters),
+    /// The figures of the admin port, each over one partition or all; `nil` if that of one is unknown.
+    private static var shareFigures: [(name: String, value: ([ShareFigures]) -> Cell?)] {
+        func sum(_ figure: @escaping (ShareFigures) -> Int64?) -> ([ShareFigures]) -> Cell? {
+            { $0.map(figure).total.map { .integer($0) } }
+        }
+        func oldest(_ partitions: [ShareFigures]) -> Cell? {
+            let ages = partitions.compactMap(\.oldestAgeMilliseconds)
+            return ages.count < partitions.count ? nil : .duration(ages.max())
+        }
+        return [
+            ("in_flight", sum(\.inFlight)), ("waiting", sum(\.waiting)),
+            ("redeliveries", sum(\.redeliveries)), ("dead_letters", sum(\.deadLetters)),
+            ("oldest_age", oldest), ("ready", sum(\.ready)), ("owed_letters", sum(\.archiving)),
+            ("expired", sum(\.expired)), ("discarded", sum(\.discarded)),
         ]
     }
 
-    private var shareTotals: [(name: String, value: Cell)] {
+    private static func figures(of positions: [Position]) -> [(name: String, value: Cell)] {
         let started = positions.compactMap(\.share)
-        let totals = Self.shareCounts.map { name, value in
-            (name, Cell.integer(started.isEmpty ? nil : started.map(value).total))
+        return shareFigures.map { name, value in
+            (name, started.isEmpty ? .none : value(started) ?? Cell(text: "unknown", json: .null))
         }
-        let ages = started.compactMap(\.oldestAgeMilliseconds)
-        return totals + [("oldest_age", .duration(ages.count < started.count ? nil : ages.max()))]
     }
 
     private var shareOffsets: Table {
-        let counts = Self.shareCounts
-        return Table(
-            ["topic", "partition", "start", "end", "lag"] + counts.map(\.name) + ["oldest_age"],
+        Table(
+            ["topic", "partition", "start", "end", "lag"] + Self.shareFigures.map(\.name),
             rows: positions.map { position in
-                var row: [Cell] = [
+                let row: [Cell] = [
                     .name(position.partition.topic), .integer(position.partition.partition),
                     .integer(position.committed), .integer(position.end), .integer(position.lag),
                 ]
-                row += counts.map { .integer(position.share.flatMap($0.value)) }
-                return row + [.duration(position.share?.oldestAgeMilliseconds)]
+                return row + Self.figures(of: [position]).map(\.value)
             }
         )
     }

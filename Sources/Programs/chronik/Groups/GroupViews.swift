@@ -28,9 +28,10 @@ enum GroupDescribe: Command {
         "describe",
         "Shows a group's members, assignments and offsets.",
         details: """
-            For a share group it adds the records in flight and waiting, redeliveries, dead \
-            letters and the oldest record's age, which come from the admin port. For a streams \
-            group it adds the topology and each member's tasks.
+            For a share group it adds warnings about its configuration, and from the admin port \
+            the records that are ready, in flight, waiting, expired and discarded, redeliveries, \
+            dead letters written and owed, and the oldest record's age. For a streams group it \
+            adds the topology and each member's tasks.
             """,
         parameters: [id]
     )
@@ -41,7 +42,11 @@ enum GroupDescribe: Command {
                 .progress(of: [context.arguments[id]], withDeliveryFigures: true)
             guard let progress = found.first else { return }
             let coordinator = client.cluster.routes.node(of: .group(progress.group.id))
-            context.output.print(progress.details(coordinator: coordinator))
+            let warnings =
+                progress.group.kind == .share
+                ? await ConfigResource.group(progress.group.id).warnings(context, client.cluster)
+                : []
+            context.output.print(progress.details(coordinator: coordinator, warnings: warnings))
         }
     }
 }

@@ -15,6 +15,10 @@ struct ShareFigures {
     var waiting: Int64?
     var redeliveries: Int64?
     var deadLetters: Int64?
+    var ready: Int64?
+    var archiving: Int64?
+    var expired: Int64?
+    var discarded: Int64?
     var oldestAgeMilliseconds: Int64?
 }
 
@@ -71,7 +75,7 @@ struct ShareGroupQueries {
     /// Adds what only Chronik's admin port tells; without that, a note says why it is missing.
     func addDeliveryFigures(to partitions: inout Partitions, of group: String) async {
         let context = client.context
-        let missing = "note: records in flight, redeliveries, dead letters and ages are left out"
+        let missing = "note: all figures but the start and the lag are unknown"
         guard context.target.adminPorts.values.contains(where: { $0 != .unknown }) else {
             return context.output.note("\(missing): Kafka's protocol does not have them")
         }
@@ -88,6 +92,10 @@ struct ShareGroupQueries {
                 partitions[id]?.waiting = figures["waiting"]?.integerValue
                 partitions[id]?.redeliveries = figures["redeliveries"]?.integerValue
                 partitions[id]?.deadLetters = figures["dead_letters"]?.integerValue
+                partitions[id]?.ready = figures["ready"]?.integerValue
+                partitions[id]?.archiving = figures["archiving"]?.integerValue
+                partitions[id]?.expired = figures["expired"]?.integerValue
+                partitions[id]?.discarded = figures["discarded"]?.integerValue
                 partitions[id]?.oldestAgeMilliseconds = figures["oldest_age_ms"]?.integerValue
             }
         } catch {

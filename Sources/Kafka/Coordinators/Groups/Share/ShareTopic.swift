@@ -64,7 +64,9 @@ extension ShareTopic {
 
     /// Layout: version i16 | first Raft group u64 | initial count i32 | count u32 | per partition:
     /// index i32, state epoch i64, stage u8, the start's offset or duration i64, and for
-    /// stage 6 a ``SavedDelivery``. The version is 1 if the topic is replaced, and else 0.
+    /// stage 6 a ``SavedDelivery``.
+    ///
+    /// The version is 1 if the topic is replaced, and else 0.
     func write(to writer: inout ByteWriter) {
         writer.write(Int16(isReplaced ? 1 : 0))
         writer.write(firstRaftGroup)
