@@ -372,3 +372,115 @@ tests:
             exp_annotations:
               summary: "Something does not follow the source of link standby."
               remedy: "Run chronik link status; it lists what a cut-over would not carry."
+
+  # Neither a new leader nor a reset is a loss.
+  - interval: 1m
+    input_series:
+      - series: 'chronik_share_group_expired_records_total{job="chronik", instance="a", group="mail", topic="jobs", partition="0"}'
+        values: 0x10 3x80
+      - series: 'chronik_share_group_expired_records_total{job="chronik", instance="a", group="mail", topic="jobs", partition="1"}'
+        values: 5x10 7x80
+      - series: 'chronik_share_group_expired_records_total{job="chronik", instance="a", group="moved", topic="jobs", partition="0"}'
+        values: 9x10 stale
+      - series: 'chronik_share_group_expired_records_total{job="chronik", instance="b", group="moved", topic="jobs", partition="0"}'
+        values: _x11 9x80
+      - series: 'chronik_share_group_expired_records_total{job="chronik", instance="a", group="reset", topic="jobs", partition="0"}'
+        values: 9x10 0x80
+    alert_rule_test:
+      - {alertname: ChronikQueueJobsLost, eval_time: 10m}
+      - alertname: ChronikQueueJobsLost
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, group: mail, topic: jobs}
+            exp_annotations:
+              summary: "Group mail lost 5 unsettled jobs of jobs in the last hour."
+              remedy: "Run chronik group describe; add workers, lengthen the retention, or give the group a dead-letter topic."
+      - {alertname: ChronikQueueJobsLost, eval_time: 75m}
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_share_group_discarded_records_total{job="chronik", instance="a", group="mail", topic="jobs", partition="0"}'
+        values: 0x10 2x80
+      - series: 'chronik_share_group_dead_letters_total{job="chronik", instance="a", group="mail", topic="jobs", partition="0"}'
+        values: 4x20 stale
+      - series: 'chronik_share_group_dead_letters_total{job="chronik", instance="b", group="mail", topic="jobs", partition="0"}'
+        values: _x21 5x80
+    alert_rule_test:
+      - {alertname: ChronikQueueJobsDiscarded, eval_time: 10m}
+      - alertname: ChronikQueueJobsDiscarded
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: info, job: chronik, group: mail, topic: jobs}
+            exp_annotations:
+              summary: "Group mail discarded 2 failed jobs of jobs in the last hour."
+              remedy: "To keep such jobs, give the group a dead-letter topic."
+      - {alertname: ChronikQueueDeadLetters, eval_time: 20m}
+      - alertname: ChronikQueueDeadLetters
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, group: mail, topic: jobs}
+            exp_annotations:
+              summary: "Group mail wrote 1 dead letters for jobs in the last hour."
+              remedy: "Each letter names its reason; fix that, and run chronik group requeue."
+      - {alertname: ChronikQueueDeadLetters, eval_time: 85m}
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_node_conditions{job="chronik", instance="a", kind="dead_letters", severity="warning"}'
+        values: 1x30
+      - series: 'chronik_node_conditions{job="chronik", instance="b", kind="retention_held", severity="warning"}'
+        values: _x10 1x20
+      - series: 'chronik_node_conditions{job="chronik", instance="a", kind="dead_letter_incomplete", severity="warning"}'
+        values: _x20 1x10
+    alert_rule_test:
+      - {alertname: ChronikQueueDeadLettersBlocked, eval_time: 4m}
+      - alertname: ChronikQueueDeadLettersBlocked
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: chronik, instance: a, kind: dead_letters}
+            exp_annotations:
+              summary: "Node a cannot write dead letters."
+              remedy: "Run chronik cluster health; it names the group and the cause."
+      - {alertname: ChronikQueueRetentionHeld, eval_time: 14m}
+      - alertname: ChronikQueueRetentionHeld
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: b, kind: retention_held}
+            exp_annotations:
+              summary: "Node b cannot keep unsettled jobs beyond their retention much longer."
+              remedy: "Run chronik cluster health; add workers or disk space, or raise share.retention.extension.ms."
+      - {alertname: ChronikQueueDeadLettersIncomplete, eval_time: 19m}
+      - alertname: ChronikQueueDeadLettersIncomplete
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, kind: dead_letter_incomplete}
+            exp_annotations:
+              summary: "A failed job got no whole dead letter in the last hour: dead_letter_incomplete."
+              remedy: "Run chronik cluster health; it names the job and the remedy."
+
+  # Jobs that only wait raise nothing, and neither do workers that are seldom seen with a lock.
+  - interval: 1m
+    input_series:
+      - series: 'chronik_share_group_ready_records{job="chronik", instance="a", group="mail", topic="jobs", partition="0"}'
+        values: 50x30
+      - series: 'chronik_share_group_in_flight_records{job="chronik", instance="a", group="mail", topic="jobs", partition="0"}'
+        values: 0x30
+      - series: 'chronik_share_group_ready_records{job="chronik", instance="a", group="busy", topic="jobs", partition="0"}'
+        values: 50x30
+      - series: 'chronik_share_group_in_flight_records{job="chronik", instance="a", group="busy", topic="jobs", partition="0"}'
+        values: 0x9 1 0x9 1 0x9
+      - series: 'chronik_share_group_backlog_records{job="chronik", instance="a", group="later", topic="jobs", partition="0"}'
+        values: 50x30
+      - series: 'chronik_share_group_ready_records{job="chronik", instance="a", group="later", topic="jobs", partition="0"}'
+        values: 0x30
+      - series: 'chronik_share_group_in_flight_records{job="chronik", instance="a", group="later", topic="jobs", partition="0"}'
+        values: 0x30
+    alert_rule_test:
+      - {alertname: ChronikQueueUnattended, eval_time: 14m}
+      - alertname: ChronikQueueUnattended
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, group: mail, topic: jobs}
+            exp_annotations:
+              summary: "No worker of group mail takes the 50 ready jobs of jobs."
+              remedy: "Start its workers, or delete the group if it is no longer used."

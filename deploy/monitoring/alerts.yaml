@@ -88,6 +88,82 @@ groups:
           summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
           remedy: "Check that its consumers commit, or add consumers."
 
+      # A queue's counters move with a partition's leader and restart at a reset, so these rules compare
+      # each partition with its lowest value. No rule uses the oldest job's age: jobs may be meant to wait.
+      - alert: ChronikQueueJobsLost
+        expr: >-
+          sum by (job, group, topic) (
+            max by (job, group, topic, partition) (chronik_share_group_expired_records_total)
+            - min by (job, group, topic, partition) (min_over_time(chronik_share_group_expired_records_total[1h]))
+          ) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Group {{ $labels.group }} lost {{ $value }} unsettled jobs of {{ $labels.topic }} in the last hour."
+          remedy: "Run chronik group describe; add workers, lengthen the retention, or give the group a dead-letter topic."
+
+      - alert: ChronikQueueJobsDiscarded
+        expr: >-
+          sum by (job, group, topic) (
+            max by (job, group, topic, partition) (chronik_share_group_discarded_records_total)
+            - min by (job, group, topic, partition) (min_over_time(chronik_share_group_discarded_records_total[1h]))
+          ) > 0
+        labels:
+          severity: info
+        annotations:
+          summary: "Group {{ $labels.group }} discarded {{ $value }} failed jobs of {{ $labels.topic }} in the last hour."
+          remedy: "To keep such jobs, give the group a dead-letter topic."
+
+      - alert: ChronikQueueDeadLetters
+        expr: >-
+          sum by (job, group, topic) (
+            max by (job, group, topic, partition) (chronik_share_group_dead_letters_total)
+            - min by (job, group, topic, partition) (min_over_time(chronik_share_group_dead_letters_total[1h]))
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} wrote {{ $value }} dead letters for {{ $labels.topic }} in the last hour."
+          remedy: "Each letter names its reason; fix that, and run chronik group requeue."
+
+      - alert: ChronikQueueDeadLettersBlocked
+        expr: chronik_node_conditions{kind="dead_letters"} > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot write dead letters."
+          remedy: "Run chronik cluster health; it names the group and the cause."
+
+      - alert: ChronikQueueDeadLettersIncomplete
+        expr: >-
+          max by (job, kind) (chronik_node_conditions{kind=~"dead_letter_incomplete|dead_letter_circle"}) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "A failed job got no whole dead letter in the last hour: {{ $labels.kind }}."
+          remedy: "Run chronik cluster health; it names the job and the remedy."
+
+      - alert: ChronikQueueUnattended
+        expr: >-
+          sum by (job, group, topic) (chronik_share_group_ready_records) > 0
+          and sum by (job, group, topic) (chronik_share_group_in_flight_records) == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No worker of group {{ $labels.group }} takes the {{ $value }} ready jobs of {{ $labels.topic }}."
+          remedy: "Start its workers, or delete the group if it is no longer used."
+
+      - alert: ChronikQueueRetentionHeld
+        expr: chronik_node_conditions{kind="retention_held"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot keep unsettled jobs beyond their retention much longer."
+          remedy: "Run chronik cluster health; add workers or disk space, or raise share.retention.extension.ms."
+
       - alert: ChronikHangingTransaction
         expr: max by (job, topic, partition) (chronik_partition_oldest_transaction_age_seconds) > 1200
         for: 5m
