@@ -72,6 +72,7 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
                 if let letters = rules.deadLetterDifference(values, link: link) {
                     differences.append(letters)
                 }
+                if let author = Self.unknownAuthor(rules) { differences.append(author) }
             }
         }
         differences += unreadable(denied, shareGroups: shared, source: configured, here: own)
@@ -87,6 +88,23 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
             }
         }
         return (differences, changes)
+    }
+
+    /// The source does not say who named a dead-letter topic, so the link cannot vouch for Read.
+    private static func unknownAuthor(_ rules: GroupConfigRules) -> Difference? {
+        let (image, group) = (rules.image, rules.group)
+        guard image.deadLettersRequireRead, image.policies.cluster.has(.acls),
+            image.deadLetterTopic(of: group) != nil, image.deadLetterAuthors(of: group) == nil
+        else { return nil }
+        return rules.difference(
+            DeadLetterKeys.requireReadName,
+            .differs,
+            .decision,
+            "the dead letters of group \(group.quotedInput) would wait here, as it is not known who"
+                + " named their topic",
+            remedy: "set errors.deadletterqueue.topic.name here as a principal with Read on the"
+                + " group's topics"
+        )
     }
 
     /// Whether a share group has started here in one of the scope's topics.
