@@ -194,7 +194,7 @@ test-cluster: setup-tests programs ## clusters of real processes: killed, cut of
 test-cluster-long: setup-tests build ## the same over each transport, and 50 minutes of random faults
 	CHRONIK_CLUSTER_ROUNDS=10 CHRONIK_CLUSTER_TOPICS=2000 CHRONIK_CLUSTER_PARTITIONS=1000 \
 		CHRONIK_CLUSTER_SCHEDULES=50 CHRONIK_CLUSTER_SECONDS=60 CHRONIK_DIRECT_WRITE_KILLS=200 \
-		CHRONIK_SHARE_RECORDS=200000 $(PYTEST_RELEASE) Tests/Cluster
+		CHRONIK_SHARE_RECORDS=200000 CHRONIK_WAITING_JOBS=5000000 $(PYTEST_RELEASE) Tests/Cluster
 
 # Unoptimized: inlined copy-on-write rests on reference counts, which the sanitizer does not see.
 # The Swift libraries stay dynamic, so that the test can annotate them.

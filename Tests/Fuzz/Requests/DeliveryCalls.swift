@@ -33,6 +33,12 @@ enum DeliveryCalls {
         state.apply([
             ShareUpdate(3..<4, .released(deliveries: 2, due: 9)), ShareUpdate(5..<20, .accepted),
         ])
+        var packed = ShareProgress(stateEpoch: 1, start: 2, compactedBefore: 5)
+        packed.apply([
+            ShareUpdate(3..<4, .released(deliveries: 2, due: 1 << 40)),
+            ShareUpdate(5..<20, .accepted),
+            ShareUpdate(21..<30, .archiving(deliveries: 0, .expired)),
+        ])
         let saved = SavedDelivery(start: state.start, progress: state.encoded())
         let asked = DeliveryImport(
             group: "g",
@@ -50,6 +56,7 @@ enum DeliveryCalls {
         ]
         return [
             ("delivery-state", state.encoded().array),
+            ("delivery-packed", packed.encoded().array),
             ("delivery-import", asked.encoded().array),
             (
                 "delivery-uses",

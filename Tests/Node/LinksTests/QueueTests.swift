@@ -44,7 +44,7 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         let earlier = progress(accepted(0..<2), accepted(5..<7))
         let target = partition(source, local: nil).target(verified: earlier)
         #expect(open(target) == [0, 2, 3, 4, 7, 8, 9])
-        #expect(target.unsettled(in: 3..<4) == [retried])
+        #expect(Array(target.unsettled(in: 3..<4)) == [retried])
         #expect(partition(source, local: earlier).target(verified: nil) == target)
         #expect(partition(source, local: earlier).target(verified: source) == source)
         #expect(open(partition(source, local: nil).target(verified: nil)) == Array(0..<10))
@@ -137,7 +137,7 @@ private func open(_ progress: ShareProgress?, below end: Int64 = 10) -> [Int64] 
         var reader = response([(2, 2, 0), (3, 4, 2), (6, 6, 4), (7, 7, 3)])
         let state = try KafkaShareStates.readResponse(from: &reader).values.first?.get()
         #expect(open(state) == [2, 5, 7, 8, 9])
-        #expect(state?.unsettled(in: 2..<3).first?.outcome == .released(deliveries: 3, due: 0))
+        #expect(state?.unsettled(in: 2..<3).map(\.outcome) == [.released(deliveries: 3, due: 0)])
         for bad in [[(Int64(3), Int64(2), Int8(2))], [(3, 5, 2), (5, 6, 2)], [(3, .max, 2)]] {
             var reader = response(bad)
             #expect(throws: MalformedBytes.self) {

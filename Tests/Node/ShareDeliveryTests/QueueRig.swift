@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import Compression
 import KafkaProtocol
+import Testing
 
 @testable import LogStorage
 @testable import ShareDelivery
@@ -13,13 +14,38 @@ struct QueueRig {
     var progress = ShareProgress(stateEpoch: 1, start: 0)
     var queue: ShareQueue
     var now = Moment(wall: 1_000_000, monotonic: 0)
-    var windowLimit = 22_000
+    var compactedEnd: Int64 = 0
     private(set) var end: Int64 = 0
+    /// The offsets that all reads have covered.
+    private(set) var readCount: Int64 = 0
 
     init(_ configure: (inout ShareGroupConfiguration) -> Void = { _ in }) {
         var configuration = ShareGroupConfiguration()
         configure(&configuration)
-        queue = ShareQueue(progress, configuration)
+        let limits = QueueLimits(
+            records: configuration.maxRecordLocks + 20_000,
+            waiting: 20_000,
+            deliverable: configuration.maxRecordLocks,
+            cacheBytes: .max
+        )
+        queue = ShareQueue(progress, configuration, limits)
+    }
+
+    mutating func limit(records: Int, waiting: Int) {
+        (queue.limits.records, queue.limits.waiting) = (records, waiting)
+    }
+
+    var waitingCount: Int64 { queue.waiting(progress, now: now).count(before: end) }
+
+    /// One batch; a job without a due time has no header.
+    mutating func append(jobs: [(key: String?, due: Int64?)]) {
+        var builder = RecordBatchBuilder(baseTimestamp: now.wall)
+        for (key, due) in jobs {
+            let headers: [(key: String, value: ByteSlice?)] =
+                due.map { [("due", ByteSlice("\($0)"))] } ?? []
+            builder.append(key: key.map { ByteSlice($0) }, value: nil, headers: headers)
+        }
+        append(builder.finish())
     }
 
     mutating func append(
@@ -49,23 +75,47 @@ struct QueueRig {
     }
 
     /// At most four batches, as a read of a log is limited.
-    func excerpt(from offset: Int64) -> LogExcerpt {
-        let read = batches.filter { $0.offsets.upperBound > offset }.prefix(4)
+    func excerpt(of offsets: Range<Int64>) -> LogExcerpt {
+        let read = batches[batches.firstPlace { $0.offsets.upperBound > offsets.lowerBound }...]
+            .prefix(4)
         let bytes = ByteSlice(read.flatMap(\.bytes.array))
         let end = read.last?.offsets.upperBound ?? end
-        var excerpt = LogExcerpt(bytes, offsets: offset..<end, aborted: aborted)
-        if excerpt.needsIndex(for: queue.fields) {
-            excerpt.index(queue.fields, with: RecordDecoder())
-        }
+        var excerpt = LogExcerpt(bytes, offsets: offsets.lowerBound..<end, aborted: aborted)
+        excerpt.end(at: offsets.upperBound)
+        let fields = RecordIndex.Fields(queue.configuration)
+        if excerpt.needsIndex(for: fields) { excerpt.index(fields, with: RecordDecoder()) }
         return excerpt
     }
 
+    mutating func nextRead() -> Range<Int64>? { queue.nextRead(progress, end: end, now: now) }
+
+    mutating func finishRead(of offsets: Range<Int64>) {
+        let excerpt = excerpt(of: offsets)
+        readCount += excerpt.offsets.length
+        queue.admit(excerpt, progress, compactedEnd: compactedEnd, now: now)
+    }
+
     mutating func read() {
-        while let offset = queue.offsetToReread()
-            ?? queue.offsetToRead(progress, before: end, windowLimit: windowLimit)
-        {
-            let excerpt = excerpt(from: offset)
-            queue.admit(excerpt, progress, windowLimit: windowLimit, cacheLimit: .max, now: now)
+        for _ in 0..<100_000 {
+            guard let offsets = nextRead() else { return }
+            finishRead(of: offsets)
+        }
+        Issue.record("the reads do not end")
+    }
+
+    /// Accepts all that is delivered, until nothing is.
+    mutating func drain() throws -> [Int64] {
+        var accepted: [Int64] = []
+        while true {
+            let delivery = fetch()
+            guard delivery.recordCount > 0 || queue.hasUpdates else { return accepted }
+            try queue.acknowledge(
+                delivery.acquired.map { .init($0.offsets, .accept) },
+                by: 1,
+                now: now
+            )
+            commit()
+            accepted += delivery.offsets
         }
     }
 
@@ -108,7 +158,7 @@ struct QueueRig {
         commit()
     }
 
-    mutating func failOver() { queue = ShareQueue(progress, queue.configuration) }
+    mutating func failOver() { queue = ShareQueue(progress, queue.configuration, queue.limits) }
 }
 
 extension Delivery {

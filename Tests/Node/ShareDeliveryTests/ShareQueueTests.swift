@@ -34,7 +34,7 @@ import Testing
 
     @Test func `a slow record holds up no others`() throws {
         var rig = QueueRig { $0.maxRecordLocks = 100 }
-        rig.windowLimit = 200
+        rig.limit(records: 200, waiting: 100)
         for _ in 0..<100 { rig.append(count: 50) }
         #expect(rig.fetch(by: 9, records: 1).offsets == [0])
         var accepted = 0
@@ -76,7 +76,34 @@ import Testing
             }
         }
         #expect(sizes == [8, 8, 8, 4, 1, 1, 1, 1, 4])
-        #expect(rig.progress.ranges == [ShareUpdate(3..<4, .archiving(deliveries: 5, .exhausted))])
+        #expect(
+            Array(rig.progress.ranges) == [
+                ShareUpdate(3..<4, .archiving(deliveries: 5, .exhausted))
+            ]
+        )
+    }
+
+    @Test(arguments: 2...10)
+    func `a poisonous job takes no other with it`(limit: Int) throws {
+        var rig = QueueRig { $0.deliveryLimit = limit }
+        rig.append(count: 100)
+        while case let delivery = rig.fetch(), delivery.recordCount > 0 {
+            if delivery.offsets.contains(7) { rig.queue.releaseAll(of: 1) }
+            for range in delivery.acquired where !delivery.offsets.contains(7) {
+                try rig.acknowledge(range.offsets, .accept)
+            }
+            rig.commit()
+        }
+        let letter = ShareUpdate(7..<8, .archiving(deliveries: Int16(limit), .exhausted))
+        #expect(Array(rig.progress.unsettled(in: 0..<100)) == [letter])
+    }
+
+    @Test func `what was compacted before a group started is not its loss`() throws {
+        var rig = QueueRig()
+        rig.progress = ShareProgress(stateEpoch: 1, start: 0, compactedBefore: 3)
+        for _ in 0..<3 { rig.append(count: 3) }
+        (rig.batches, rig.compactedEnd) = ([rig.batches[2]], 6)
+        #expect(try rig.drain() == [6, 7, 8] && rig.progress.totals.expired == 3)
     }
 
     @Test(arguments: [false, true])
@@ -133,12 +160,12 @@ import Testing
         let thinned = try BatchRecords(rig.batches[1], decoder: RecordDecoder()).removing {
             $0.offset != Offset(4)
         }
-        rig.batches = [thinned]
+        (rig.batches, rig.compactedEnd) = ([thinned], 9)
         if failsOver { rig.failOver() } else { rig.queue.dropBatches() }
         #expect(rig.fetch().offsets == [4])
         #expect(rig.fetch().offsets == [])
         try rig.acknowledge(4..<5, .accept)
-        #expect(rig.progress.start == 9)
+        #expect(rig.progress.start == 9 && rig.progress.totals.expired == 8)
     }
 
     @Test func `scenario 32: a record above the byte limit arrives, alone`() {
@@ -180,9 +207,10 @@ import Testing
         rig.aborted = [
             AbortedTransaction(producerID: 7, firstOffset: .zero, markerOffset: Offset(2))
         ]
+        rig.compactedEnd = rig.end
         #expect(rig.fetch().offsets == [3, 4])
         try rig.acknowledge(3..<5, .accept)
-        #expect(rig.progress.start == 6)
+        #expect(rig.progress.start == 6 && rig.progress.totals.expired == 0)
     }
 
     @Test func `the back-off doubles up to its limit, also across a failover`() throws {
@@ -217,9 +245,10 @@ import Testing
         #expect(arrivals == [[], [], [2], [], [0], [1]])
     }
 
-    @Test func `reading pauses at the limit of waiting records`() {
+    @Test func `below feature level 4, reading pauses at the limit of waiting records`() {
         var rig = QueueRig { $0.deliveryDelayMs = 50 }
-        rig.windowLimit = 32
+        rig.limit(records: 32, waiting: 20)
+        rig.queue.limits.defers = false
         for _ in 0..<10 { rig.append(count: 10) }
         #expect(rig.fetch().offsets == [] && rig.queue.window.count == 32)
     }
@@ -265,7 +294,7 @@ import Testing
             ($0.ordersByKey, $0.maxRecordLocks, $0.lockDurationMs) = (seed % 2 == 0, 12, 40)
             ($0.deliveryLimit, $0.retryBackoffMs) = (3, Int64(seed % 3))
         }
-        rig.windowLimit = 32
+        rig.limit(records: 32, waiting: 20)
         let keys = (0..<120).map { _ in "\(Int.random(in: 0..<9, using: &random))" }
         for first in stride(from: 0, to: keys.count, by: 6) {
             rig.append(keys: Array(keys[first..<first + 6]))

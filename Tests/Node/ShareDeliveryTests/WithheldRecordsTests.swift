@@ -8,7 +8,7 @@ import Testing
     /// Of the hidden offsets below 20, those below 2 are accepted and 2 and 3 are released.
     private func makeRig() throws -> QueueRig {
         var rig = QueueRig()
-        rig.windowLimit = 8
+        rig.limit(records: 8, waiting: 4)
         for _ in 0..<6 { rig.append(count: 4) }
         _ = rig.fetch(records: 4)
         rig.queue.withhold(before: 20, rig.progress)
@@ -23,7 +23,7 @@ import Testing
         var rig = try makeRig()
         #expect(rig.progress.totals.expired == 0)
         rig.failOver()
-        rig.windowLimit = 100
+        rig.limit(records: 100, waiting: 50)
         let delivery = rig.fetch()
         #expect(delivery.offsets == Array(2..<20))
         #expect(delivery.deliveries.prefix(3) == [2, 2, 1])
@@ -36,6 +36,6 @@ import Testing
             rig.commit()
             #expect(rig.progress.totals.expired == start - 2)
         }
-        #expect(rig.progress.start == 24 && rig.queue.withheld.isEmpty)
+        #expect(rig.progress.start == 24 && rig.progress.ranges.isEmpty)
     }
 }
