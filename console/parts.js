@@ -1,7 +1,7 @@
 // What pages are made of.
 
 import { h } from "./dom.js";
-import { UNKNOWN } from "./format.js";
+import { UNKNOWN, words } from "./format.js";
 import { address } from "./visit.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -89,6 +89,11 @@ export const heading = (title, summary, actions) =>
 /** @param {string} title @param {Child[]} content */
 export const card = (title, ...content) =>
     h("section.card", { key: title }, h("h2", {}, title), content);
+
+/** @param {string} label @param {string} page @param {string[]} names @param {string} current */
+export const tabs = (label, page, names, current) =>
+    h("nav.tabs", { "aria-label": label }, names.map((one) => h("a",
+        { href: `${page}?tab=${one}`, "aria-current": one === current && "true" }, words(one))));
 
 /** @param {[label: string, figure: Child, detail?: Child][]} figures */
 export const tiles = (figures) =>

@@ -14,13 +14,17 @@ OPERATIONS = {(method.upper(), path) for path, item in DOCUMENT["paths"].items()
 
 ACL = {"principal": "User:nobody", "host": "*", "permission": "allow", "operation": "read",
        "resource_type": "topic", "pattern_type": "literal", "resource_name": "sweep"}
-# Every change but a reset, in an order in which each succeeds if the group "sweep" exists.
+# Every change but a reset, in an order in which each succeeds if the group "sweep" exists, and
+# the topic "dlq.sweep" has a letter of the group "sweep-queue".
 CHANGES = {
     "topic/create": {"topic": "sweep", "partitions": 1},
     "topic/configure": {"topic": "sweep",
                         "configuration": [{"name": "retention.ms", "value": "7d"}]},
     "topic/add-partitions": {"topic": "sweep", "partitions": 3},
     "topic/produce": {"topic": "sweep", "partition": 0, "value": "00ff", "value_format": "hex"},
+    "group/configure": {"group": "sweep-queue", "configuration": [
+        {"name": "errors.deadletterqueue.topic.name", "value": "dlq.sweep"}]},
+    "group/requeue": {"group": "sweep-queue"},
     "subject/register": {"subject": "sweep-value", "type": "AVRO", "schema": '"string"'},
     "subject/configure": {"subject": "sweep-value", "level": "NONE"},
     "subject/delete": {"subject": "sweep-value"},

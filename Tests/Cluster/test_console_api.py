@@ -137,6 +137,9 @@ def test_the_document_describes_the_server(tmp_path):
             elif path.removeprefix("/api/v1/") in [*CHANGES, "node", "subjects", "subject"]:
                 # test_console_changes.py has a registry, and gives each its parameters.
                 assert caller.request(method, path)[0] in (400, 404), path
+            elif method == "GET" and path.startswith("/api/v1/group/"):
+                # test_console_queues.py has queues.
+                assert caller.request(method, path)[0] == 400, path
             elif path.startswith("/admin/undo/"):
                 # test_command_undo.py has acts.
                 assert caller.request(method, path)[0] == 400, path

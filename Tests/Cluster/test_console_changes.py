@@ -416,13 +416,18 @@ def test_a_nodes_configuration_is_shown_to_those_who_may_describe_it(office):
 def test_no_change_passes_without_its_acl_a_login_or_its_current_plan(office):
     office.do("topic/create", topic="swept")
     office.commit("sweep", "swept", 0)
+    office.do("topic/create", topic="dlq.sweep",
+              configuration=[{"name": "errors.deadletterqueue.group.enable", "value": "true"}])
+    origin = {"group": "sweep-queue", "topic": "sweep", "partition": "0"}
+    office.do("topic/produce", topic="dlq.sweep", value="job", headers=[
+        {"name": f"__dlq.errors.{name}", "value": value} for name, value in origin.items()])
     others = [office.caller("guest"), Caller(office.node.admin_address)]
     for path, body in CHANGES.items():
         route = f"/api/v1/{path}"
         for caller in others:
             for dry_run in [True, False]:
                 assert caller.request("POST", route, body | {"dry_run": dry_run})[0] == 403, path
-        if "delete" in path or "undo" in path or path == "topic/configure":
+        if "delete" in path or path.startswith(("undo/", "group/", "topic/configure")):
             assert office.admin.request("POST", route, body | {"dry_run": False})[0] == 409, path
         office.do(path, **body)
 

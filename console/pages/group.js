@@ -1,22 +1,24 @@
-// One group: its offsets and lag, and its members; a queue's deliveries; a streams topology.
+// One group: its offsets and lag, and its members; a streams topology.
 
 import { request } from "../api.js";
 import { openChange } from "../change.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
 import {
-    action, bar, card, heading, lines, muted, name, partitionLines, placeholder, show, tiles,
-    topicLink,
+    action, bar, card, heading, lines, muted, name, notice, partitionLines, placeholder, show,
+    tiles, topicLink,
 } from "../parts.js";
 import { Listing, table } from "../table.js";
 import { address } from "../visit.js";
 import { groupState } from "./groups.js";
+import { QueueTabs, queueTotals } from "./queue.js";
 import { openReset } from "./reset.js";
 
 /** @type {import("../visit.js").Page} */
 export function groupPage(visit, id) {
     const details = visit.watch(() => request("GET group", { id }));
     const listing = new Listing(visit, "offsets");
+    const queue = new QueueTabs(visit, id, listing);
     return () => {
         const data = "data" in details.state && details.state.data;
         const reset = data && data.may_reset && data.offsets.length > 0
@@ -30,10 +32,10 @@ export function groupPage(visit, id) {
                 [h("a", { href: address("groups") }, "All groups"), data && groupState(data.group)],
                 [reset, remove]),
             show(details, (loaded) => [
-                totals(loaded.group),
+                (loaded.warnings || []).map((warning) => notice("warning", warning)),
                 loaded.group.share
-                    ? card("Partitions", deliveries(loaded, listing))
-                    : card("Offsets", offsets(loaded, listing)),
+                    ? [queueTotals(loaded.group, loaded.group.share), queue.view(loaded)]
+                    : [totals(loaded.group), card("Offsets", offsets(loaded, listing))],
                 card("Members", members(loaded)),
                 loaded.topology && card("Topology", topology(loaded.topology)),
             ]),
@@ -43,54 +45,12 @@ export function groupPage(visit, id) {
 
 /** @param {Api.Group} group */
 function totals(group) {
-    const { share } = group;
-    if (share) {
-        return tiles([
-            ["Backlog", format.count(group.lag), "records"],
-            ["Oldest record", format.seconds(group.lag_seconds)],
-            ["In flight", format.count(share.in_flight), `${format.count(share.waiting)} waiting`],
-            ["Redeliveries", format.count(share.redeliveries)],
-            ["Dead letters", format.count(share.dead_letters)],
-            ["Members", format.count(group.members), "share group"],
-        ]);
-    }
     return tiles([
         ["Lag", format.count(group.lag), "records"],
         ["Behind", format.seconds(group.lag_seconds)],
         ["Members", format.count(group.members), `${group.type} protocol`],
         ["Coordinator", group.coordinator < 0 ? "None" : `Node ${group.coordinator}`],
     ]);
-}
-
-/** @typedef {Api.GroupDetails["offsets"][number]} Position */
-
-/** @param {Api.GroupDetails} details @param {Listing} listing */
-function deliveries(details, listing) {
-    const worst = details.offsets.reduce((most, one) => Math.max(most, one.lag || 0), 1);
-    /**
-     * @param {string} title
-     * @param {keyof Api.ShareFigures} key
-     * @returns {import("../table.js").Column<Position>}
-     */
-    const figure = (title, key) =>
-        ({ title, kind: "number", cell: ({ share }) => format.count(share && share[key]) });
-    return listing.view(listing.slice(details.offsets), details.offsets.length,
-        (one) => `${one.topic} ${one.partition}`, [
-            { title: "Partition", cell: (one) => [topicLink(one.topic), ` / ${one.partition}`] },
-            {
-                title: "Start", kind: "number",
-                cell: (one) => one.committed_offset || format.UNKNOWN,
-            },
-            {
-                title: "Backlog", kind: "number",
-                cell: (one) => [format.count(one.lag), bar((one.lag || 0) / worst)],
-            },
-            figure("In flight", "in_flight"),
-            figure("Waiting", "waiting"),
-            figure("Redeliveries", "redeliveries"),
-            figure("Dead letters", "dead_letters"),
-            { title: "Oldest", kind: "number", cell: (one) => format.seconds(one.lag_seconds) },
-        ], "The group has started in no topic that you may describe.");
 }
 
 /** @param {Api.GroupDetails} details @param {Listing} listing */

@@ -11,7 +11,14 @@ import { address } from "../visit.js";
 
 const WHOLE_BYTES = 1 << 20;
 
-/** @typedef {import("./messages.js").Query} Query */
+/** @typedef {Pick<import("./messages.js").Query, "topic" | "isolation">} Query */
+
+/** @param {Query} query @param {number} partition @param {string} offset */
+export function recordAddress({ topic, isolation = "read_committed" }, partition, offset) {
+    const search = new URLSearchParams(
+        { tab: "messages", partition: String(partition), from: "offset", offset, isolation });
+    return `${address("topics", topic)}?${search}`;
+}
 
 /** @param {Api.Record} record */
 export const isTruncated = ({ key, value, headers }) =>
@@ -51,23 +58,21 @@ export async function openRecord(query, listed) {
 }
 
 /** @param {Query} query @param {{record: Api.Record, isHex: boolean}} shown */
-function view({ topic, isolation = "read_committed" }, shown) {
+function view(query, shown) {
     const { partition, offset, timestamp_ms: time, key, value, headers } = shown.record;
     const count = shown.record.header_count;
     const onclick = () => {
         shown.isHex = !shown.isHex;
         redrawDialog();
     };
-    const search = new URLSearchParams(
-        { tab: "messages", partition: String(partition), from: "offset", offset, isolation });
     return [
         h("div.toolbar", {},
             h("p.summary", {},
                 time === null ? "No timestamp" : `${format.dateTime(time)} (${time})`),
-            h("a", { href: `${address("topics", topic)}?${search}` }, "Link to this offset"),
+            h("a", { href: recordAddress(query, partition, offset) }, "Link to this offset"),
             h("button", { type: "button", "aria-pressed": String(shown.isHex), onclick }, "Hex"),
             value && !value.truncated && action("Download value",
-                () => download(`${topic}-${partition}-${offset}.bin`, [bytesOf(value)]))),
+                () => download(`${query.topic}-${partition}-${offset}.bin`, [bytesOf(value)]))),
         block("Key", key, shown.isHex),
         block("Value", value, shown.isHex),
         h("section.payload", {},

@@ -1,6 +1,7 @@
 // The dialogs that create, configure, grow and delete a topic.
 
 import { openChange, optionalNumber, pairs, row, textArea, textField } from "../change.js";
+import { entryFields } from "./configuration.js";
 
 const COUNT = { type: "number", min: 1, placeholder: "Default" };
 
@@ -25,9 +26,7 @@ export const openCreate = (/** @type {() => void} */ done) => openChange({
  */
 export const openConfigure = (topic, entry, done) => openChange({
     title: "Configure the topic", operation: "POST topic/configure", confirm: "Apply", done,
-    fields: () => row(
-        textField("Key", "name", { required: true, value: entry.name }),
-        textField("Value", "value", { value: entry.value || "", placeholder: "Inherit" })),
+    fields: () => entryFields(entry),
     body: ({ name, value }) => ({ topic, configuration: [{ name, value: value || null }] }),
 });
 

@@ -4,10 +4,11 @@ import { request } from "../api.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
 import {
-    action, badge, groupLink, heading, muted, name, notice, placeholder, rowAction, show, tiles,
+    action, badge, groupLink, heading, name, notice, placeholder, show, tabs, tiles,
 } from "../parts.js";
 import { Listing, table } from "../table.js";
 import { address } from "../visit.js";
+import { configurationTable } from "./configuration.js";
 import { MessageViewer } from "./messages.js";
 import { openProduce } from "./produce.js";
 import { openConfigure, openDelete, openGrow } from "./topic-changes.js";
@@ -15,7 +16,7 @@ import { recordCount, topicBadges } from "./topics.js";
 
 const TABS = ["partitions", "messages", "groups", "configuration"];
 
-/** @typedef {{name: string, value: string | null}} Entry */
+/** @typedef {import("./configuration.js").Entry} Entry */
 
 /** @type {import("../visit.js").Page} */
 export function topicPage(visit, topic) {
@@ -66,18 +67,15 @@ export function topicPage(visit, topic) {
         }
     }
 
-    const tabs = () => h("nav.tabs", { "aria-label": "Views of the topic" }, TABS.map((one) =>
-        h("a", {
-            href: `${address("topics", topic)}?tab=${one}`, "aria-current": one === tab() && "true",
-        }, format.words(one))));
-
     return () => [
         heading(name(topic), [
             h("a", { href: address("topics") }, "All topics"),
             "data" in details.state && topicBadges(details.state.data.topic),
         ], "data" in details.state && actions(details.state.data)),
         show(details, (data) => [
-            totals(data.topic), h("section.card", {}, tabs(), content(data)),
+            totals(data.topic),
+            h("section.card", {},
+                tabs("Views of the topic", address("topics", topic), TABS, tab()), content(data)),
         ]),
     ];
 }
@@ -134,19 +132,5 @@ function configuration(entries, edit) {
         return placeholder("forbidden", "Not allowed",
             "The configuration needs a user with DescribeConfigs on this topic.");
     }
-    const isDefault = (/** @type {{source: string}} */ entry) => Number(entry.source === "default");
-    const changedFirst = [...entries].sort((one, other) => isDefault(one) - isDefault(other));
-    return table("Configuration", changedFirst, (entry) => entry.name, [
-        { title: "Name", cell: (entry) => h("code", {}, entry.name) },
-        {
-            title: "Value",
-            cell: (entry) => [h("code", {}, entry.value || muted(format.UNKNOWN)),
-                edit && rowAction("Edit", entry.name, () => edit(entry))],
-        },
-        {
-            title: "Source",
-            cell: (entry) =>
-                (isDefault(entry) ? muted("Default") : badge(format.words(entry.source), "info")),
-        },
-    ]);
+    return configurationTable(entries, edit);
 }

@@ -44,6 +44,9 @@ static const console_file files[] = {
     {"pages/clients.js", (const unsigned char[]){
 #embed "../../../console/pages/clients.js" suffix(, 0)
     }},
+    {"pages/configuration.js", (const unsigned char[]){
+#embed "../../../console/pages/configuration.js" suffix(, 0)
+    }},
     {"pages/group.js", (const unsigned char[]){
 #embed "../../../console/pages/group.js" suffix(, 0)
     }},
@@ -67,6 +70,9 @@ static const console_file files[] = {
     }},
     {"pages/produce.js", (const unsigned char[]){
 #embed "../../../console/pages/produce.js" suffix(, 0)
+    }},
+    {"pages/queue.js", (const unsigned char[]){
+#embed "../../../console/pages/queue.js" suffix(, 0)
     }},
     {"pages/quotas.js", (const unsigned char[]){
 #embed "../../../console/pages/quotas.js" suffix(, 0)

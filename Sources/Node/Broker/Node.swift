@@ -160,6 +160,7 @@ package final class Node: Sendable {
             metadata: control.cache,
             statistics: operations.statistics,
             groups: coordination.groups,
+            shares: coordination.shares,
             clientMetrics: operations.clientReports,
             accessControl: clients.accessControl,
             audit: clients.audit,

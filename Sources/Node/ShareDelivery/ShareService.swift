@@ -9,6 +9,7 @@ package final class ShareService: Sendable {
     package let sessions: ShareSessions
     package let configurations: ShareConfigurations
     package let state: ShareStateClient
+    package let waitingJobs: WaitingJobsCall
     package let archiveHold: ArchiveHold
     package let inspector: QueueInspector
     /// The shards hold it weakly.
@@ -60,7 +61,9 @@ package final class ShareService: Sendable {
         )
         let server = ShareStateServer(shards: shards, metadata: metadata)
         state = ShareStateClient(local: server, in: environment)
+        waitingJobs = WaitingJobsCall(shards: shards)
         calls.register(server)
+        calls.register(waitingJobs)
         calls.register(sink)
         self.sink = sink
     }

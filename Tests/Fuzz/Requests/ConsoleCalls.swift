@@ -5,6 +5,7 @@ import JSONParsing
 import KafkaWire
 import Platform
 import Security
+import ShareDelivery
 
 @testable import Broker
 @testable import Links
@@ -40,6 +41,12 @@ enum ConsoleCalls {
         }
         if let imports = try? GroupImport.decode(payload) {
             require((try? GroupImport.decode(GroupImport.encode(imports))) == imports, "\(imports)")
+        }
+        if let asked = try? WaitingJobsCall.Request(decoding: payload) {
+            require((try? WaitingJobsCall.Request(decoding: asked.encoded())) == asked, "\(asked)")
+        }
+        if let found = try? WaitingJobsCall.Response(decoding: payload) {
+            require((try? WaitingJobsCall.Response(decoding: found.encoded())) == found, "\(found)")
         }
         DeliveryCalls.check(payload)
         PositionCalls.check(payload)
@@ -78,7 +85,14 @@ enum ConsoleCalls {
         let cancellation = ForwardedClient(node: 1, identity: client).prepended(
             to: cancel.encoded()
         )
+        let jobsRequest = WaitingJobsCall.Request(group: "g", groupID: 7, limit: 50)
+        let jobs = WaitingJobsCall.Response(
+            .none,
+            jobs: [WaitingJob(offset: 3, due: 9, deliveries: 1, reason: .backoff)]
+        )
         return [
+            ("waiting-jobs-request", [kind] + jobsRequest.encoded().array),
+            ("waiting-jobs", [kind] + jobs.encoded().array),
             ("forwarded-command", [kind] + forwarded.array),
             ("forwarded-promotion", [kind] + cancellation.array),
             ("link-difference", [kind] + difference.json.text.utf8),

@@ -24,12 +24,28 @@ package struct DeadLetter: Sendable {
     package let content: Content
 
     package init(_ record: Record) {
+        self.init(
+            offset: record.offset.rawValue,
+            timestamp: record.timestamp,
+            key: record.key,
+            value: record.value,
+            headers: record.headers
+        )
+    }
+
+    package init(
+        offset: Int64,
+        timestamp: Int64,
+        key: ByteSlice?,
+        value: ByteSlice?,
+        headers: [Record.Header]
+    ) {
         // A letter that was made of another has the headers of both, and its own last.
         func header(_ name: String) -> String? {
-            record.headers.last { $0.key == Self.headerPrefix + name }?.value
+            headers.last { $0.key == Self.headerPrefix + name }?.value
                 .map { String(wireBytes: $0.array) }
         }
-        (offset, timestamp) = (record.offset.rawValue, record.timestamp)
+        (self.offset, self.timestamp) = (offset, timestamp)
         (group, reason) = (header("group"), header("message"))
         originOffset = header("offset").flatMap { Int64($0) }
         deliveries = header("delivery.count").flatMap { Int($0) }
@@ -41,13 +57,13 @@ package struct DeadLetter: Sendable {
         }
         let source = TopicPartition(topic: topic, partition: partition)
         origin = source
-        guard record.key != nil || record.value != nil, header("incomplete") == nil else {
+        guard key != nil || value != nil, header("incomplete") == nil else {
             let place = originOffset.map { "offset \($0) of " } ?? ""
             content = .unusable("it has no copy of the record at \(place)\(source)")
             return
         }
-        var message = TopicProducer.Message(key: record.key, value: record.value)
-        message.headers = record.headers.filter {
+        var message = TopicProducer.Message(key: key, value: value)
+        message.headers = headers.filter {
             !$0.key.utf8.starts(with: Self.headerPrefix.utf8)
         }
         .map { ($0.key, $0.value) }

@@ -54,7 +54,7 @@ package struct RequeueProgress: Sendable, Equatable {
         sentAlone = sentAlone.filter { [rest] in $0 >= rest.lowerBound }
     }
 
-    mutating func end(at offset: Int64) { rest = rest.clamped(to: .min..<offset) }
+    package mutating func end(at offset: Int64) { rest = rest.clamped(to: .min..<offset) }
 
     /// The progress once this letter is sent alone; `nil` if that cannot be stored.
     func adding(_ offset: Int64) -> RequeueProgress? {

@@ -90,7 +90,12 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case topic = "topics/{topic}"
     case records = "topics/{topic}/records"
     case groups, group
+    case groupConfiguration = "group/configuration"
+    case waitingJobs = "group/waiting"
+    case deadLetters = "group/dead-letters"
     case reset = "group/reset"
+    case configureGroup = "group/configure"
+    case requeue = "group/requeue"
     case transactions, tiering, links
     case recoveryPoints = "recovery-points"
     case users, acls
@@ -125,7 +130,7 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         return hasDocument ? maxDocumentBytes : nil
     }
 
-    var mayTakeLong: Bool { [.recoveryPoints, .acts, .undo, .purge].contains(self) }
+    var mayTakeLong: Bool { [.recoveryPoints, .acts, .undo, .purge, .requeue].contains(self) }
 
     var method: String { parameterNames.contains("dry_run") ? "POST" : "GET" }
 
@@ -166,7 +171,11 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         case .topics: page + ["sort", "order", "internal"]
         case .groups: page + ["sort", "order"]
         case .transactions, .tiering, .users, .acls: page
-        case .group: ["id"]
+        case .group, .groupConfiguration: ["id"]
+        case .waitingJobs: ["id", "topic", "partition", "limit"]
+        case .deadLetters: ["id", "partition", "before", "limit"]
+        case .configureGroup: change + ["group", "configuration"]
+        case .requeue: change + ["group", "partition", "offset"]
         case .clients: page
         case .client: ["id"]
         case .reset: ["group", "topic", "partitions", "to", "offset", "time_ms", "dry_run"]

@@ -6,17 +6,37 @@ import NodeCore
 import Platform
 import Security
 
-/// The configurations of topics and nodes, and the quotas.
+/// The configurations of topics, share groups and nodes, and the quotas.
 struct ConfigurationPages {
     typealias Entry = DescribeConfigsResponse.DescribeConfigsResourceResult
 
     /// Kafka's type of a broker among the resources that have a configuration.
     private static let brokerResource: Int8 = 4
+    static let groupResource: Int8 = 32
 
     let client: ConsoleClient
 
     func entries(ofTopic name: String) async throws(ConsoleError) -> [Entry] {
         try await entries(of: name, type: ResourceType.topic.rawValue, on: nil)
+    }
+
+    func entries(ofGroup id: String) async throws(ConsoleError) -> [Entry] {
+        try await entries(of: id, type: Self.groupResource, on: nil)
+    }
+
+    /// Without the keys of the other types of groups.
+    func shareGroup(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
+        let id = try parameters.text("id").asWireString
+        try client.require(.describeConfigs, on: .group(id), for: .describeConfigs)
+        let rows = try await entries(ofGroup: id)
+            .filter { $0.name.hasPrefix("share.") || $0.name.hasPrefix("errors.") }
+            .map {
+                JSONValue.object(Self.members(of: $0) + [("description", .wire($0.documentation))])
+            }
+        return .object([
+            "configuration": .array(rows),
+            "may_configure": .bool(client.may(.alterConfigs, on: .group(id))),
+        ])
     }
 
     /// Null if the caller may not see it.
@@ -53,7 +73,8 @@ struct ConfigurationPages {
         (resource.resourceType, resource.resourceName) = (type, name)
         resource.configurationKeys = nil
         var request = DescribeConfigsRequest()
-        (request.resources, request.includeDocumentation) = ([resource], node != nil)
+        request.resources = [resource]
+        request.includeDocumentation = type != ResourceType.topic.rawValue
         let result = try await client.send(request, version: 4, to: node).results.only()
         try ConsoleError.check(result.errorCode, result.errorMessage)
         return result.configs.sorted { $0.name < $1.name }
@@ -63,6 +84,7 @@ struct ConfigurationPages {
         let source =
             switch ConfigurationSource(rawValue: entry.configSource) {
             case .topic: "topic"
+            case .group: "group"
             case .dynamicDefaultBroker: "cluster"
             case .dynamicBroker, .staticBroker: "node"
             default: "default"

@@ -210,7 +210,8 @@ struct ConsoleClient: Sendable {
         let forwarded = ForwardedRequest(from: caller.identity, frame: writer.finishContiguous())
         let node = node ?? cluster.nodeID
         let isChange = ForwardedRequest.writes.contains(api)
-        if node != cluster.nodeID, isChange, image.featureLevel < .level3 {
+        let level: FeatureLevel? = isChange ? .level3 : api == .offsetFetch ? .level4 : nil
+        if node != cluster.nodeID, let level, image.featureLevel < level {
             throw ConsoleError(409, "node \(node) has this; use its console, or finish the upgrade")
         }
         let timeout = isChange ? Self.changeCallTimeout : Self.callTimeout
@@ -239,6 +240,46 @@ struct ConsoleClient: Sendable {
             )
         }
         return response
+    }
+
+    /// With `acks=all`, and only once: a failure never duplicates the batch.
+    func produce(
+        _ batch: ByteSlice,
+        to partition: Int32,
+        of topic: MetadataImage.Topic
+    ) async throws(ConsoleError) -> (errorCode: Int16, reason: String?, baseOffset: Int64) {
+        guard let place = topic.partitions[checked: partition],
+            let leader = sources.metadata.leadership(of: place, in: image)?.leader
+        else {
+            throw ConsoleError(409, "nothing was written: partition \(partition) has no leader")
+        }
+        var data = ProduceRequest.PartitionProduceData()
+        (data.index, data.records) = (partition, ByteRope(batch))
+        var entry = ProduceRequest.TopicProduceData()
+        (entry.topicId, entry.partitionData) = (topic.id, [data])
+        var request = ProduceRequest()
+        (request.acks, request.topicData) = (-1, [entry])
+        request.timeoutMs = Self.changeTimeoutMilliseconds
+        let result = try await send(request, version: 13, to: leader)
+            .responses.flatMap(\.partitionResponses).only()
+        let reason = result.recordErrors.first?.batchIndexErrorMessage ?? result.errorMessage
+        return (result.errorCode, reason, result.baseOffset)
+    }
+
+    func commit(
+        _ positions: [OffsetCommitRequest.OffsetCommitRequestPartition],
+        of topic: String,
+        in group: String
+    ) async throws(ConsoleError) {
+        var entry = OffsetCommitRequest.OffsetCommitRequestTopic()
+        (entry.name, entry.partitions) = (topic, positions)
+        var request = OffsetCommitRequest()
+        (request.groupId, request.topics) = (group, [entry])
+        let node = try GroupPages(client: self).coordinator(of: group)
+        let response = try await send(request, version: 9, to: node)
+        for partition in response.topics.flatMap(\.partitions) {
+            try ConsoleError.check(partition.errorCode)
+        }
     }
 
     /// Sends one request to each leader of some partitions, and gives every partition its result.

@@ -14,11 +14,13 @@ struct ForwardedRequest: Sendable, Equatable {
     static let writes: [APIKey] = [.produce, .deleteGroups, .alterShareGroupOffsets]
 
     /// All that the console sends to another node; none waits for long.
+    ///
+    /// Nodes below feature level 4 do not take OffsetFetch.
     private static let apis: [APIKey] =
         writes + [
             .fetch, .listOffsets, .offsetCommit, .describeGroups, .consumerGroupDescribe,
             .describeConfigs, .listTransactions, .describeTransactions, .describeAcls,
-            .describeUserScramCredentials, .shareGroupDescribe, .streamsGroupDescribe,
+            .describeUserScramCredentials, .shareGroupDescribe, .streamsGroupDescribe, .offsetFetch,
         ]
 
     /// The response to an anonymous caller whom the node's listeners would not serve.

@@ -6,6 +6,7 @@ import Coordination
 import NodeCore
 import Registry
 import Security
+import ShareDelivery
 
 /// What the console's pages read.
 package struct ConsoleSources: Sendable {
@@ -18,6 +19,7 @@ package struct ConsoleSources: Sendable {
     let metadata: MetadataCache
     let statistics: ClusterStatistics
     let groups: GroupService
+    let shares: ShareService
     let clientMetrics: ClientMetricsCall
     let accessControl: AccessControl
     let audit: AuditLog
@@ -34,6 +36,7 @@ package struct ConsoleSources: Sendable {
         metadata: MetadataCache,
         statistics: ClusterStatistics,
         groups: GroupService,
+        shares: ShareService,
         clientMetrics: ClientMetricsCall,
         accessControl: AccessControl,
         audit: AuditLog,
@@ -49,6 +52,7 @@ package struct ConsoleSources: Sendable {
         self.metadata = metadata
         self.statistics = statistics
         self.groups = groups
+        self.shares = shares
         self.clientMetrics = clientMetrics
         self.accessControl = accessControl
         self.audit = audit

@@ -81,7 +81,7 @@ struct GroupPages {
     }
 
     private func json(of group: GroupLag) -> JSONValue {
-        let topics = Set(group.partitions.map(\.id.topic)).sorted()
+        let topics = group.topics
         return .object([
             "id": .wire(group.summary.id), "type": .string(group.summary.type.rawValue),
             "state": .string(group.summary.state.rawValue),
@@ -109,6 +109,7 @@ struct GroupPages {
         let assigned = Set((described?.members ?? []).flatMap { $0.assignment.map(\.topic) })
         let known = assigned.filter { client.image.topic($0) != nil }.sorted()
         let logs = known.isEmpty ? [:] : await client.statistics.partitions(of: known)
+        let warnings = warnings(of: group)
         return await client.worker.run {
             let access = client.access(.offsetCommit)
             var owners: [TopicPartition: String] = [:]
@@ -138,11 +139,22 @@ struct GroupPages {
                 "group": json(of: group), "members": listed.map(JSONValue.array) ?? .null,
                 "topology": described?.topology ?? .null,
                 "offsets": .array(Self.offsets(of: group, owners, logs)),
+                "warnings": warnings.map { .array($0.map(JSONValue.wire)) } ?? .null,
                 "may_reset": .bool(mayReset),
                 "may_delete": .bool(client.may(.delete, on: .group(summary.id))),
                 "missing_nodes": .integers(client.missingNodes),
             ])
         }
+    }
+
+    /// About a share group's configuration; `nil` if the caller may not see that.
+    private func warnings(of group: GroupLag) -> [String]? {
+        let id = group.summary.id
+        guard group.summary.type == .share else { return [] }
+        guard client.access(.describeConfigs).allows(.describeConfigs, on: .group(id)) else {
+            return nil
+        }
+        return client.sources.shares.inspector.warnings(of: id, topics: group.topics).map(\.message)
     }
 
     /// Of the partitions that have a commit or an owner.
@@ -187,4 +199,9 @@ struct GroupPages {
             "oldest_age_ms": .optional(oldest),
         ])
     }
+}
+
+extension GroupLag {
+    /// Sorted.
+    var topics: [String] { Set(partitions.map(\.id.topic)).sorted() }
 }

@@ -82,6 +82,15 @@ package final class NodeConsole: ConsoleBackend {
         func run(_ change: (some ConsoleChange).Type) async throws(ConsoleError) -> JSONValue {
             try await change.run(operation, parameters, client: client)
         }
+        func scan(
+            _ read: () async throws(ConsoleError) -> JSONValue
+        ) async throws(ConsoleError) -> JSONValue {
+            defer { scans.subtract(1, ordering: .relaxed) }
+            guard scans.add(1, ordering: .relaxed).newValue <= Self.maxScans else {
+                throw ConsoleError(503, "\(Self.maxScans) scans of records are running; retry")
+            }
+            return try await read()
+        }
         func undo(_ route: UndoRoute) async throws(ConsoleError) -> JSONValue {
             let request = "\(route == .list ? "GET" : "POST") /api/v1/\(route.rawValue)"
             let caller = UndoCaller(caller, request: request, readOnlyReason: client.readOnlyReason)
@@ -127,12 +136,23 @@ package final class NodeConsole: ConsoleBackend {
             return try await ClientPages(client: client).details(of: parameters.text("id"))
         case .users: return try await SecurityPages(client: client).users(ConsolePage(parameters))
         case .acls: return try await SecurityPages(client: client).acls(ConsolePage(parameters))
+        case .configureGroup: return try await run(GroupReconfiguration.self)
+        case .groupConfiguration:
+            return try await ConfigurationPages(client: client).shareGroup(parameters)
         case .records:
-            defer { scans.subtract(1, ordering: .relaxed) }
-            guard scans.add(1, ordering: .relaxed).newValue <= Self.maxScans else {
-                throw ConsoleError(503, "\(Self.maxScans) scans of records are running; retry")
+            return try await scan { () throws(ConsoleError) in
+                try await RecordsPage(parameters, client: client).read()
             }
-            return try await RecordsPage(parameters, client: client).read()
+        case .waitingJobs:
+            return try await scan { () throws(ConsoleError) in
+                try await WaitingJobsPage(client: client).list(parameters)
+            }
+        case .deadLetters:
+            return try await scan { () throws(ConsoleError) in
+                try await DeadLettersPage(client: client).list(parameters)
+            }
+        case .requeue:
+            return try await scan { () throws(ConsoleError) in try await run(LetterRequeue.self) }
         }
     }
 }

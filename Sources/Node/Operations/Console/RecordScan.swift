@@ -1,5 +1,6 @@
 import Bytes
 import JSONParsing
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import Platform
@@ -16,6 +17,8 @@ struct RecordScan: Sendable {
     static let maxResponseBytes = 4 << 20
     static let maxHeaders = 32
     static let maxHeaderBytes = 16 << 10
+
+    typealias Annotation = [(name: String, value: JSONValue)]
 
     struct Match: Sendable {
         let offset: Int64
@@ -35,8 +38,21 @@ struct RecordScan: Sendable {
         /// Of the first record that was looked at.
         fileprivate(set) var firstTimestamp: Int64?
 
+        /// Unless empty, the only offsets that are wanted; ascending.
+        private var stops: [Int64] = []
+
         init(_ index: Int32, from position: Int64, to end: Int64?) {
             (self.index, self.position, self.end) = (index, position, end)
+        }
+
+        init(_ index: Int32, at offsets: [Int64]) {
+            let stops = offsets.sorted()
+            self.init(index, from: stops.first ?? 0, to: stops.last.map { $0 &+ 1 })
+            self.stops = stops
+        }
+
+        fileprivate mutating func advance(to offset: Int64) {
+            position = max(position, stops.first { $0 >= offset } ?? offset)
         }
     }
 
@@ -50,6 +66,10 @@ struct RecordScan: Sendable {
     /// Decoding has no cost that bytes would measure, so it ends by the clock.
     var deadline: (clock: any Clock, nanoseconds: Int64)?
     private var isLate = false
+    /// Selects dead letters, and gives members to put beside each, which is then under `record`.
+    ///
+    /// A letter is read from its last ``maxHeaders`` headers, where the broker puts its own.
+    var annotate: (@Sendable (_ partition: Int32, DeadLetter) -> Annotation?)?
     var partitions: [Partition] = []
     var problems: [(partition: Int32, message: String)] = []
 
@@ -98,7 +118,7 @@ struct RecordScan: Sendable {
                     scannedBytes += Self.maxScannedBytes / 8
                 }
             }
-            partitions[place].position = max(partitions[place].position, batch.nextOffset.rawValue)
+            partitions[place].advance(to: batch.nextOffset.rawValue)
         }
     }
 
@@ -115,8 +135,10 @@ struct RecordScan: Sendable {
         return try bytes.withUnsafeBytes { raw in
             var walker = RecordWalker(raw)
             var headers: [(key: Range<Int>, value: Range<Int>?)] = []
+            var lastHeaders = headers[...]
             for _ in 0..<max(0, batch.recordCount) {
                 headers.removeAll(keepingCapacity: true)
+                lastHeaders.removeAll(keepingCapacity: true)
                 var (headerCount, isMatch) = (0, filter.isEmpty)
                 var schemaHeaders: (key: ByteSlice?, value: ByteSlice?)
                 let entry = try walker.next { key, value in
@@ -127,6 +149,10 @@ struct RecordScan: Sendable {
                     }
                     headerCount += 1
                     if headers.count < Self.maxHeaders { headers.append((key, value)) }
+                    if annotate != nil {
+                        if lastHeaders.count == Self.maxHeaders { lastHeaders.removeFirst() }
+                        lastHeaders.append((key, value))
+                    }
                     isMatch =
                         isMatch || filter.occurs(in: raw, key) || filter.occurs(in: raw, value)
                 }
@@ -151,7 +177,23 @@ struct RecordScan: Sendable {
                 if partitions[place].scanned == 1 {
                     partitions[place].firstTimestamp = batch.timestamp(of: entry)
                 }
-                partitions[place].position = offset &+ 1
+                partitions[place].advance(to: offset &+ 1)
+                let annotation = annotate?(
+                    partitions[place].index,
+                    DeadLetter(
+                        offset: offset,
+                        timestamp: batch.timestamp(of: entry),
+                        key: key,
+                        value: value,
+                        headers: lastHeaders.map { name, value in
+                            Record.Header(
+                                key: String(decoding: raw[name], as: UTF8.self),
+                                value: value.map { bytes[$0] }
+                            )
+                        }
+                    )
+                )
+                guard annotate == nil || annotation != nil else { continue }
                 let decodedKey = decode(key, header: schemaHeaders.key)
                 let decodedValue = decode(value, header: schemaHeaders.value)
                 guard
@@ -191,7 +233,7 @@ struct RecordScan: Sendable {
                         "value": part($0.value, limit: headerLimit),
                     ])
                 }
-                let json = JSONValue.object([
+                let record = JSONValue.object([
                     "partition": .integer(partitions[place].index), "offset": .offset(offset),
                     // The range of JavaScript's Date.
                     "timestamp_ms": .optional(
@@ -201,6 +243,7 @@ struct RecordScan: Sendable {
                     "value": payload(entry.value, decodedValue),
                     "headers": .array(shown), "header_count": .integer(headerCount),
                 ])
+                let json = annotation.map { .object([("record", record)] + $0) } ?? record
                 // A small record takes far more memory as JSON than in its batch.
                 scannedBytes += 1_024 * (1 + shown.count)
                 kept += size

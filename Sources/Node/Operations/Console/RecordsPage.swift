@@ -20,22 +20,26 @@ struct RecordsPage {
     }
 
     static let maxPartitions = 500
-    private static let timeout = Int64.seconds(2)
-    private static let fetchBytes = 4 << 20
+    static let timeout = Int64.seconds(2)
 
     private let client: ConsoleClient
-    private let topic: MetadataImage.Topic
+    let topic: MetadataImage.Topic
     private let partitions: [Int32]
     private let start: Start
     private var offsets: [Int32: Int64] = [:]
     private var time: Int64 = 0
     private let limit: Int
     private let isReadCommitted: Bool
-    private let emptyScan: RecordScan
+    var emptyScan: RecordScan
 
-    init(_ parameters: ConsoleParameters, client: ConsoleClient) throws(ConsoleError) {
+    /// `topic` stands in for the parameter.
+    init(
+        _ parameters: ConsoleParameters,
+        topic: String? = nil,
+        client: ConsoleClient
+    ) throws(ConsoleError) {
         try client.requireDataAccess()
-        let topic = try client.topic(parameters.text("topic"), for: .read, .fetch)
+        let topic = try client.topic(parameters.text("topic", default: topic), for: .read, .fetch)
         (self.client, self.topic) = (client, topic)
         let filter = try parameters.text("filter", default: "", maxBytes: 256)
         limit = try parameters.integer("limit", in: 1...500, default: 50)
@@ -76,7 +80,7 @@ struct RecordsPage {
         }
     }
 
-    private static func offsets(
+    static func offsets(
         in cursor: String,
         name: String
     ) throws(ConsoleError) -> [Int32: Int64] {
@@ -100,9 +104,9 @@ struct RecordsPage {
         let readable = scan.partitions.filter { $0.end != nil }.map(\.index)
         let hidden = isReadCommitted ? await client.openTransactions(in: readable, of: topic) : []
         let deadline = now + Self.timeout
-        scan.deadline = (client.cluster.loop.clock, deadline)
+        let fetcher = RecordFetcher(client: client, topic: topic, isReadCommitted: isReadCommitted)
         guard start == .newest else {
-            scan = await complete(scan, until: deadline)
+            scan = await fetcher.complete(scan, until: deadline)
             return await client.worker.run { [scan] in
                 var scan = scan
                 let records = scan.finish()
@@ -116,7 +120,7 @@ struct RecordsPage {
         var newest = NewestRecords(scan.partitions, limit: limit)
         scan.partitions = newest.windows
         while !scan.unfinished.isEmpty, now < deadline {
-            scan = await complete(scan, until: deadline)
+            scan = await fetcher.complete(scan, until: deadline)
             (newest, scan.partitions) = await client.worker.run { [newest, scan] in
                 var newest = newest
                 newest.add(scan.partitions)
@@ -138,22 +142,6 @@ struct RecordsPage {
                 hidden: hidden
             )
         }
-    }
-
-    /// Fetches until the scan's ranges are read, or it reaches a limit.
-    private func complete(_ begun: RecordScan, until deadline: Int64) async -> RecordScan {
-        var scan = begun
-        while !scan.unfinished.isEmpty, now < deadline {
-            let fetched = await fetch(scan.unfinished)
-            repeat {
-                let found = await client.concurrently(scan.payloads.wanted) { [client] in
-                    try await ConsoleRegistry(client).schema($0)
-                }
-                for (identifier, result) in found { scan.payloads.learn(identifier, result) }
-                scan = await client.worker.run { [scan] in Self.advance(scan, with: fetched) }
-            } while !scan.payloads.wanted.isEmpty && now < deadline
-        }
-        return scan
     }
 
     private static func json(
@@ -226,49 +214,6 @@ struct RecordsPage {
                 % UInt64(max(1, scan.partitions.count))
         )
         scan.partitions = Array(scan.partitions[turn...] + scan.partitions[..<turn])
-        return scan
-    }
-
-    private typealias Fetched = [Int32: Result<FetchResponse.PartitionData, ConsoleError>]
-
-    private func fetch(_ wanted: [RecordScan.Partition]) async -> Fetched {
-        let positions = Dictionary(wanted.map { ($0.index, $0.position) }) { first, _ in first }
-        let share = min(max(Self.fetchBytes / wanted.count, 64 << 10), 1 << 20)
-        return await client.askLeaders(of: wanted.map(\.index), in: topic) { leader, indexes in
-            var asked = FetchRequest.FetchTopic()
-            asked.topic = topic.name
-            asked.partitions = indexes.map { index in
-                var partition = FetchRequest.FetchPartition()
-                (partition.partition, partition.fetchOffset) = (index, positions[index] ?? 0)
-                partition.partitionMaxBytes = Int32(share)
-                return partition
-            }
-            var request = FetchRequest()
-            (request.topics, request.isolationLevel) = ([asked], isReadCommitted ? 1 : 0)
-            // The records exist, so it waits only for memory or the object store.
-            (request.minBytes, request.maxWaitMs, request.maxBytes) = (
-                1, 500, Int32(Self.fetchBytes)
-            )
-            let response = try await client.send(request, version: 12, to: leader)
-            try ConsoleError.check(response.errorCode)
-            return response.responses.flatMap(\.partitions).map {
-                ($0.partitionIndex, $0.errorCode, $0)
-            }
-        }
-    }
-
-    private static func advance(_ earlier: RecordScan, with fetched: Fetched) -> RecordScan {
-        var scan = earlier
-        let decoder = RecordDecoder()
-        for (place, partition) in earlier.partitions.enumerated() {
-            switch fetched[partition.index] {
-            case .success(let data): scan.take(data, at: place, decoder: decoder)
-            case .failure(let error) where partition.end != nil:
-                scan.problems.append((partition.index, error.message))
-                scan.partitions[place].end = nil
-            default: break
-            }
-        }
         return scan
     }
 }

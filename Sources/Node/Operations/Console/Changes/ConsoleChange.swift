@@ -18,12 +18,27 @@ struct ChangePlan: Sendable {
     var warnings: [String] = []
     /// Set if the change must be confirmed: what must be the same then as when it was shown.
     var basis: String?
+    /// Where the change ends, if that depends on when it was planned; the id carries it.
+    var scope: String?
 
     var id: String? {
         basis.map {
             let digest = HashFunction.sha256.hash(ByteSlice("\(resource)\n\(summary)\n\($0)"))
-            return Base64.url.encode(Array(digest.prefix(15)))
+            return Base64.url.encode(Array(digest.prefix(15))) + (scope.map { ".\($0)" } ?? "")
         }
+    }
+
+    static func confirmedScope(in parameters: ConsoleParameters) throws(ConsoleError) -> String? {
+        try parameters.text("plan_id", default: "").split(separator: ".", maxSplits: 1)
+            .dropFirst().first.map(String.init)
+    }
+
+    func members(summary: String, isDryRun: Bool) -> [(name: String, value: JSONValue)] {
+        [
+            ("dry_run", .bool(isDryRun)), ("summary", .string(summary)),
+            ("details", .array(details.map { .string($0) })),
+            ("warnings", .array(warnings.map { .string($0) })), ("plan_id", .optional(id)),
+        ]
     }
 
     /// The one way to a change: after its plan, and into the audit log.
@@ -81,12 +96,7 @@ extension ConsoleChange {
     }
 
     func response(summary: String, isDryRun: Bool) -> JSONValue {
-        .object([
-            "dry_run": .bool(isDryRun), "summary": .string(summary),
-            "details": .array(plan.details.map { .string($0) }),
-            "warnings": .array(plan.warnings.map { .string($0) }),
-            "plan_id": .optional(plan.id),
-        ])
+        .object(plan.members(summary: summary, isDryRun: isDryRun))
     }
 
     var undoSubject: ActSummary.Subject? { nil }

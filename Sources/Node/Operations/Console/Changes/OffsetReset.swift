@@ -105,16 +105,16 @@ struct OffsetReset: ConsoleChange {
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
-        let node = try GroupPages(client: client).coordinator(of: group.summary.id)
         if group.summary.type == .share {
-            try await restart(on: node, as: client)
+            try await restart(as: client)
         } else {
-            try await commit(on: node, as: client)
+            try await commit(as: client)
         }
         return "Reset the group \(group.summary.id.wireText)."
     }
 
-    private func restart(on node: Int32, as client: ConsoleClient) async throws(ConsoleError) {
+    private func restart(as client: ConsoleClient) async throws(ConsoleError) {
+        let node = try GroupPages(client: client).coordinator(of: group.summary.id)
         var entry = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestTopic()
         entry.topicName = topic.name
         entry.partitions = changes.map { change in
@@ -131,21 +131,14 @@ struct OffsetReset: ConsoleChange {
         }
     }
 
-    private func commit(on node: Int32, as client: ConsoleClient) async throws(ConsoleError) {
-        var entry = OffsetCommitRequest.OffsetCommitRequestTopic()
-        entry.name = topic.name
-        entry.partitions = changes.map { change in
+    private func commit(as client: ConsoleClient) async throws(ConsoleError) {
+        let positions = changes.map { change in
             var partition = OffsetCommitRequest.OffsetCommitRequestPartition()
             (partition.partitionIndex, partition.committedOffset) = (
                 change.partition, change.offset
             )
             return partition
         }
-        var request = OffsetCommitRequest()
-        (request.groupId, request.topics) = (group.summary.id, [entry])
-        let response = try await client.send(request, version: 9, to: node)
-        for partition in response.topics.flatMap(\.partitions) {
-            try ConsoleError.check(partition.errorCode)
-        }
+        try await client.commit(positions, of: topic.name, in: group.summary.id)
     }
 }

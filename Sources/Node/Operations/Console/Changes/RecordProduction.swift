@@ -96,22 +96,8 @@ struct RecordProduction: ConsoleChange {
     }
 
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
-        guard let place = topic.partitions[checked: partition],
-            let leader = client.sources.metadata.leadership(of: place, in: client.image)?.leader
-        else {
-            throw ConsoleError(409, "nothing was written: partition \(partition) has no leader")
-        }
-        var data = ProduceRequest.PartitionProduceData()
-        (data.index, data.records) = (partition, ByteRope(batch))
-        var entry = ProduceRequest.TopicProduceData()
-        (entry.topicId, entry.partitionData) = (topic.id, [data])
-        var request = ProduceRequest()
-        (request.acks, request.topicData) = (-1, [entry])
-        request.timeoutMs = ConsoleClient.changeTimeoutMilliseconds
-        let result = try await client.send(request, version: 13, to: leader)
-            .responses.flatMap(\.partitionResponses).only()
-        let reason = result.recordErrors.first?.batchIndexErrorMessage ?? result.errorMessage
-        try ConsoleError.check(result.errorCode, reason)
+        let result = try await client.produce(batch, to: partition, of: topic)
+        try ConsoleError.check(result.errorCode, result.reason)
         return "Wrote offset \(result.baseOffset) of partition \(partition)."
     }
 }

@@ -11,22 +11,9 @@ import Platform
 import Security
 import Undo
 
-/// A key of a topic's configuration; without a value, the topic inherits it.
-private struct ConfigurationEdit {
-    let name: String
-    let value: String?
-
-    /// Sizes and durations may have units, as in `1GiB` and `7d`.
-    static func all(in parameters: ConsoleParameters) throws(ConsoleError) -> [Self] {
-        try parameters.pairs("configuration").map { name, text in
-            Self(name: name, value: text.map { ConfigUnits.plain($0, of: name) })
-        }
-    }
-
-    var description: String { value.map { "\(name)=\($0)" } ?? "\(name) unset" }
-
+extension ConfigurationEdit {
     /// Whether it decides what is kept, although its change is no act.
-    var deletesForGood: Bool {
+    fileprivate var deletesForGood: Bool {
         !RetentionChange.keys.contains(name)
             && ["retention.", "compaction.", "remote."].contains {
                 name.utf8.firstRange(of: $0.utf8) != nil
@@ -87,7 +74,7 @@ struct TopicCreation: ConsoleChange {
 }
 
 struct TopicReconfiguration: ConsoleChange {
-    private var request = IncrementalAlterConfigsRequest()
+    private let update: ConfigurationUpdate
     let plan: ChangePlan
     let undoSubject: ActSummary.Subject?
 
@@ -97,21 +84,13 @@ struct TopicReconfiguration: ConsoleChange {
             for: .alterConfigs,
             .incrementalAlterConfigs
         )
-        let edits = try ConfigurationEdit.all(in: parameters)
-        guard !edits.isEmpty else { throw ConsoleError(400, "configuration names no key") }
-        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
-        (resource.resourceType, resource.resourceName) = (ResourceType.topic.rawValue, topic.name)
-        resource.configs = edits.map { edit in
-            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
-            // Kafka's operations: 0 sets, and 1 deletes.
-            (entry.name, entry.value) = (edit.name, edit.value)
-            entry.configOperation = edit.value == nil ? 1 : 0
-            return entry
-        }
-        request.resources = [resource]
-        var trial = request
-        trial.validateOnly = true
-        try await Self.send(trial, as: client)
+        update = try await ConfigurationUpdate(
+            of: topic.name,
+            type: ResourceType.topic.rawValue,
+            parameters,
+            client: client
+        )
+        let edits = update.edits
         let current = try await ConfigurationPages(client: client).entries(ofTopic: topic.name)
         let old = Dictionary(
             current.compactMap { entry in entry.value.map { (entry.name, $0.wireText) } }
@@ -135,8 +114,7 @@ struct TopicReconfiguration: ConsoleChange {
         }
         var plan = ChangePlan(
             resource: "topic:\(topic.name)",
-            summary: "Configure \(topic.name): "
-                + edits.map(\.description).joined(separator: ", ") + ".",
+            summary: "Configure \(topic.name): \(update.description).",
             details: steps,
             warnings: edits.filter(\.deletesForGood).map {
                 "\($0.name) decides which records are kept. Those that the new value does not keep "
@@ -176,17 +154,8 @@ struct TopicReconfiguration: ConsoleChange {
         }
     }
 
-    private static func send(
-        _ request: IncrementalAlterConfigsRequest,
-        as client: ConsoleClient
-    ) async throws(ConsoleError) {
-        let result = try await client.send(request, version: 1).responses.only()
-        try ConsoleError.check(result.errorCode, result.errorMessage)
-    }
-
     func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
-        try await Self.send(request, as: client)
-        return "Changed the configuration."
+        try await update.apply(as: client)
     }
 }
 

@@ -1,0 +1,63 @@
+import Admin
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+
+/// A key of a topic's or group's configuration; without a value, it is inherited.
+struct ConfigurationEdit {
+    let name: String
+    let value: String?
+
+    /// Sizes and durations may have units, as in `1GiB` and `7d`.
+    static func all(in parameters: ConsoleParameters) throws(ConsoleError) -> [Self] {
+        try parameters.pairs("configuration").map { name, text in
+            Self(name: name, value: text.map { ConfigUnits.plain($0, of: name) })
+        }
+    }
+
+    var description: String { value.map { "\(name)=\($0)" } ?? "\(name) unset" }
+}
+
+/// Edits of one resource's configuration, which the cluster has validated for the caller.
+struct ConfigurationUpdate: Sendable {
+    let edits: [ConfigurationEdit]
+    private var request = IncrementalAlterConfigsRequest()
+
+    init(
+        of name: String,
+        type: Int8,
+        _ parameters: ConsoleParameters,
+        client: ConsoleClient
+    ) async throws(ConsoleError) {
+        edits = try ConfigurationEdit.all(in: parameters)
+        guard !edits.isEmpty else { throw ConsoleError(400, "configuration names no key") }
+        var resource = IncrementalAlterConfigsRequest.AlterConfigsResource()
+        (resource.resourceType, resource.resourceName) = (type, name)
+        resource.configs = edits.map { edit in
+            var entry = IncrementalAlterConfigsRequest.AlterableConfig()
+            // Kafka's operations: 0 sets, and 1 deletes.
+            (entry.name, entry.value) = (edit.name, edit.value?.asWireString)
+            entry.configOperation = edit.value == nil ? 1 : 0
+            return entry
+        }
+        request.resources = [resource]
+        var trial = request
+        trial.validateOnly = true
+        try await Self.send(trial, as: client)
+    }
+
+    var description: String { edits.map(\.description).joined(separator: ", ") }
+
+    private static func send(
+        _ request: IncrementalAlterConfigsRequest,
+        as client: ConsoleClient
+    ) async throws(ConsoleError) {
+        let result = try await client.send(request, version: 1).responses.only()
+        try ConsoleError.check(result.errorCode, result.errorMessage)
+    }
+
+    func apply(as client: ConsoleClient) async throws(ConsoleError) -> String {
+        try await Self.send(request, as: client)
+        return "Changed the configuration."
+    }
+}

@@ -1,0 +1,82 @@
+import Admin
+import ClusterMetadata
+import KafkaClient
+import KafkaMessages
+import KafkaProtocol
+import NodeCore
+import Platform
+import Security
+
+/// A share group's dead letters, newest first.
+struct DeadLettersPage {
+    private static let maxTextLength = 500
+
+    let client: ConsoleClient
+
+    /// The name is a part of the group's configuration.
+    func topic(of group: String) throws(ConsoleError) -> String? {
+        try client.requireDataAccess()
+        try client.require(.describeConfigs, on: .group(group), for: .describeConfigs)
+        return client.image
+            .shareGroupConfiguration(group, staticBroker: client.sources.staticConfigs)
+            .deadLetterTopic
+    }
+
+    func list(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {
+        let group = try parameters.text("id").asWireString
+        guard let name = try topic(of: group) else {
+            return .object([
+                "topic": .null, "letters": .array([]), "older": .null, "problems": .array([]),
+                "may_requeue": .bool(false),
+            ])
+        }
+        var page = try RecordsPage(parameters, topic: name, client: client)
+        let progress = await progress(of: group, in: page.topic)
+        page.emptyScan.annotate = { partition, letter in
+            letter.belongs(to: group) ? Self.members(letter, progress[partition]) : nil
+        }
+        let found = try await page.read()
+        let mayRequeue = client.may(.read, on: .group(Requeue.progressGroup(of: group)))
+        return .object([
+            "topic": .string(name),
+            "letters": .array((found["records"]?.arrayValue ?? []).reversed()),
+            "older": found["older"] ?? .null, "problems": found["problems"] ?? .array([]),
+            "may_requeue": .bool(mayRequeue),
+        ])
+    }
+
+    /// Empty if it is not known.
+    private func progress(
+        of group: String,
+        in topic: MetadataImage.Topic
+    ) async -> [Int32: RequeueProgress] {
+        let holder = Requeue.progressGroup(of: group)
+        guard client.access(.offsetFetch).allows(.describe, on: .group(holder)) else { return [:] }
+        let requests = RequeueRequests(client, topic: topic)
+        let all = try? await Requeue(group, skipsMissing: false, over: requests)
+            .progress(in: requests.partitions)
+        return (all ?? []).reduce(into: [:]) { $0[$1.partition.partition] = $1 }
+    }
+
+    private static func members(
+        _ letter: DeadLetter,
+        _ progress: RequeueProgress?
+    ) -> RecordScan.Annotation {
+        // Whoever may write to the topic chooses these texts.
+        func text(_ text: String?) -> JSONValue {
+            .optional(text.map { String($0.wireText.unicodeScalars.prefix(maxTextLength)) })
+        }
+        let source = letter.origin.map {
+            JSONValue.object([
+                "topic": text($0.topic), "partition": .integer($0.partition),
+                "offset": .offset(letter.originOffset.flatMap { $0 < 0 ? nil : $0 }),
+            ])
+        }
+        let problem: String? = if case .unusable(let why) = letter.content { why } else { nil }
+        return [
+            ("source", source ?? .null), ("reason", text(letter.reason)),
+            ("deliveries", .optional(letter.deliveries)), ("problem", text(problem)),
+            ("requeued", progress.map { .bool($0.isDone(letter.offset)) } ?? .null),
+        ]
+    }
+}

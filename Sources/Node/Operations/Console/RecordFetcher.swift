@@ -1,0 +1,78 @@
+import Admin
+import ClusterMetadata
+import ControlPlane
+import KafkaMessages
+import KafkaProtocol
+import NodeCore
+import Platform
+
+/// Reads a topic with the caller's Fetch requests.
+struct RecordFetcher {
+    typealias Fetched = [Int32: Result<FetchResponse.PartitionData, ConsoleError>]
+
+    private static let fetchBytes = 4 << 20
+
+    let client: ConsoleClient
+    let topic: MetadataImage.Topic
+    let isReadCommitted: Bool
+
+    private var now: Int64 { client.cluster.loop.clock.monotonicNanoseconds }
+
+    /// Fetches until the scan's ranges are read, or it reaches a limit.
+    func complete(_ begun: RecordScan, until deadline: Int64) async -> RecordScan {
+        var scan = begun
+        scan.deadline = (client.cluster.loop.clock, deadline)
+        while !scan.unfinished.isEmpty, now < deadline {
+            let fetched = await fetch(scan.unfinished)
+            repeat {
+                let found = await client.concurrently(scan.payloads.wanted) { [client] in
+                    try await ConsoleRegistry(client).schema($0)
+                }
+                for (identifier, result) in found { scan.payloads.learn(identifier, result) }
+                scan = await client.worker.run { [scan] in Self.advance(scan, with: fetched) }
+            } while !scan.payloads.wanted.isEmpty && now < deadline
+        }
+        return scan
+    }
+
+    func fetch(_ wanted: [RecordScan.Partition]) async -> Fetched {
+        let positions = Dictionary(wanted.map { ($0.index, $0.position) }) { first, _ in first }
+        let share = min(max(Self.fetchBytes / wanted.count, 64 << 10), 1 << 20)
+        return await client.askLeaders(of: wanted.map(\.index), in: topic) { leader, indexes in
+            var asked = FetchRequest.FetchTopic()
+            asked.topic = topic.name
+            asked.partitions = indexes.map { index in
+                var partition = FetchRequest.FetchPartition()
+                (partition.partition, partition.fetchOffset) = (index, positions[index] ?? 0)
+                partition.partitionMaxBytes = Int32(share)
+                return partition
+            }
+            var request = FetchRequest()
+            (request.topics, request.isolationLevel) = ([asked], isReadCommitted ? 1 : 0)
+            // The records exist, so it waits only for memory or the object store.
+            (request.minBytes, request.maxWaitMs, request.maxBytes) = (
+                1, 500, Int32(Self.fetchBytes)
+            )
+            let response = try await client.send(request, version: 12, to: leader)
+            try ConsoleError.check(response.errorCode)
+            return response.responses.flatMap(\.partitions).map {
+                ($0.partitionIndex, $0.errorCode, $0)
+            }
+        }
+    }
+
+    private static func advance(_ earlier: RecordScan, with fetched: Fetched) -> RecordScan {
+        var scan = earlier
+        let decoder = RecordDecoder()
+        for (place, partition) in earlier.partitions.enumerated() {
+            switch fetched[partition.index] {
+            case .success(let data): scan.take(data, at: place, decoder: decoder)
+            case .failure(let error) where partition.end != nil:
+                scan.problems.append((partition.index, error.message))
+                scan.partitions[place].end = nil
+            default: break
+            }
+        }
+        return scan
+    }
+}
