@@ -16,13 +16,14 @@ extension CoverageMark {
     package static let shareRecordsExpired = Self("share-records-expired")
     package static let shareRecordCompacted = Self("share-record-compacted")
 
-    package static let shareDeliveryMarks: [Self] = [
-        shareLockExpired, shareBatchReread, deadLettersWritten, deadLettersRetried,
-        deadLettersHeld, deadLetterOversized, deadLetterReduced, deadLetterCircleBroken,
-        shareUpdatesProposed, shareRangesResumed, shareRecordsExpired,
-        shareRecordCompacted, shareLocksDropped, shareRecordsDeferred, shareDeferredReread,
-        shareKeySearched, shareWaitCorrected,
-    ]
+    package static let shareDeliveryMarks: [Self] =
+        [
+            shareLockExpired, shareBatchReread, deadLettersWritten, deadLettersRetried,
+            deadLettersHeld, deadLetterOversized, deadLetterReduced, deadLetterCircleBroken,
+            shareUpdatesProposed, shareRangesResumed, shareRecordsExpired,
+            shareRecordCompacted, shareLocksDropped, shareRecordsDeferred, shareDeferredReread,
+            shareKeySearched, shareWaitCorrected,
+        ] + retentionMarks
 }
 
 #if CHRONIK_PLANT

@@ -1,0 +1,169 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import RaftRuntime
+
+/// What retention and compaction would now remove from one replica, if no group held them back.
+///
+/// Each offset is the end of a prefix of the log.
+struct RemovalDemand {
+    private let log: PartitionLog
+    private let clock: ClusterClock
+    private let now: Int64
+    /// The limits that delete for the whole partition; -1 is none.
+    private var limits: [(bytes: Int64, milliseconds: Int64)]
+    /// By those limits.
+    private(set) var retention: Int64 = 0
+    /// Also by this node's own limits, which trim a follower.
+    private(set) var localRetention: Int64 = 0
+
+    init(of partition: Partition, in environment: ShardEnvironment) {
+        let configuration = partition.configuration
+        (log, clock) = (partition.log, environment.clusterClock)
+        now = clock.now
+        limits = [(configuration.retentionBytes, configuration.retentionMilliseconds)]
+        // Under an act, the leader hides by the cluster's limits even if this node keeps more.
+        if configuration.undo.retention != nil, case let image = environment.published.current,
+            let topic = image.storedTopic(partition.topicID)
+        {
+            let cluster = image.clusterConfiguration(of: topic)
+            limits.append((cluster.retentionBytes, cluster.retentionMilliseconds))
+        }
+        let own = log.remote.isTiered ? nil : configuration.ownRetention
+        if let own, partition.replica.isAlone { limits.append((own.bytes, own.milliseconds)) }
+        retention = limits.reduce(0) { max($0, start($1.bytes, $1.milliseconds)) }
+        localRetention = retention
+        if let own, partition.leaderEpoch == nil {
+            localRetention = max(retention, start(own.bytes, own.milliseconds))
+        }
+    }
+
+    /// The end of what has been kept for `milliseconds` longer than it would have been.
+    ///
+    /// Size and compaction have no age of their own, so for them the time counts from the record's.
+    func overdue(by milliseconds: Int64, compaction: Int64) -> Int64 {
+        let old = start(-1, milliseconds)
+        let compacted = min(compaction, old)
+        var end = compacted > CompactionState(log.sections).upTo.rawValue ? compacted : 0
+        for limit in limits {
+            if limit.bytes >= 0 { end = max(end, min(start(limit.bytes, -1), old)) }
+            if limit.milliseconds >= 0 {
+                end = max(
+                    end,
+                    start(-1, min(limit.milliseconds, .max - milliseconds) + milliseconds)
+                )
+            }
+        }
+        return end
+    }
+
+    /// Nothing grows old while the clock is in doubt.
+    private func start(_ bytes: Int64, _ milliseconds: Int64) -> Int64 {
+        let age = milliseconds >= 0 && clock.mayExpire(after: milliseconds) ? milliseconds : -1
+        return log.unheldStart(retainingBytes: bytes, milliseconds: age, now: now).rawValue
+    }
+}
+
+/// A share group with unsettled records that would be removed but for it.
+struct HeldGroup {
+    let name: String
+    let stateEpoch: Int64
+    let policy: HoldPolicy
+    let first: Int64
+    /// Its hold is to end below this offset.
+    var bound: Int64
+    /// Whether a job is in the last tenth of the group's extension, or beyond it.
+    var isNearBound = false
+
+    var isOverdue: Bool { bound > first }
+}
+
+/// What the share groups of one replica hold back at one moment, by this node's metadata.
+struct HeldJobs {
+    let hold: PartitionHold
+    let configuration: EffectiveTopicConfiguration
+    /// By name.
+    private(set) var groups: [HeldGroup] = []
+    /// What would be removed ends here.
+    let end: Int64
+    /// The part of that which the partition's limits remove on every replica.
+    private let sharedEnd: Int64
+    /// Space is short, here or on a follower, and what lies below this offset has to go.
+    private(set) var shortBefore: Int64 = 0
+
+    init(_ hold: PartitionHold, _ context: ShareContext) {
+        let (partition, log) = (hold.partition, hold.partition.log)
+        (self.hold, configuration) = (hold, partition.configuration)
+        let demand = RemovalDemand(of: partition, in: context.environment)
+        let leads = partition.leaderEpoch != nil
+        // A follower does not know what is due; its closed segments are what could be.
+        let compactable = leads ? hold.compactionEnd : log.segments.last?.baseOffset.rawValue ?? 0
+        let isDirty =
+            partition.isCompacted && compactable > CompactionState(log.sections).upTo.rawValue
+        let compaction = isDirty ? compactable : 0
+        sharedEnd = max(demand.retention, compaction)
+        if leads, let shortage = hold.shortage,
+            context.loop.clock.monotonicNanoseconds < shortage.until
+        {
+            shortBefore = min(
+                shortage.before,
+                partition.isCompacted ? sharedEnd : log.logEndOffset.rawValue
+            )
+        }
+        end = max(demand.localRetention, compaction, shortBefore)
+
+        for (name, progress) in log.shares.groups.sorted(by: { $0.key < $1.key }) {
+            let policy = HoldPolicy(context.configurations[name])
+            // Hidden jobs get no letters: they are kept until their act is final.
+            let start = policy == .nothing ? log.logStartOffset : log.visibleStartOffset
+            let first = hold.firstHeld(by: name, progress, from: start.rawValue)
+            guard first < (policy == .nothing ? demand.localRetention : end) else { continue }
+            var group = HeldGroup(
+                name: name,
+                stateEpoch: progress.stateEpoch,
+                policy: policy,
+                first: first,
+                bound: demand.localRetention
+            )
+            if let time = policy.extensionMs {
+                let due = leads ? compaction : 0
+                group.bound = max(shortBefore, demand.overdue(by: time, compaction: due))
+                group.isNearBound = demand.overdue(by: time - time / 10, compaction: due) > first
+            }
+            groups.append(group)
+        }
+    }
+
+    var partition: Partition { hold.partition }
+
+    /// The groups with queue settings.
+    var queues: [HeldGroup] { groups.filter { $0.policy != .nothing } }
+
+    /// From the oldest job of a queue to the end of what would be removed.
+    var offsets: Range<Offset> { Offset(queues.map(\.first).min() ?? end)..<Offset(end) }
+
+    var byteCount: Int { offsets.isEmpty ? 0 : partition.log.estimatedBytes(of: offsets) }
+
+    var needsDisk: Bool { !offsets.isEmpty && partition.log.needsDisk(before: offsets.upperBound) }
+
+    /// The end of the oldest held segments that have so many bytes; at least one.
+    func end(freeing bytes: Int) -> Int64 {
+        var (left, first) = (bytes, offsets.lowerBound)
+        for segment in partition.log.segments where segment.nextOffset > first {
+            left -= segment.size
+            if left <= 0 { return min(end, segment.nextOffset.rawValue) }
+        }
+        return end
+    }
+
+    /// Brings the bound of every queue forward; a node's own retention ends no job for the others.
+    mutating func yield(before offset: Int64) {
+        shortBefore = max(shortBefore, min(offset, sharedEnd))
+        for place in groups.indices where groups[place].policy != .nothing {
+            groups[place].bound = max(groups[place].bound, shortBefore)
+        }
+    }
+}

@@ -1,0 +1,237 @@
+import ClusterMetadata
+import ControlPlane
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+
+/// Ends the holds in one loop's replicas that have reached their bound.
+///
+/// | when | the oldest held jobs |
+/// |---|---|
+/// | the group has Kafka's defaults | are released at once |
+/// | they are `share.retention.extension.ms` beyond retention | become dead letters, or are released |
+/// | the disk has less than half its reserve free | likewise, a few segments per check |
+/// | the disk stays full | are dropped by this replica, with or without letters |
+///
+/// Neither a letter nor a deletion can be taken back, so all but the last wait for the metadata's
+/// leader to confirm the settings that they follow from.
+final class HoldMonitor: @unchecked Sendable {
+    // Unchecked: confined to the shard's loop.
+    private static let urgentInterval = Int64.seconds(1)
+    private static let calmInterval = Int64.seconds(10)
+    /// Longer than the acts that can be undone take to yield.
+    private static let fullDiskTimeout = Int64.seconds(5)
+    /// A partition whose letters make no progress for this long no longer delays the others.
+    private static let stallTimeout = Int64.seconds(10)
+
+    private enum State {
+        case idle
+        case waiting(LoopTimer, due: Int64)
+        /// `again`: a hold was added meanwhile.
+        case checking(again: Bool)
+        case stopped
+    }
+
+    private let context: ShareContext
+    private let shares: ShareShard
+    private let staticConfigs: [String: String]
+    private let report: HoldReport
+    private let dropLimiter: LogLimiter
+    /// By Raft group.
+    private var watched: [UInt64: PartitionHold] = [:]
+    private var state = State.idle
+    /// By the monotonic clock.
+    private var fullSince: Int64?
+    private(set) var isApplyingRetention = false
+
+    init(
+        _ context: ShareContext,
+        _ shares: ShareShard,
+        staticConfigs: [String: String],
+        metrics: MetricsRegistry
+    ) {
+        self.staticConfigs = staticConfigs
+        self.context = context
+        self.shares = shares
+        report = HoldReport(context, metrics: metrics)
+        dropLimiter = LogLimiter(every: .seconds(10), clock: context.loop.clock)
+    }
+
+    private var now: Int64 { context.loop.clock.monotonicNanoseconds }
+
+    var isDiskFull: Bool { context.shard?.assumeIsolated { $0.status.isDiskFull } ?? false }
+
+    /// Watches the replica from now on, if a group holds anything back in it.
+    func watch(_ hold: PartitionHold) {
+        guard !HeldJobs(hold, context).groups.isEmpty else { return }
+        watched[hold.partition.groupID] = hold
+        scheduleCheck(after: 0)
+    }
+
+    func forget(_ partition: Partition) { watched[partition.groupID] = nil }
+
+    func stop() {
+        if case .waiting(let timer, _) = state { timer.cancel() }
+        (state, watched) = (.stopped, [:])
+    }
+
+    func applyRetention(to partition: Partition) {
+        if case .stopped = state { return }
+        isApplyingRetention = true
+        defer { isApplyingRetention = false }
+        context.shard?.onLoop { $0.applyRetention(to: partition) }
+    }
+
+    private func scheduleCheck(after delay: Int64) {
+        switch state {
+        case .stopped: return
+        case .checking: return state = .checking(again: true)
+        case .waiting(_, let due) where due <= now + delay: return
+        case .waiting(let timer, _): timer.cancel()
+        case .idle: break
+        }
+        let timer = context.loop.schedule(after: delay) { [weak self] in self?.beginCheck() }
+        state = .waiting(timer, due: now + delay)
+    }
+
+    private func beginCheck() {
+        state = .checking(again: false)
+        Task(executorPreference: context.loop) { [self] in
+            let isUrgent = await check()
+            guard case .checking(let again) = state else { return }
+            state = .idle
+            guard !watched.isEmpty || isUrgent else { return fullSince = nil }
+            scheduleCheck(after: again || isUrgent ? Self.urgentInterval : Self.calmInterval)
+        }
+    }
+
+    /// - Returns: Whether the next check should come soon.
+    private func check() async -> Bool {
+        let environment = context.environment
+        let space = await DiskSpace.measure(in: environment, on: environment.coldReader)
+        // The WAL may have a disk of its own, on which dropping jobs would free nothing.
+        let lacksSpace = space.free < space.reserve / 2
+        let isFull =
+            lacksSpace && isDiskFull
+            || context.shard?.assumeIsolated { $0.flusher.isDiskFull } == true
+        fullSince = isFull ? fullSince ?? now : nil
+        var all = watched.sorted { $0.key < $1.key }.map { HeldJobs($0.value, context) }
+        for held in all where held.groups.isEmpty { forget(held.partition) }
+        let isShort = isFull || lacksSpace
+        if isShort { freeSpace(in: &all, space) }
+        let isLow = isShort || space.free < space.reserve
+        report.update(all, isLowOnSpace: isLow)
+        let overdue = all.filter { $0.groups.contains(where: \.isOverdue) }
+        // Also where a group has settled jobs since the last check.
+        for held in all { applyRetention(to: held.partition) }
+        guard !overdue.isEmpty else { return isLow && all.contains(where: \.needsDisk) }
+        // A full disk must not wait for a metadata leader that may be gone for the same reason.
+        if !staysFull, let image = try? await context.deadLetters?.metadata.linearizableImage() {
+            for held in overdue where !held.partition.isRemoved {
+                endHolds(in: held, confirmedBy: image)
+                applyRetention(to: held.partition)
+            }
+        }
+        return true
+    }
+
+    private var staysFull: Bool { fullSince.map { now - $0 >= Self.fullDiskTimeout } ?? false }
+
+    private func endHolds(in held: HeldJobs, confirmedBy image: MetadataImage) {
+        let partition = held.partition
+        guard partition.configuration == held.configuration else { return }
+        let current = image.storedTopic(partition.topicID).map {
+            image.configuration(
+                of: $0,
+                on: context.environment.leaders.nodeID,
+                staticBroker: staticConfigs
+            )
+        }
+        for group in held.groups where group.isOverdue {
+            guard group.policy == HoldPolicy(context.configurations.resolve(group.name, in: image)),
+                group.policy == .nothing || current == held.configuration
+            else { continue }
+            if group.policy != .nothing {
+                CoverageMark.retentionBoundReached.hit(partition.groupID)
+            }
+            guard case .untilLetter = group.policy else {
+                held.hold.release(group, before: group.bound)
+                continue
+            }
+            // The letters that a mirror's groups owe are its source's to write.
+            guard image.featureLevel >= .level4, !partition.configuration.mirror.isUnpromoted,
+                partition.log.shares.groups[group.name]?.stateEpoch == group.stateEpoch
+            else { continue }
+            shares.onLoop {
+                try? $0.partition(ofGroup: partition.groupID).activate(group.name)
+                    .archiveOverdue(before: group.bound)
+            }
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .holdEndsBeforeLetter {
+                held.hold.release(group, before: group.bound)
+            }
+            #endif
+        }
+    }
+
+    // MARK: Short of space
+
+    /// Has the replicas that hold most yield their oldest segments.
+    ///
+    /// A letter takes space before its job's is free, so only a part of the free space is at stake.
+    private func freeSpace(in all: inout [HeldJobs], _ space: DiskSpace) {
+        let staysFull = staysFull
+        // A full disk drops only enough for letters to be written again.
+        let bytes =
+            staysFull ? space.reserve / 16 : min(space.reserve / 2 - space.free, space.free / 4)
+        var left = max(1, bytes / context.environment.loops)
+        for held in all where staysFull {
+            for group in held.groups where group.policy == .nothing {
+                held.hold.release(group, before: group.bound)
+            }
+        }
+        let sizes = all.map(\.byteCount)
+        for place in all.indices.sorted(by: { (sizes[$1], $0) < (sizes[$0], $1) })
+        where left > 0 && all[place].needsDisk {
+            let (hold, first) = (all[place].hold, all[place].offsets.lowerBound)
+            let end = all[place].end(freeing: left)
+            if hold.oldest?.offset != first.rawValue { hold.oldest = (first.rawValue, now) }
+            if staysFull || now - (hold.oldest?.since ?? now) < Self.stallTimeout {
+                left -= hold.partition.log.estimatedBytes(of: first..<Offset(end))
+            }
+            all[place].yield(before: end)
+            SpaceShortageCall.send(for: all[place], context)
+            if staysFull { drop(in: hold, before: end) }
+        }
+    }
+
+    private func drop(in hold: PartitionHold, before offset: Int64) {
+        hold.droppedBefore = offset
+        markIncomplete(hold.partition)
+        dropLimiter.limited { suppressed in
+            context.environment.log.error(
+                "the disk is full; this replica drops unsettled jobs that are beyond their retention",
+                [
+                    "partition": "\(hold.partition.id)", "before": "\(offset)",
+                    "suppressed": "\(suppressed)",
+                ]
+            )
+        }
+    }
+
+    /// A follower is about to drop jobs that others may keep; should it lead, it hands over to one of them.
+    func markIncomplete(_ partition: Partition) {
+        CoverageMark.heldJobsDropped.hit(partition.groupID)
+        let (environment, log, replica) = (context.environment, partition.log, partition.replica)
+        guard !replica.isAlone, replica.info.leader != environment.replicaID, !log.remote.isTiered,
+            environment.published.read({ $0.featureLevel >= .level4 }),
+            RemovalDemand(of: partition, in: environment).localRetention
+                > log.logStartOffset.rawValue
+        else { return }
+        log.markTrimmed(now: environment.clusterClock.now)
+    }
+}

@@ -1,0 +1,89 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import Partitions
+
+/// How long a share group keeps its unsettled jobs from retention and compaction.
+enum HoldPolicy: Equatable {
+    /// The group has Kafka's defaults.
+    case nothing
+    /// At the bound, each replica gives the jobs up.
+    case untilBound(extensionMs: Int64)
+    /// At the bound, the leader makes dead letters of them; only that commit ends the hold.
+    case untilLetter(extensionMs: Int64)
+
+    init(_ configuration: ShareGroupConfiguration) {
+        let milliseconds = configuration.retentionExtensionMs
+        if configuration.deadLetterTopic != nil {
+            self = .untilLetter(extensionMs: milliseconds)
+        } else {
+            self =
+                configuration.usesQueueSettings ? .untilBound(extensionMs: milliseconds) : .nothing
+        }
+    }
+
+    var extensionMs: Int64? {
+        switch self {
+        case .nothing: nil
+        case .untilBound(let milliseconds), .untilLetter(let milliseconds): milliseconds
+        }
+    }
+}
+
+/// What one replica has decided about the jobs that it keeps.
+///
+/// It is only in memory, and everything in it keeps less. So a replica that knows nothing, after a
+/// restart or with outdated metadata, keeps every unsettled record of every group.
+final class PartitionHold: @unchecked Sendable {
+    // Unchecked: confined to the partition's loop.
+
+    /// The group holds nothing below an offset, for as long as its policy and state epoch last.
+    private struct Release {
+        let policy: HoldPolicy
+        let stateEpoch: Int64
+        let before: Int64
+    }
+
+    let partition: Partition
+    private let configurations: ShareConfigurations
+    private var releases: [String: Release] = [:]
+    /// No group holds anything below it: the disk was full.
+    var droppedBefore: Int64 = 0
+    /// What retention wanted when this follower last had all commits; later ones may start a group.
+    var caughtUpBefore: Int64 = 0
+    /// How far the leader would compact.
+    var compactionEnd: Int64 = 0
+    /// A follower's request to end the hold below an offset; it lapses at a monotonic time.
+    var shortage: (before: Int64, until: Int64)?
+    /// The oldest held job during a shortage of space, and since when it is that, by the monotonic clock.
+    var oldest: (offset: Int64, since: Int64)?
+
+    init(_ partition: Partition, _ configurations: ShareConfigurations) {
+        self.partition = partition
+        self.configurations = configurations
+    }
+
+    /// The group's first unsettled offset, at or after `offset`, that it still holds.
+    func firstHeld(by group: String, _ progress: ShareProgress, from offset: Int64) -> Int64 {
+        var first = max(offset, droppedBefore)
+        if let release = releases[group], release.stateEpoch == progress.stateEpoch,
+            release.policy == HoldPolicy(configurations[group])
+        {
+            first = max(first, release.before)
+        }
+        return progress.firstUnsettled(from: first)
+    }
+
+    func release(_ held: HeldGroup, before offset: Int64) {
+        let groups = partition.log.shares.groups
+        releases = releases.filter { groups[$0.key] != nil }
+        releases[held.name] = Release(
+            policy: held.policy,
+            stateEpoch: held.stateEpoch,
+            before: offset
+        )
+    }
+
+    /// The topic's limits have changed, so what they had put beyond the bound may be within it.
+    func forgetReleases() { (releases, droppedBefore, compactionEnd) = ([:], 0, 0) }
+}

@@ -1,0 +1,154 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import Raft
+import RaftRuntime
+
+/// Keeps the unsettled jobs in one loop's replicas from retention and compaction.
+///
+/// Every replica applies its own retention and may lead later, so each holds by its own committed
+/// delivery state. This type says what is kept; the ``HoldMonitor`` ends holds.
+final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
+    // Unchecked: confined to the shard's loop.
+    private let context: ShareContext
+    private let monitor: HoldMonitor
+    /// By Raft group.
+    private var holds: [UInt64: PartitionHold] = [:]
+    /// Whether any group has queue settings, as of a version of the image.
+    private var queuesExist: (version: UInt64, answer: Bool)?
+
+    private init(_ context: ShareContext, _ monitor: HoldMonitor) {
+        self.context = context
+        self.monitor = monitor
+    }
+
+    static func attach(
+        _ context: ShareContext,
+        _ shares: ShareShard,
+        staticConfigs: [String: String],
+        metrics: MetricsRegistry,
+        to shard: isolated PartitionShard
+    ) -> QueueRetention {
+        let monitor = HoldMonitor(context, shares, staticConfigs: staticConfigs, metrics: metrics)
+        let retention = QueueRetention(context, monitor)
+        shard.features.add(retention)
+        shard.features.recordHold = retention
+        return retention
+    }
+
+    var loop: EventLoop { context.loop }
+
+    private func hold(of partition: Partition) -> PartitionHold {
+        if let known = holds[partition.groupID], known.partition === partition { return known }
+        let new = PartitionHold(partition, context.configurations)
+        if !partition.isRemoved { holds[partition.groupID] = new }
+        return new
+    }
+
+    // MARK: What is kept
+
+    func firstKept(in partition: Partition, from offset: Offset) -> Offset {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .retentionIgnoresJobs { return Offset(.max) }
+        if PlantedMistake.inForce == .followerIgnoresJobs, partition.leaderEpoch == nil {
+            return Offset(.max)
+        }
+        #endif
+        let (groups, mayLag) = (partition.log.shares.groups, mayLackStarts(partition))
+        guard mayLag || !groups.isEmpty else { return Offset(.max) }
+        let hold = hold(of: partition)
+        let limit = mayLag ? max(offset.rawValue, hold.caughtUpBefore) : .max
+        return Offset(
+            groups.reduce(limit) {
+                min($0, hold.firstHeld(by: $1.key, $1.value, from: offset.rawValue))
+            }
+        )
+    }
+
+    func firstNeeded(in partition: Partition, by image: MetadataImage) -> Offset {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .compactionIgnoresJobs { return Offset(.max) }
+        #endif
+        let start = partition.log.logStartOffset.rawValue
+        var first = Int64.max
+        for (group, progress) in partition.log.shares.groups
+        where context.configurations.resolve(group, in: image).usesQueueSettings {
+            first = min(first, hold(of: partition).firstHeld(by: group, progress, from: start))
+        }
+        return Offset(first)
+    }
+
+    /// A follower that is behind may not have applied a queue's start in its partition.
+    private func mayLackStarts(_ partition: Partition) -> Bool {
+        guard partition.leaderEpoch == nil, !partition.replica.isAlone, !partition.isInternal
+        else { return false }
+        let published = context.environment.published
+        if case let version = published.version, queuesExist?.version != version {
+            let image = published.current
+            let answer = image.configuredGroups.contains {
+                context.configurations.resolve($0, in: image).usesQueueSettings
+            }
+            queuesExist = (version, answer)
+        }
+        return queuesExist?.answer == true
+    }
+
+    // MARK: Events
+
+    func retentionDue(for partition: Partition, now: Int64, expires: Bool) {
+        let (hasGroups, mayLag) = (!partition.log.shares.groups.isEmpty, mayLackStarts(partition))
+        guard hasGroups || mayLag, !monitor.isApplyingRetention else { return }
+        let hold = hold(of: partition)
+        if hasGroups { monitor.watch(hold) }
+        guard mayLag else { return }
+        let wanted = RemovalDemand(of: partition, in: context.environment).localRetention
+        guard wanted > max(hold.caughtUpBefore, partition.log.logStartOffset.rawValue) else {
+            return
+        }
+        Task(executorPreference: context.loop) { [monitor] in
+            if (try? await partition.replica.readIndex()) == nil {
+                // A full disk may need the space in order to catch up.
+                guard monitor.isDiskFull, !partition.isRemoved else { return }
+                monitor.markIncomplete(partition)
+            }
+            hold.caughtUpBefore = max(hold.caughtUpBefore, wanted)
+            monitor.applyRetention(to: partition)
+        }
+    }
+
+    func compactionIsDue(in partition: Partition, before offset: Offset) {
+        guard !partition.log.shares.groups.isEmpty else { return }
+        let hold = hold(of: partition)
+        hold.compactionEnd = offset.rawValue
+        monitor.watch(hold)
+    }
+
+    /// A follower's disk is short of space for the jobs below `offset`.
+    func followerIsShort(of groupID: UInt64, before offset: Int64) {
+        guard let partition = context.partition(ofGroup: groupID), partition.leaderEpoch != nil,
+            !partition.log.shares.groups.isEmpty
+        else { return }
+        let hold = hold(of: partition)
+        hold.shortage = (
+            offset, context.loop.clock.monotonicNanoseconds + SpaceShortageCall.lifetime
+        )
+        monitor.watch(hold)
+    }
+
+    func configurationChanged(of partition: Partition) {
+        holds[partition.groupID]?.forgetReleases()
+    }
+
+    func removed(_ partition: Partition) {
+        holds[partition.groupID] = nil
+        monitor.forget(partition)
+    }
+
+    func stop() {
+        holds = [:]
+        monitor.stop()
+    }
+}
