@@ -13,8 +13,7 @@ final class LedPartition: @unchecked Sendable {
     /// The groups in use, in the order of their first use.
     private(set) var active: [SharePartition] = []
     private var byGroup: [String: SharePartition] = [:]
-    /// The timestamps of the batches at the groups' start offsets.
-    private var timestamps: [Int64: Int64] = [:]
+    private let heads: BacklogHeads
     /// The last one.
     private(set) var refusal: StartRefusal?
 
@@ -22,6 +21,7 @@ final class LedPartition: @unchecked Sendable {
         self.partition = partition
         self.leaderEpoch = leaderEpoch
         self.context = context
+        heads = BacklogHeads(of: partition, context)
     }
 
     subscript(group: String) -> SharePartition? { byGroup[group] }
@@ -70,8 +70,7 @@ final class LedPartition: @unchecked Sendable {
         if !partition.configuration.mirror.isUnpromoted {
             for group in owing.keys.sorted() { _ = try? activate(group) }
         }
-        let starts = Set(groups.values.map(start))
-        timestamps = timestamps.filter { starts.contains($0.key) }
+        heads.keep(only: Set(groups.values.map(start)))
     }
 
     private func mayWait(_ group: String, _ progress: ShareProgress) -> Bool {
@@ -90,18 +89,21 @@ final class LedPartition: @unchecked Sendable {
 
     /// The start offset is -1 for a group that has not started here.
     func summary(of group: String) async -> SharePartitionSummary {
+        await figures(of: group).summary
+    }
+
+    /// `ready` is what an autoscaler should see, and `nil` while the group searches its log for that.
+    func figures(of group: String) async -> (summary: SharePartitionSummary, ready: Int64?) {
         var summary = SharePartitionSummary(error: .none)
         summary.leaderEpoch = leaderEpoch
         let log = partition.log
         let isCommitted = context.configurations[group].readsCommitted
         let logEnd = (isCommitted ? log.lastStableOffset : log.logEndOffset).rawValue
-        // A record that is not read yet would count as ready.
-        if let progress = log.shares.groups[group], mayWait(group, progress),
-            !partition.configuration.mirror.isUnpromoted
-        {
+        let isMirror = partition.configuration.mirror.isUnpromoted
+        if !isMirror, await needsRead(group, before: logEnd) {
             await (try? activate(group))?.readAhead(to: logEnd)
         }
-        guard let progress = log.shares.groups[group] else { return summary }
+        guard let progress = log.shares.groups[group] else { return (summary, nil) }
         let (logStart, start) = (log.visibleStartOffset.rawValue, start(of: progress))
         let end = max(start, logEnd)
         summary.startOffset = start
@@ -112,26 +114,28 @@ final class LedPartition: @unchecked Sendable {
         summary.discarded = progress.totals.discarded
         // Only a group in use commits what retention has taken, and none commits what is hidden.
         summary.expired = progress.totals.expired &+ progress.releasedCount(in: 0..<logStart)
+        var isSearching = false
         if let active = byGroup[group], active.progress != nil {
             summary.inFlight = Int64(active.window.lockedCount)
             summary.waiting = active.waitingCount(before: end)
             summary.expired &-= Int64(active.window.inFlightCount(before: logStart))
+            isSearching = mayWait(group, progress) && active.isSearching(before: end)
         }
-        if summary.lag > 0 { summary.oldestTimestamp = await timestamp(at: start) }
-        return summary
+        if summary.lag > 0 {
+            summary.oldestTimestamp = await heads.head(at: start, readsCommitted: isCommitted)?
+                .timestamp
+        }
+        // A mirror's jobs are for its source's workers; one that joined here would stop the following.
+        return (summary, isMirror ? 0 : isSearching ? nil : summary.ready)
     }
 
-    private func timestamp(at offset: Int64) async -> Int64? {
-        if let known = timestamps[offset] { return known }
-        let excerpt = try? await context.read(
-            partition,
-            from: offset,
-            maxBytes: 16 << 10,
-            committed: false,
-            awaitsDownload: false
-        )
-        guard let batch = excerpt?.batches.first?.batch, batch.maxTimestamp >= 0 else { return nil }
-        timestamps[offset] = batch.maxTimestamp
-        return batch.maxTimestamp
+    /// Whether unread offsets would count as ready, though they wait or hold no job.
+    private func needsRead(_ group: String, before end: Int64) async -> Bool {
+        guard let progress = partition.log.shares.groups[group] else { return false }
+        if mayWait(group, progress) { return true }
+        guard start(of: progress) < end else { return false }
+        let isCommitted = context.configurations[group].readsCommitted
+        return await heads.head(at: start(of: progress), readsCommitted: isCommitted)?.isJob
+            == false
     }
 }

@@ -9,40 +9,60 @@ final class ShareMetrics: Sendable {
     struct Sample {
         let labels: [String]
         let summary: SharePartitionSummary
+        let ready: Int64?
 
-        init(_ group: String, _ partition: TopicPartition, _ summary: SharePartitionSummary) {
+        init(
+            _ group: String,
+            _ partition: TopicPartition,
+            _ summary: SharePartitionSummary,
+            ready: Int64?
+        ) {
             labels = [GroupLabel.text(of: group), partition.topic, "\(partition.partition)"]
             self.summary = summary
+            self.ready = ready
         }
     }
 
     private typealias Family = (
         name: String, kind: MetricsRegistry.Kind, help: String,
-        value: @Sendable (SharePartitionSummary) -> Int64?
+        value: @Sendable (Sample) -> Int64?
     )
 
     private static let families: [Family] = [
-        ("backlog_records", .gauge, "Offsets that the group has not settled.", { $0.lag }),
-        ("in_flight_records", .gauge, "Records that members have locked.", { $0.inFlight }),
-        ("waiting_records", .gauge, "Records that wait for a delay or back-off.", { $0.waiting }),
-        ("archiving_records", .gauge, "Records whose dead letters are owed.", { $0.archiving }),
+        ("backlog_records", .gauge, "Offsets that the group has not settled.", { $0.summary.lag }),
+        ("ready_records", .gauge, "Records that members hold or could get now.", { $0.ready }),
+        ("in_flight_records", .gauge, "Records that members have locked.", { $0.summary.inFlight }),
+        (
+            "waiting_records", .gauge,
+            "Records that wait for their due time, a back-off or their key.", { $0.summary.waiting }
+        ),
+        (
+            "archiving_records", .gauge, "Records whose dead letters are owed.",
+            { $0.summary.archiving }
+        ),
         (
             "oldest_record_timestamp_seconds", .gauge,
             "The time of the batch with the oldest unsettled record.",
-            { $0.oldestTimestamp.map { $0 / 1_000 } }
+            { $0.summary.oldestTimestamp.map { $0 / 1_000 } }
         ),
-        ("redeliveries_total", .counter, "Releases and expired locks.", { $0.redeliveries }),
-        ("dead_letters_total", .counter, "Dead letters written.", { $0.deadLetters }),
+        (
+            "redeliveries_total", .counter, "Releases and expired locks.",
+            { $0.summary.redeliveries }
+        ),
+        ("dead_letters_total", .counter, "Dead letters written.", { $0.summary.deadLetters }),
         (
             "discarded_records_total", .counter,
             "Rejected and exhausted records of a group without a dead-letter topic.",
-            { $0.discarded }
+            { $0.summary.discarded }
         ),
         (
             "expired_records_total", .counter,
-            "Offsets that retention removed before they were settled.", { $0.expired }
+            "Offsets that retention removed before they were settled.", { $0.summary.expired }
         ),
     ]
+
+    /// Does not follow the number of families: a new one must not take any group's series away.
+    private static let seriesPerSample = 9
 
     /// Pairs of a group and a partition; further ones have no series.
     let maxSamples: Int
@@ -50,7 +70,7 @@ final class ShareMetrics: Sendable {
     private let samples = Mutex<[Int: [Sample]]>([:])
 
     init(in registry: MetricsRegistry, maxSeries: Int) {
-        maxSamples = maxSeries / Self.families.count
+        maxSamples = maxSeries / Self.seriesPerSample
         for family in Self.families {
             registry.collected(
                 "chronik_share_group_" + family.name,
@@ -59,7 +79,7 @@ final class ShareMetrics: Sendable {
                 labels: ["group", "topic", "partition"]
             ) { [weak self] in
                 (self?.all ?? []).compactMap { sample in
-                    family.value(sample.summary).map { .init(sample.labels, Double($0)) }
+                    family.value(sample).map { .init(sample.labels, Double($0)) }
                 }
             }
         }

@@ -222,6 +222,11 @@ final class SharePartition: @unchecked Sendable {
         }
     }
 
+    /// Whether it is still reading towards `end`, and has found nothing for a member so far.
+    func isSearching(before end: Int64) -> Bool {
+        isReading && queue.reader.cursor < end && window.deliverableCount + window.lockedCount == 0
+    }
+
     /// Of the records that are read.
     func waitingCount(before end: Int64) -> Int64 {
         progress.map { queue.waiting($0, now: context.now).count(before: end) } ?? 0

@@ -163,10 +163,10 @@ package actor ShareShard: LoopActor {
         var readings: [QueueMonitor.Reading] = []
         for led in sorted {
             for group in led.partition.log.shares.groups.keys.sorted() {
-                let summary = await led.summary(of: group)
+                let (summary, ready) = await led.figures(of: group)
                 readings.append(.init(group, in: led.partition, summary))
                 guard samples.count < metrics.maxSamples else { continue }
-                samples.append(.init(group, led.partition.id, summary))
+                samples.append(.init(group, led.partition.id, summary, ready: ready))
             }
         }
         metrics.set(samples, of: loop.index)

@@ -1,0 +1,48 @@
+import KafkaProtocol
+import Partitions
+
+/// What a partition's log has at the start offsets of its share groups; each is read only once.
+final class BacklogHeads {
+    struct Head {
+        /// False for a marker, a gap, and an aborted record that the group leaves out.
+        let isJob: Bool
+        /// Of the first batch with jobs, if that is near.
+        let timestamp: Int64?
+    }
+
+    private struct Place: Hashable {
+        let offset: Int64
+        let readsCommitted: Bool
+    }
+
+    private let partition: Partition
+    private let context: ShareContext
+    private var known: [Place: Head] = [:]
+
+    init(of partition: Partition, _ context: ShareContext) {
+        self.partition = partition
+        self.context = context
+    }
+
+    /// `nil` if the log cannot be read there now.
+    func head(at offset: Int64, readsCommitted: Bool) async -> Head? {
+        let place = Place(offset: offset, readsCommitted: readsCommitted)
+        if let head = known[place] { return head }
+        let excerpt = try? await context.read(
+            partition,
+            from: offset,
+            maxBytes: 16 << 10,
+            committed: readsCommitted,
+            awaitsDownload: false
+        )
+        guard let excerpt else { return nil }
+        let first = excerpt.batches.first { $0.batch.recordCount > 0 }
+        known[place] = Head(
+            isJob: first?.offsets.contains(offset) == true,
+            timestamp: first.flatMap { $0.batch.maxTimestamp < 0 ? nil : $0.batch.maxTimestamp }
+        )
+        return known[place]
+    }
+
+    func keep(only offsets: Set<Int64>) { known = known.filter { offsets.contains($0.key.offset) } }
+}
