@@ -42,6 +42,7 @@ package final class ShareService: Sendable {
         )
         let monitor = QueueMonitor(inspector, conditions: environment.conditions)
         var shards: [ShareShard] = []
+        var retentions: [QueueRetention] = []
         for shard in partitionShards {
             let context = ShareContext(
                 shard: shard,
@@ -49,7 +50,17 @@ package final class ShareService: Sendable {
                 deadLetters: sink,
                 archiveHold: hold
             )
-            shards.append(await ShareShard.attach(context, samples, monitor, to: shard))
+            let shares = await ShareShard.attach(context, samples, monitor, to: shard)
+            shards.append(shares)
+            retentions.append(
+                await QueueRetention.attach(
+                    context,
+                    shares,
+                    staticConfigs: settings.brokerConfigs,
+                    metrics: metrics,
+                    to: shard
+                )
+            )
         }
         self.shards = shards
         archiveHold = hold
@@ -65,6 +76,7 @@ package final class ShareService: Sendable {
         calls.register(server)
         calls.register(waitingJobs)
         calls.register(sink)
+        calls.register(SpaceShortageCall(shards: retentions))
         self.sink = sink
     }
 }
