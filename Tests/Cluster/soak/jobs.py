@@ -158,7 +158,7 @@ class Queue(Load):
 
     def write(self):
         self.producer.poll(0)
-        # The backlog must stay within the topic's retention, however slow the nodes are.
+        # Retention waits for the backlog, which must not grow however slow the nodes are.
         for _ in range(3 if self.sent - self.done < 3_000 and len(self.producer) < 1_000 else 0):
             number = self.sent
             due = {"due": b"%d" % (time.time() * 1000 + 500)} if number % 20 == 3 else {}
