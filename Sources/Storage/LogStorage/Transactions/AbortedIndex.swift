@@ -118,6 +118,9 @@ package struct AbortedIndex: Sendable, Equatable {
 
 extension RandomAccessCollection where Index == Int {
     /// Binary search for the first element that `isReached` holds for, as it does for all after it.
+    ///
+    /// Inlined: unspecialized, it allocates at every step.
+    @inlinable @inline(__always)
     package func firstPlace(where isReached: (Element) -> Bool) -> Int {
         var (low, high) = (startIndex, endIndex)
         while low < high {
