@@ -1,6 +1,7 @@
 """`chronik` and `chronik-bench` with share groups, and sending dead letters back."""
 
 import json
+import os
 import pathlib
 import signal
 import subprocess
@@ -130,10 +131,27 @@ def test_requeue_sends_each_letter_once_and_names_those_it_cannot(broker, chroni
     assert values(chronik, "mail") == ["a", "c", "d"]
 
 
+def test_a_letter_that_was_requeued_alone_is_left_out_later(broker, chronik):
+    chronik.run("topic", "create", "single", "dlq.single")
+    write_letters(broker, "dlq.single", *[("single", value, {}) for value in "abcd"],
+                  ("single", "e", {"group": "h"}), ("single", None, {}))
+    requeue = ["group", "requeue", "g", "--from", "dlq.single", "--yes"]
+    for place in ["0:2", "0:0"]:
+        assert chronik.json(*requeue, "--letter", place) == [{"topic": "single", "letters": 1}]
+    for place, text in [("0:2", "add --again"), ("0:4", "has no letter"), ("0:5", "has no copy"),
+                        ("0:6", "has no letter"), ("1:0", "has no partition 1")]:
+        assert text in chronik.run(*requeue, "--letter", place, code=1).stderr
+    assert "as in 0:17" in chronik.run(*requeue, "--letter", "2", code=64).stderr
+    chronik.run(*requeue, code=1)
+    chronik.run(*requeue, "--letter", "0:1", "--again")
+    assert chronik.json(*requeue) == []
+    assert values(chronik, "single") == ["c", "a", "b", "d", "b"]
+
+
 def test_requeue_stops_at_a_refused_letter_and_resumes_there(broker, chronik):
     chronik.run("topic", "create", "small", "--config", "max.message.bytes=1000")
     chronik.run("topic", "create", "dlq.small")
-    large = "x" * 2000
+    large = os.urandom(2000).hex()
     write_letters(broker, "dlq.small", ("small", "a", {}), ("small", large, {}),
                   ("small", "b", {}), ("gone", "c", {}), ("small", "d", {}))
     requeue = ["group", "requeue", "g", "--from", "dlq.small", "--yes"]

@@ -242,7 +242,7 @@ def test_plans_name_the_risk_and_an_unclean_election_ends_the_wait(cluster_facto
     assert "write_caching" not in ask(cluster, "topic describe t")
     refused = run(cluster, "config set --topic t write.caching=true", code=1)
     assert RISK in refused
-    assert "includes dead letters" in refused
+    assert "Dead letters are synced" in refused
     edit = {"name": "write.caching", "value": "true"}
     change = {"topic": "t", "configuration": [edit], "dry_run": True}
     caller = Caller(cluster.node(1).admin_address)

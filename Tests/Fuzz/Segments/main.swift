@@ -7,7 +7,10 @@ FuzzProgram.run(seeds: SegmentSeeds.all) { bytes in
     case .compaction: CompactionDecisions.check(&input)
     case .segment: DamagedSegment.check(&input)
     case .snapshot: ForgedSnapshot.check(&input)
-    case .batch: ThinnedBatch.check(&input)
+    case .batch:
+        var copy = input
+        ThinnedBatch.check(&input)
+        LetteredBatch.check(&copy)
     case .aborted: ForgedAbortedFile.check(&input)
     case .eviction: ForgedEviction.check(&input)
     case .shares: ForgedShareCommands.check(&input)

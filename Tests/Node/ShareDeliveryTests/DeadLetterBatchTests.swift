@@ -1,75 +1,232 @@
 import Bytes
 import Compression
 import KafkaProtocol
+import Partitions
 import Testing
 
 @testable import LogStorage
 @testable import ShareDelivery
 
 @Suite struct DeadLetterBatchTests {
-    private func letters(
-        _ offsets: Range<Int64>,
-        in rig: QueueRig,
+    private static let prefix = "__dlq.errors."
+
+    private func format(
+        from source: String = "jobs",
+        to target: String = "dlq",
         copies: Bool = true,
         maxBytes: Int = 1 << 20
-    ) -> (batch: RecordBatch, settled: [ShareUpdate]) {
-        let source = TopicPartition(topic: "jobs", partition: 3)
-        return DeadLetterBatch.make(
-            for: [ShareUpdate(offsets, .archiving(deliveries: 2, .rejected))],
-            from: rig.excerpt(from: offsets.lowerBound).batches,
-            .init(source: source, group: "a:b", copiesRecords: copies, maxBytes: maxBytes),
-            decoder: RecordDecoder(),
-            now: 5
+    ) -> DeadLetter.Format {
+        .init(
+            source: TopicPartition(topic: source, partition: 3),
+            group: "a:b",
+            target: target,
+            maxBytes: maxBytes,
+            copiesRecords: copies,
+            copiesExpiredJobs: true,
+            timestamp: 5
         )
+    }
+
+    private func batch(
+        _ keys: [String],
+        at offset: Int64 = 0,
+        value: ByteSlice = ByteSlice("v"),
+        headers: [DeadLetter.Header] = [],
+        codec: Codec = .none
+    ) -> RecordBatch {
+        var builder = RecordBatchBuilder(baseTimestamp: 1)
+        for key in keys { builder.append(key: ByteSlice(key), value: value, headers: headers) }
+        let batch = builder.finish(compressedBy: Compressor(codec))
+        batch.assign(baseOffset: Offset(offset), leaderEpoch: LeaderEpoch(0))
+        return batch
+    }
+
+    /// Bytes that no codec shortens.
+    private func noise(_ count: Int) -> ByteSlice {
+        var state: UInt64 = 1
+        return ByteSlice(
+            (0..<count).map { _ in
+                state = state &* 6_364_136_223_846_793_005 &+ 1
+                return UInt8(state >> 56)
+            }
+        )
+    }
+
+    private func round(
+        _ offsets: Range<Int64>,
+        of batches: [RecordBatch],
+        _ format: DeadLetter.Format,
+        cause: ArchiveCause = .rejected,
+        preserved: [Int64: String] = [:]
+    ) -> [DeadLetterBatch] {
+        DeadLetterRound.batches(
+            for: [ShareUpdate(offsets, .archiving(deliveries: 2, cause))],
+            from: batches.map { DataBatch($0) },
+            format,
+            preserved: preserved,
+            decoder: RecordDecoder(limit: 8 << 20)
+        )
+    }
+
+    private func letters(in round: [DeadLetterBatch]) throws -> [Record] {
+        try round.compactMap(\.batch).flatMap { try RecordBatch.validated($0.bytes).records() }
     }
 
     private func headers(of record: Record) -> [String] {
         record.headers.map { "\($0.key)=\(String(decoding: $0.value?.array ?? [], as: UTF8.self))" }
     }
 
+    private func field(_ name: String, of record: Record) -> String? {
+        record.headers.last { $0.key == Self.prefix + name }?.value
+            .map { String(decoding: $0.array, as: UTF8.self) }
+    }
+
     @Test(arguments: [false, true])
     func `a letter has the record's headers, and then where it came from`(copies: Bool) throws {
-        var rig = QueueRig()
-        rig.append(keys: ["x", "y", "z"], headers: [("trace", ByteSlice("1"))], codec: .gzip)
-        let (batch, settled) = letters(1..<2, in: rig, copies: copies)
-        let records = try RecordBatch.validated(batch.bytes).records()
-        #expect(settled == [ShareUpdate(1..<2, .deadLettered)])
+        let jobs = batch(["x", "y", "z"], headers: [("trace", ByteSlice("1"))], codec: .gzip)
+        let written = round(1..<2, of: [jobs], format(copies: copies))
+        let records = try letters(in: written)
+        #expect(written.flatMap(\.settled) == [ShareUpdate(1..<2, .deadLettered)])
         #expect(records.map(\.key) == [copies ? ByteSlice("y") : nil])
         let context = [
             "topic=jobs", "partition=3", "offset=1", "group=a:b", "delivery.count=2",
             "message=rejected by a member",
         ]
-        #expect(headers(of: records[0]) == ["trace=1"] + context.map { "__dlq.errors." + $0 })
+        #expect(headers(of: records[0]) == ["trace=1"] + context.map { Self.prefix + $0 })
+    }
+
+    @Test func `an expired job is copied although other letters are not`() throws {
+        let records = try letters(
+            in: round(0..<1, of: [batch(["x"])], format(copies: false), cause: .expired)
+        )
+        #expect(records.map(\.value) == [ByteSlice("v")])
+        #expect(field("message", of: records[0]) == "retention could not keep it any longer")
     }
 
     @Test func `scenario 54: a rejected range that exceeds the target's limit is split`() throws {
-        var rig = QueueRig()
-        rig.append(keys: (0..<400).map { "\($0)" }, valueBytes: 10_000, codec: .zstd)
-        var keys: [ByteSlice?] = []
+        let value = ByteSlice([UInt8](repeating: 7, count: 10_000))
+        let jobs = batch((0..<400).map { "\($0)" }, value: value, codec: .zstd)
+        var (keys, rounds) = ([ByteSlice?](), 0)
         while keys.count < 400 {
-            let (batch, settled) = letters(Int64(keys.count)..<400, in: rig, maxBytes: 100_000)
-            #expect(batch.bytes.count <= 100_000 && settled[0].offsets.count == batch.recordCount)
-            keys += try batch.records().map(\.key)
+            let written = round(Int64(keys.count)..<400, of: [jobs], format(maxBytes: 100_000))
+            for one in written {
+                let batch = try #require(one.batch)
+                #expect(batch.bytes.count <= 100_000)
+                #expect(one.settled[0].offsets.count == batch.recordCount)
+            }
+            keys += try letters(in: written).map(\.key)
+            rounds += 1
         }
         #expect(keys == (0..<400).map { ByteSlice("\($0)") })
+        #expect(rounds == 2)
     }
 
     @Test func `scenario 54: a record that expands beyond the target's limit is compressed again`()
         throws
     {
-        var rig = QueueRig()
-        rig.append(keys: ["a", "b"], valueBytes: 5 << 20, codec: .zstd)
-        let (batch, _) = letters(0..<2, in: rig)
-        #expect(batch.bytes.count < 1 << 20)
-        #expect(try batch.records().map(\.value?.count) == [5 << 20])
+        let value = ByteSlice([UInt8](repeating: 7, count: 5 << 20))
+        let written = round(0..<1, of: [batch(["a"], value: value, codec: .zstd)], format())
+        #expect(try #require(written[0].batch).bytes.count < 1 << 20)
+        #expect(try letters(in: written).map(\.value?.count) == [5 << 20])
+    }
+
+    @Test(arguments: [Codec.none, .gzip])
+    func `a job that just fits the target's limit keeps its value`(codec: Codec) throws {
+        let job = batch(["a"], value: noise(5_000), codec: codec)
+        let written = round(0..<1, of: [job], format(maxBytes: job.bytes.count))
+        #expect(try letters(in: written).map(\.value) == [noise(5_000)])
+        #expect(written[0].isOversized && written[0].incidents.isEmpty)
+    }
+
+    @Test func `a job that is too large loses its value, then its headers, then its key`() throws {
+        let job = batch(
+            [String(repeating: "k", count: 2_000)],
+            value: noise(9_000),
+            headers: [("h", noise(4_000))]
+        )
+        for (maxBytes, hasHeader, hasKey) in [
+            (7_000, true, true), (3_000, false, true), (0, false, false),
+        ] {
+            var format = format(maxBytes: maxBytes)
+            format.compressor = Compressor(.none)
+            let written = round(0..<2, of: [job, batch(["b"], at: 1)], format)
+            let records = try letters(in: written)
+            #expect(records.map { field("offset", of: $0) } == ["0", "1"])
+            #expect(records[0].value == nil && (records[0].key != nil) == hasKey)
+            #expect(records[0].headers.contains { $0.key == "h" } == hasHeader)
+            #expect(field("incomplete", of: records[0]) == "size")
+            #expect(field("message", of: records[0])?.hasSuffix("too large for this topic") == true)
+            #expect(written[0].incidents[.tooLarge]?.count == 1)
+        }
     }
 
     @Test func `a record that the log no longer has still gets its letter`() throws {
-        var rig = QueueRig()
-        for key in ["a", "b", "c"] { rig.append(keys: [key]) }
-        rig.batches = [rig.batches[1]]
-        let records = try letters(0..<3, in: rig).batch.records()
+        let records = try letters(in: round(0..<3, of: [batch(["b"], at: 1)], format()))
         #expect(records.map(\.key) == [nil, ByteSlice("b"), nil])
-        #expect(headers(of: records[2]).last?.hasSuffix("no longer has the record") == true)
+        #expect(field("message", of: records[2])?.hasSuffix("no longer has the record") == true)
+    }
+
+    @Test func `a round ends although millions of letters are owed`() {
+        let written = round(0..<5_000_000, of: [], format())
+        #expect(written.compactMap(\.batch).reduce(0) { $0 + $1.bytes.count } <= 2 << 20)
+        #expect(written.flatMap(\.settled).reduce(0) { $0 + $1.offsets.count } > 5_000)
+    }
+
+    @Test(arguments: [Codec.none, .zstd])
+    func `the bytes of an unreadable batch are in one letter`(codec: Codec) throws {
+        let bad = batch(["a", "b", "c"]).replacingPayload(with: noise(100), codec: codec)
+        let first = round(0..<2, of: [bad], format())
+        let second = round(2..<3, of: [bad], format(), preserved: first[0].preserved)
+        let records = try letters(in: first + second)
+        #expect(records.map(\.value) == [bad.bytes, nil, nil])
+        #expect(records.allSatisfy { field("incomplete", of: $0) == "unreadable" })
+        #expect(field("message", of: records[2])?.hasSuffix("the letter for offset 0") == true)
+        #expect(try letters(in: round(0..<1, of: [bad], format(copies: false)))[0].value == nil)
+    }
+
+    @Test func `an unreadable batch that is too large is tried once`() throws {
+        let bad = batch(["a", "b"]).replacingPayload(with: noise(9_000), codec: .zstd)
+        let written = round(0..<2, of: [bad], format(maxBytes: 2_000))
+        let message =
+            "rejected by a member; its batch cannot be read (it cannot be decompressed), and is too"
+            + " large for this topic"
+        #expect(try letters(in: written).map { field("message", of: $0) } == [message, message])
+        #expect(written.map(\.isOversized) == [true, false])
+    }
+
+    /// How many letters a job gets, if it is rejected in each topic and sent on to the next.
+    private func chainLength(_ topics: [String], of job: RecordBatch) -> Int {
+        var record = job
+        for (count, (source, target)) in zip(topics, topics.dropFirst()).enumerated() {
+            let written = round(0..<1, of: [record], format(from: source, to: target))[0]
+            guard let letter = written.batch else {
+                #expect(written.settled == [ShareUpdate(0..<1, .discarded)])
+                #expect(written.incidents[.circle]?.count == 1)
+                return count
+            }
+            record = letter
+        }
+        return topics.count - 1
+    }
+
+    @Test func `a circle is broken, and a chain is not`() {
+        let job = batch(["a"])
+        #expect(chainLength(["jobs", "x", "x"], of: job) == 1)
+        #expect(chainLength(["x", "x", "x"], of: job) == 1)
+        #expect(chainLength(["jobs", "x", "y", "z", "x"], of: job) == 3)
+        #expect(chainLength(["y", "x", "y", "x"], of: job) == 2)
+        #expect(chainLength(["jobs", "retry", "parked"], of: job) == 2)
+        #expect(chainLength((0..<30).map { "t\($0)" }, of: job) == 16)
+    }
+
+    @Test func `a producer's headers do not make a job pass for a letter`() throws {
+        let forged = [DeadLetter.Header](
+            repeating: (Self.prefix + "topic", ByteSlice("y")),
+            count: 20
+        )
+        let job = batch(["a"], headers: forged)
+        #expect(chainLength(["x", "x"], of: job) == 1)
+        #expect(chainLength(["jobs", "x", "y"], of: job) == 2)
+        #expect(try letters(in: round(0..<1, of: [job], format()))[0].headers.count == 6)
     }
 }
