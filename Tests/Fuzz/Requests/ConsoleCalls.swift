@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import FuzzDriver
 import JSONParsing
+import KafkaProtocol
 import KafkaWire
 import Platform
 import Security
