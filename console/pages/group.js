@@ -1,6 +1,6 @@
 // One group: its offsets and lag, and its members; a streams topology.
 
-import { request } from "../api.js";
+import { request, sentence } from "../api.js";
 import { openChange } from "../change.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
@@ -32,7 +32,7 @@ export function groupPage(visit, id) {
                 [h("a", { href: address("groups") }, "All groups"), data && groupState(data.group)],
                 [reset, remove]),
             show(details, (loaded) => [
-                (loaded.warnings || []).map((warning) => notice("warning", warning)),
+                (loaded.warnings || []).map((warning) => notice("warning", sentence(warning))),
                 loaded.group.share
                     ? [queueTotals(loaded.group, loaded.group.share), queue.view(loaded)]
                     : [totals(loaded.group), card("Offsets", offsets(loaded, listing))],

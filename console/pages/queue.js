@@ -24,8 +24,8 @@ const REASONS = { delay: "Delay", backoff: "Back-off", key: "Behind its key" };
 /** @param {Api.Group} group @param {Api.ShareFigures} share */
 export const queueTotals = (group, share) => tiles([
     ["Backlog", format.count(group.lag), `oldest ${format.seconds(group.lag_seconds)}`],
-    ["Ready", format.count(share.ready), `${format.count(share.in_flight)} in flight`],
-    ["Waiting", format.count(share.waiting), `${format.count(share.redeliveries)} redeliveries`],
+    ["Ready", format.count(share.ready), `with ${format.count(share.in_flight)} in flight`],
+    ["Waiting", format.count(share.waiting), `${format.count(share.redeliveries)} redelivered`],
     ["Dead letters", format.count(share.dead_letters), `${format.count(share.archiving)} owed`],
     ["Expired", format.count(share.expired), `${format.count(share.discarded)} discarded`],
     ["Members", format.count(group.members), "share group"],
@@ -147,14 +147,14 @@ export class QueueTabs {
                         cell: (job) =>
                             (job.key === undefined ? muted(format.UNKNOWN) : preview(job.key)),
                     },
-                    { title: "Waits for", cell: (job) => badge(REASONS[job.reason]) },
+                    { title: "Reason", cell: (job) => badge(REASONS[job.reason]) },
                     { title: "Due", cell: (job) => h("time", {}, format.dateTime(job.due_ms)) },
                     {
                         title: "Deliveries", kind: "number",
                         cell: (job) => format.count(job.deliveries),
                     },
                 ]),
-            (jobs.length > 0 || isOfOne) && h("div.pager", {},
+            (total !== 0 || jobs.length > 0 || isOfOne) && h("div.pager", {},
                 h("span", {}, `${format.plural(jobs.length, "job")} of ${format.count(total)}, `
                     + "the lowest offsets of each partition first"),
                 isOfOne && h("a", { href: this.address({ tab: "waiting_jobs" }) },
@@ -173,17 +173,18 @@ export class QueueTabs {
         return [
             problems.map((one) =>
                 notice("warning", `Partition ${one.partition}: ${one.message}`)),
+            h("div.pager.above", {},
+                h("span", {}, "In ", topicLink(topic), ", newest first"),
+                mayRequeue && action("Requeue all…", () => this.requeue({}))),
             letters.length > 0
                 ? this.letterTable(topic, letters, mayRequeue)
                 : placeholder("empty", "No dead letters", older
                     ? "The group has none among the records that were scanned. Look further back."
                     : `The topic holds ${isNewest ? "none" : "no older ones"} of this group.`),
-            h("div.pager", {},
-                h("span", {}, `${format.plural(letters.length, "letter")} in `, topicLink(topic),
-                    ", newest first"),
+            (older || !isNewest) && h("div.pager", {},
+                h("span", {}, `${format.plural(letters.length, "letter")} on this page`),
                 !isNewest && action("Newest", turn("")),
-                older && action("Older", turn(older)),
-                mayRequeue && action("Requeue all…", () => this.requeue({}))),
+                older && action("Older", turn(older))),
         ];
     }
 
@@ -214,7 +215,7 @@ export class QueueTabs {
                 },
                 { title: "Key", cell: ({ record }) => preview(record.key) },
                 {
-                    title: "Source",
+                    title: "Source", isWide: true,
                     cell: ({ source }) => (source ? recordLink(source) : muted(format.UNKNOWN)),
                 },
                 {

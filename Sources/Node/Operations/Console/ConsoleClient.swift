@@ -58,15 +58,18 @@ struct ConsoleClient: Sendable {
         Access(caller.kind == .token ? nil : control, client: caller.identity, api: api)
     }
 
+    /// `name` is for a resource that the caller has not named itself, but may know.
     func require(
         _ operation: AclOperation,
         on resource: AclResource,
+        named name: String? = nil,
         for api: APIKey
     ) throws(ConsoleError) {
         guard let denial = access(api).denial(of: operation, on: resource) else { return }
         throw ConsoleError(
             403,
             "\(caller.identity.principal.description.wireText) is \(denial.message)"
+                + (name.map { " '\($0.wireText.prefix(300))'" } ?? "")
         )
     }
 

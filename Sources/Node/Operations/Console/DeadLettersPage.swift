@@ -13,13 +13,17 @@ struct DeadLettersPage {
 
     let client: ConsoleClient
 
-    /// The name is a part of the group's configuration.
+    /// The caller must be allowed to read it, and the configuration that names it.
     func topic(of group: String) throws(ConsoleError) -> String? {
         try client.requireDataAccess()
         try client.require(.describeConfigs, on: .group(group), for: .describeConfigs)
-        return client.image
-            .shareGroupConfiguration(group, staticBroker: client.sources.staticConfigs)
-            .deadLetterTopic
+        let configuration = client.image.shareGroupConfiguration(
+            group,
+            staticBroker: client.sources.staticConfigs
+        )
+        guard let name = configuration.deadLetterTopic else { return nil }
+        try client.require(.read, on: .topic(name), named: name, for: .fetch)
+        return name
     }
 
     func list(_ parameters: ConsoleParameters) async throws(ConsoleError) -> JSONValue {

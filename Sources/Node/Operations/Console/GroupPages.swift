@@ -139,7 +139,7 @@ struct GroupPages {
                 "group": json(of: group), "members": listed.map(JSONValue.array) ?? .null,
                 "topology": described?.topology ?? .null,
                 "offsets": .array(Self.offsets(of: group, owners, logs)),
-                "warnings": warnings.map { .array($0.map(JSONValue.wire)) } ?? .null,
+                "warnings": warnings.map { .array($0.map(JSONValue.string)) } ?? .null,
                 "may_reset": .bool(mayReset),
                 "may_delete": .bool(client.may(.delete, on: .group(summary.id))),
                 "missing_nodes": .integers(client.missingNodes),

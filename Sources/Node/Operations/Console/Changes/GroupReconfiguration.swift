@@ -49,7 +49,7 @@ struct GroupReconfiguration: ConsoleChange {
             configs: configs,
             topics: groups.flatMap(\.topics),
             staticBroker: client.sources.staticConfigs
-        ).map(\.message.wireText)
+        ).map(\.message)
         if !isComplete {
             warnings.append("The group's coordinator did not respond; its topics are not checked.")
         }

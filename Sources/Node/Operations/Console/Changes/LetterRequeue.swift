@@ -37,7 +37,8 @@ struct LetterRequeue: ConsoleChange {
             throw ConsoleError(409, "the group has no errors.deadletterqueue.topic.name")
         }
         let topic = try client.topic(name, for: .read, .fetch)
-        try client.require(.read, on: .group(Requeue.progressGroup(of: group)), for: .offsetCommit)
+        let holder = Requeue.progressGroup(of: group)
+        try client.require(.read, on: .group(holder), named: holder, for: .offsetCommit)
         let requests = RequeueRequests(client, topic: topic)
         let requeue = Requeue(group, skipsMissing: false, over: requests)
         do {
@@ -134,7 +135,7 @@ struct LetterRequeue: ConsoleChange {
         }
         var details: [String] = []
         for (name, count) in counts.sorted(by: { $0.key < $1.key }) {
-            try client.require(.write, on: .topic(name), for: .produce)
+            try client.require(.write, on: .topic(name), named: name, for: .produce)
             guard client.image.topic(name) != nil else {
                 throw ConsoleError(
                     409,
