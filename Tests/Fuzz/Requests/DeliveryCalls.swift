@@ -2,9 +2,9 @@ import Bytes
 import Coordinators
 import FuzzDriver
 import KafkaWire
-import ShareDelivery
 
 @testable import Links
+@testable import ShareDelivery
 
 /// The delivery state that a link reads from its source, and hands to other nodes.
 enum DeliveryCalls {
@@ -14,6 +14,9 @@ enum DeliveryCalls {
         }
         if let uses = try? ShareGroupUses(decoding: payload) {
             require((try? ShareGroupUses(decoding: uses.encoded())) == uses, "\(uses)")
+        }
+        if let request = try? SpaceShortageCall.Request(decoding: payload) {
+            require(request.encoded() == payload, "\(request)")
         }
         var reader = ByteReader(payload)
         let kafkas = (try? KafkaShareStates.readResponse(from: &reader))?.values.map {
@@ -55,6 +58,7 @@ enum DeliveryCalls {
             [2], number(4), number(6), [2, 0, 1, 0], [0, 0, 0],
         ]
         return [
+            ("delivery-shortage", SpaceShortageCall.Request(groupID: 4, before: 9).encoded().array),
             ("delivery-state", state.encoded().array),
             ("delivery-packed", packed.encoded().array),
             ("delivery-import", asked.encoded().array),

@@ -101,6 +101,40 @@ import Testing
         try fixture.checkAll()
     }
 
+    @Test(arguments: [(0, -1), (-1, 1)] as [(Int64, Int64)])
+    func `no limit moves the start past a hold, and a deletion does`(
+        bytes: Int64,
+        milliseconds: Int64
+    ) throws {
+        let fixture = try fixture(retentionBytes: bytes, retentionMilliseconds: milliseconds)
+        let log = fixture.log
+        log.holdRetention { max($0, Offset(6)) }
+        #expect(
+            log.visibleStart(retainingBytes: bytes, milliseconds: milliseconds, now: 99_000)
+                == Offset(6)
+        )
+        #expect(
+            log.unheldStart(retainingBytes: bytes, milliseconds: milliseconds, now: 99_000)
+                >= Offset(16)
+        )
+        #expect(try retain(fixture, now: 99_000))
+        #expect(log.logStartOffset == Offset(6) && logNames(fixture).first == LogFixture.name(4))
+        #expect(try !retain(fixture, now: 99_000))
+        log.deleteRecords(before: Offset(9))
+        #expect(try retain(fixture, now: 99_000))
+        #expect(log.logStartOffset == Offset(9) && logNames(fixture).first == LogFixture.name(8))
+    }
+
+    @Test func `a hold keeps records that are in memory alone`() throws {
+        let fixture = try LogFixture(configuration: LogConfiguration(retentionMilliseconds: 1))
+        fixture.append(count: 10)
+        fixture.log.holdRetention { max($0, Offset(7)) }
+        #expect(try retain(fixture, now: 99_000))
+        try fixture.reopen()
+        #expect(fixture.log.logStartOffset == Offset(7) && fixture.log.logEndOffset == Offset(10))
+        #expect(try fixture.read(from: 7)?.bytes.isEmpty == false)
+    }
+
     @Test func `a record from the future keeps no others`() throws {
         let fixture = try LogFixture(
             configuration: LogConfiguration(
