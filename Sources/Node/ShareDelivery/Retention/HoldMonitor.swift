@@ -67,8 +67,10 @@ final class HoldMonitor: @unchecked Sendable {
 
     /// Watches the replica from now on, if a group holds anything back in it.
     func watch(_ hold: PartitionHold) {
-        guard !HeldJobs(hold, context).groups.isEmpty else { return }
-        watched[hold.partition.groupID] = hold
+        let groupID = hold.partition.groupID
+        // One that is watched needs a check also to end its warning.
+        guard watched[groupID] != nil || !HeldJobs(hold, context).groups.isEmpty else { return }
+        watched[groupID] = hold
         scheduleCheck(after: 0)
     }
 
