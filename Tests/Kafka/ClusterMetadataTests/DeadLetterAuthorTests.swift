@@ -1,0 +1,108 @@
+import KafkaProtocol
+import Security
+import Testing
+
+@testable import ClusterMetadata
+
+/// Who the metadata holds responsible for a group's dead letters.
+@Suite struct DeadLetterAuthorTests {
+    private static let target = "errors.deadletterqueue.topic.name"
+    private static let copies = "errors.deadletterqueue.copy.record.enable"
+
+    private var cluster = Cluster()
+
+    init() { start(at: .level4) }
+
+    private mutating func start(at level: FeatureLevel) {
+        var image = Cluster().image
+        image.replay(.featureLevel(level))
+        cluster.controller = MetadataController(
+            settings: .init(nodeID: 1, clusterID: Cluster.clusterID),
+            committed: image
+        )
+    }
+
+    /// Through the bytes between nodes; without a user, as a link does.
+    @discardableResult
+    private mutating func set(
+        _ key: String,
+        _ value: String?,
+        as user: String?,
+        validateOnly: Bool = false
+    ) throws -> MetadataAnswer {
+        let change = MetadataCommand.ConfigAlteration(key, value.map { .set($0) } ?? .delete)
+        var command = MetadataCommand(
+            .alterEntityConfigs(.group("g"), [change], validateOnly: validateOnly)
+        )
+        if let user { (command.principal, command.host) = ("User:\(user)", "::1") }
+        return cluster.controller.handle(try MetadataCommand(decoding: command.encoded())).answer
+    }
+
+    private var authors: [String]? {
+        cluster.image.deadLetterAuthors(of: "g")?.map(\.principal.name)
+    }
+
+    @Test mutating func `whoever names the topic or adds copies is kept, until it is named again`()
+        throws
+    {
+        try set(Self.copies, "false", as: "early")
+        try set(Self.target, "dlq.g", as: "alice")
+        try set("share.ordering", "key", as: "bob")
+        try set(Self.target, "dlq.g", as: "bob", validateOnly: true)
+        #expect(authors == ["alice"])
+        try set(Self.copies, nil, as: "bob")
+        #expect(authors == ["alice", "bob"])
+        try set(Self.copies, " TRUE", as: "carol")
+        try set(Self.copies, nil, as: "dave")
+        #expect(authors == ["alice", "carol"])
+        try set(Self.target, "dlq.g", as: "erin")
+        #expect(authors == ["erin"])
+        try set(Self.target, "", as: "erin")
+        #expect(authors == nil && cluster.image.entityConfigs.deadLetterAuthors.count == 0)
+    }
+
+    @Test mutating func `a snapshot has the author, and clients neither see nor set it`() throws {
+        try set(Self.target, "dlq.g", as: "CN=a b")
+        let restored = try MetadataImage(
+            log: MetadataRecord.snapshot(of: cluster.image, at: .init(index: 9, term: 1))
+        )
+        let author = ClientIdentity(principal: Principal(user: "CN=a b"), host: "::1", listener: "")
+        #expect(restored.deadLetterAuthors(of: "g") == [author])
+        #expect(restored.configs(of: .group("g")) == [Self.target: "dlq.g"])
+        for key in DeadLetterAuthors.keys {
+            let forged = try set(key, "::1 User:root", as: "alice")
+            #expect(forged != .outcomes([.done]))
+            try set(key, nil, as: "alice")
+        }
+        #expect(authors == ["CN=a b"])
+    }
+
+    @Test mutating func `a link, a long name and an earlier level leave the author unknown`() throws
+    {
+        let long = String(repeating: "n", count: 600)
+        for (key, value, user) in [
+            (Self.target, "dlq.other", nil), (Self.copies, "true", nil),
+            (Self.target, "dlq.g", long),
+        ] as [(String, String, String?)] {
+            try set(Self.target, "dlq.g", as: "alice")
+            try set(key, value, as: user)
+            #expect(authors == nil)
+        }
+        start(at: .level3)
+        try set(Self.target, "dlq.g", as: "alice")
+        #expect(authors == nil && cluster.image.deadLetterTopic(of: "g") == "dlq.g")
+    }
+
+    @Test mutating func `demanding Read needs level 4, and holds for the whole cluster`() {
+        let changes = [
+            MetadataCommand.ConfigAlteration(DeadLetterKeys.requireReadName, .set("true"))
+        ]
+        let ofOne = cluster.run(.alterEntityConfigs(.broker(1), changes, validateOnly: false))
+        #expect(ofOne != .outcomes([.done]) && !cluster.image.deadLettersRequireRead)
+        for level in [FeatureLevel.level3, .level4] {
+            start(at: level)
+            cluster.run(.alterBrokerConfigs(changes, validateOnly: false))
+            #expect(cluster.image.deadLettersRequireRead == (level == .level4))
+        }
+    }
+}
