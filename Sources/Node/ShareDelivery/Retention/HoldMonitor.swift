@@ -213,6 +213,8 @@ final class HoldMonitor: @unchecked Sendable {
 
     private func drop(in hold: PartitionHold, before offset: Int64) {
         hold.droppedBefore = offset
+        // A mirror drops only what its source has deleted.
+        guard hold.partition.configuration.hasOwnRetention else { return }
         markIncomplete(hold.partition)
         dropLimiter.limited { suppressed in
             context.environment.log.error(
