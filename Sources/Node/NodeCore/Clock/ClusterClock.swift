@@ -21,6 +21,8 @@ package final class ClusterClock: Clock {
     package let system: any Clock
     /// The trusted time less the monotonic clock, in milliseconds.
     private let offset: Atomic<Int64>
+    /// What the reference is ahead of the trusted time, unless it has jumped.
+    private let lag = Atomic<Int64>(0)
     private let firstAge = Atomic(Int64.min)
     private let state = Mutex(State.starting)
     private let restoredTime = Mutex<Int64?>(nil)
@@ -48,6 +50,13 @@ package final class ClusterClock: Clock {
         if PlantedMistake.inForce == .wrongClockExpires { return wall }
         #endif
         return abs(wall - trusted) <= Self.precision ? wall : trusted
+    }
+
+    /// For due times: ``now`` without its slow catching up, which protects only from deletions.
+    package var present: Int64 {
+        let wall = system.wallMilliseconds
+        let reference = uptime + offset.load(ordering: .relaxed) + lag.load(ordering: .relaxed)
+        return abs(wall - reference) <= Self.precision ? wall : reference
     }
 
     /// For the timestamps of records: the system clock's time, unless that is behind.
@@ -101,6 +110,7 @@ package final class ClusterClock: Clock {
         let offsets = expected - uptime - limit...expected - uptime + limit
         state.withLock { state in
             offset.store(trusted.time - uptime, ordering: .relaxed)
+            lag.store(trusted.hasJumped ? 0 : trusted.reference - trusted.time, ordering: .relaxed)
             guard systemClock != .isUncompared else { return }
             state = trusted.isSettled ? .expiring(offsets) : .paused
         }

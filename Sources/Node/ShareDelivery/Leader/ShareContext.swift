@@ -36,7 +36,7 @@ final class ShareContext: @unchecked Sendable {
 
     var now: Moment {
         Moment(
-            wall: environment.clusterClock.now,
+            wall: environment.clusterClock.present,
             monotonic: loop.clock.monotonicNanoseconds / .milliseconds(1)
         )
     }

@@ -3,7 +3,7 @@ import Platform
 
 /// A reading of both clocks, in milliseconds: due times outlive a leader, and locks do not.
 struct Moment {
-    /// The cluster's time, which a jump of one system clock does not move.
+    /// The majority's clock, or the trusted time while that has jumped.
     var wall: Int64
     var monotonic: Int64
 }
