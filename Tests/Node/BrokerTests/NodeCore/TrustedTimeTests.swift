@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 import Testing
 
 @testable import ControlPlane
@@ -24,6 +25,18 @@ import Testing
         trusted = try TrustedTime(from: &reader)
         (now, self.error) = (now + length, error ?? self.error)
         trusted.resume(at: now + self.error)
+    }
+
+    @Test(arguments: [30 * minute, 2 * hour])
+    mutating func `due times follow a step of the clock at once, but no jump`(step: Int64) {
+        struct Stopped: Clock {
+            let monotonicNanoseconds: Int64 = 0
+            let wallMilliseconds: Int64
+        }
+        run(for: 0, error: step)
+        let clock = ClusterClock(Stopped(wallMilliseconds: now + step))
+        clock.set(to: trusted, systemClock: .isReference)
+        #expect(clock.now == now && clock.present == (step < Self.hour ? now + step : now))
     }
 
     @Test(arguments: [-400 * day, -2 * hour, 2 * hour, 400 * day])
