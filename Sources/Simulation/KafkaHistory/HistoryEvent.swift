@@ -153,6 +153,10 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case wrongDeliveryCount = "wrong delivery count"
         case keyOrder = "key out of order"
         case deliveredEarly = "delivered early"
+        case expiredEarly = "expired early"
+        case waitTooLong = "wait too long"
+        case lastAttemptShared = "last attempt not alone"
+        case deadLetterCircle = "dead letters in a circle"
         // Those of a link.
         case mirrorDiffers = "mirror differs"
         case wrongPromotion = "wrong promotion"

@@ -1,4 +1,6 @@
 import KafkaHistory
+import Platform
+import ShareDelivery
 import Testing
 
 @testable import ClusterSimulation
@@ -18,6 +20,54 @@ extension ClusterSimulationTests {
             }
         }
         #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+    }
+
+    /// Plays the first seed that draws such queues, without faults, until each mark is reached.
+    private func playQueues(
+        reaching marks: [CoverageMark],
+        where fits: (SharePlan, ClusterShape) -> Bool
+    ) throws {
+        let plans = (1...2_000).lazy.map { seed in
+            var plan = ClusterPlan(seed: seed, faults: [])
+            plan.hasShareGroups = true
+            return plan
+        }
+        let found = plans.first { plan in
+            let world = ClusterWorld(plan, tell: nil)
+            return world.shares.map { fits($0, world.shape) } ?? false
+        }
+        let outcome = ClusterRun.play(try #require(found)) { world, _ in
+            for mark in marks { world.expect("\(mark.rawValue) is reached") { mark.count > 0 } }
+        }
+        #expect(outcome.violations == [], "\(outcome.lastEvents.joined(separator: "\n"))")
+    }
+
+    @Test func `a deserted queue's jobs become dead letters, also those at the size limit`() throws
+    {
+        let marks: [CoverageMark] = [
+            .retentionHeld, .retentionBoundReached, .deadLetterOversized, .deadLetterReduced,
+        ]
+        try playQueues(reaching: marks) { plan, _ in
+            plan.queue.stranded == .deserted && plan.queue.maxLetterBytes == 1_500
+                && plan.groups[0].rules.deadLetters?.copiesRecords == true
+        }
+    }
+
+    @Test func `a compacted queue keeps its jobs, and its letters go in no circle`() throws {
+        try playQueues(reaching: [.compactionHeld, .deadLetterCircleBroken]) { plan, _ in
+            plan.queue.isCompacted && plan.groups[0].topics.contains(SharePlan.deadLetters)
+                && plan.groups[0].rules.delay > 0
+        }
+    }
+
+    @Test func `waiting jobs leave memory, and a timestamp that is ahead holds none`() throws {
+        let marks: [CoverageMark] = [
+            .shareRecordsDeferred, .shareDeferredReread, .shareKeySearched, .shareWaitCorrected,
+        ]
+        try playQueues(reaching: marks) { plan, shape in
+            shape.shareWaitingRecords == 4 && plan.queue.hasEarlyTimestamps
+                && plan.groups.contains { $0.rules.ordersByKey && $0.rules.delay > 0 }
+        }
     }
 
     @Test func `a share of the seeds has each workload, unless the faults are given`() {

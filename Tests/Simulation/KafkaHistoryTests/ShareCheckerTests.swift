@@ -22,7 +22,7 @@ struct ShareCheckerTests {
         var story = try ShareStory()
         story.end(accepting: 1, 2, 3)
         #expect(try story.rules() == [.recordNotSettled])
-        story.low = 1
+        story.remove(before: 1)
         #expect(try story.rules() == [])
     }
 
@@ -131,7 +131,7 @@ struct ShareCheckerTests {
     @Test(arguments: [false, true])
     func `one response has one record of a key`(ordersByKey: Bool) throws {
         var story = try ShareStory { $0.ordersByKey = ordersByKey }
-        story.low = 4
+        story.remove(before: 4)
         story.deliver(0, 1)
         #expect(try story.rules() == (ordersByKey ? [.keyOrder] : []))
     }
@@ -147,7 +147,7 @@ struct ShareCheckerTests {
     }
 
     @Test(arguments: [(0, 10, false), (0, 20, true), (3, 20, false), (3, 50, true)])
-    func `a record waits for the delay and for its header, while clocks are right`(
+    func `a record waits for the delay and for its header`(
         offset: Int,
         wait: Int,
         isRight: Bool
@@ -156,8 +156,6 @@ struct ShareCheckerTests {
         story.pass(Int64(wait))
         story.deliver(Int64(offset))
         #expect(try story.rules() == (isRight ? [] : [.deliveredEarly]))
-        story.history.fetches[0].wallMilliseconds = nil
-        #expect(try story.rules() == [])
     }
 
     @Test(arguments: [(0, 4, false), (2, 4, true), (0, 0, true)])

@@ -17,6 +17,7 @@ struct ShareStory {
     var records: [Record]
     /// The log's start in the end.
     var low: Int64 = 0
+    var removal = ShareSources.Removal()
     private(set) var now: Int64 = 0
     private let batch: RecordBatch
     private var letters: [ByteSlice] = []
@@ -47,6 +48,11 @@ struct ShareStory {
         rules.deadLetters = .init(topic: letterPlace.topic, partitions: 1, copiesRecords: true)
     }
 
+    /// Retention, which keeps records for 10 ms, has taken those before `offset`.
+    mutating func remove(before offset: Int64) {
+        (low, removal.minAges[Story.place.topic]) = (offset, 10)
+    }
+
     mutating func pass(_ milliseconds: Int64) { now += .milliseconds(milliseconds) }
 
     mutating func deliver(_ offsets: Int64..., count: Int = 1, session: Int = 1, term: UInt64 = 1) {
@@ -58,7 +64,7 @@ struct ShareStory {
             sentAt: sentAt,
             arrivedAt: now
         )
-        (fetch.term, fetch.wallMilliseconds) = (term, now / .milliseconds(1))
+        fetch.term = term
         fetch.deliveries = offsets.map { .init(records[Int($0)], count: count) }
         for offset in offsets { holders[offset] = history.fetches.count }
         history.fetches.append(fetch)
@@ -91,19 +97,31 @@ struct ShareStory {
         history.settledEnds[Story.place] = Int64(records.count)
     }
 
-    mutating func writeLetter(_ offset: Int, count: Int = 1, without omitted: String = "") {
-        let fields = [
-            ("topic", "t"), ("partition", "0"), ("offset", "\(offset)"), ("group", "g"),
-            ("delivery.count", "\(count)"), ("message", "failed"),
-        ]
+    mutating func expire(_ offset: Int, without omitted: String = "") {
+        let message = ("message", "retention could not keep it any longer")
+        writeLetter(offset, count: 0, without: omitted, adding: [message])
+    }
+
+    /// `omitted` is a header's name, or "value"; the fields in `more` replace the usual ones.
+    mutating func writeLetter(
+        _ offset: Int,
+        count: Int = 1,
+        without omitted: String = "",
+        adding more: [(String, String)] = []
+    ) {
+        let fields =
+            [
+                ("topic", "t"), ("partition", "0"), ("offset", "\(offset)"), ("group", "g"),
+                ("delivery.count", "\(count)"), ("message", "failed"),
+            ] + more
         let record = records[offset]
         let headers: [(key: String, value: ByteSlice?)] =
             record.headers.map { ($0.key, $0.value) }
             + fields.map { ("__dlq.errors." + $0, Self.bytes($1)) }
-        var builder = RecordBatchBuilder(baseTimestamp: 0)
+        var builder = RecordBatchBuilder(baseTimestamp: now / .milliseconds(1))
         builder.append(
             key: record.key,
-            value: record.value,
+            value: omitted == "value" ? nil : record.value,
             headers: headers.filter { $0.key != omitted }
         )
         let letter = builder.finish()
@@ -126,8 +144,11 @@ struct ShareStory {
         let sources = ShareSources(
             replicas.map { HistoryEvent(time: now, $0) },
             queued: [Story.place: Dictionary(uniqueKeysWithValues: sent)],
-            topics: [Story.place.topic, Self.letterPlace.topic]
+            topics: [Story.place.topic, Self.letterPlace.topic],
+            removal: removal
         )
+        var history = history
+        history.endedAt = now
         return Set(ShareChecker.check(history, sources).map(\.rule))
     }
 }

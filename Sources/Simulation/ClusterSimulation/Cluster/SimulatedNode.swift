@@ -4,6 +4,7 @@ import ClusterMetadata
 import Compression
 import ControlPlane
 import Coordinators
+import KafkaHistory
 import KafkaProtocol
 import Links
 import NodeCore
@@ -71,6 +72,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     var clockError: Int64 = 0 {
         didSet { platform?.wallOffsetMilliseconds += clockError - oldValue }
     }
+    private var pastClock = ClockError()
     /// Told what happens to it.
     var tell: (String) -> Void = { _ in }
 
@@ -103,6 +105,25 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     var isRunning: Bool { platform?.isOn == true }
     /// It is this node's code that runs now.
     var isInTurn: Bool { platform?.loops.contains(where: \.isCurrent) == true }
+
+    /// The worst that jumps and drift have done to its wall clock, in any of its processes.
+    ///
+    /// It leaves out the ``clockError``: only one node has that, so it must explain nothing.
+    var worstClock: ClockError {
+        var worst = pastClock
+        let now = simulation.clock.wallMilliseconds + clockError
+        worst.note(offset: (platform?.clock.wallMilliseconds ?? now) - now)
+        return worst
+    }
+
+    /// Each jump or drift of a running process's clock goes through here, so that ``worstClock`` has it.
+    func changeClock(_ change: (SimulatedPlatform) -> Void) {
+        pastClock = worstClock
+        if let platform { change(platform) }
+    }
+
+    /// Takes back the jumps of its wall clock, as a time server does.
+    func correctClock() { changeClock { $0.wallOffsetMilliseconds = clockError } }
 
     func start() {
         precondition(!isRunning, "node \(id) is started twice")
@@ -221,6 +242,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
 
     private func end(_ how: String, isClean: Bool = false) {
         onEnd?(isClean)
+        pastClock = worstClock
         platform?.end()
         (node, platform) = (nil, nil)
         state = isWiped ? .lost : .down
@@ -273,6 +295,8 @@ struct ClusterShape {
     var objectStorage: ObjectStoragePlan?
     var security: SecurityPlan?
     var hasRegistry = false
+    /// How many waiting jobs of a share group stay in memory; `nil` for the default.
+    var shareWaitingRecords: Int?
     /// `undo.retention.ms`; `nil` for the default, which outlasts the run.
     var undoRetention: Int64?
     /// Counts the clusters of a run; a restore begins the second, or it is a link's target.
@@ -337,6 +361,7 @@ struct ClusterShape {
         shape.directWrites = DirectWritePlan(plan)
         shape.segmentWrites = SegmentWritePlan(plan)
         if shape.segmentWrites.churns { shape.retentionCheckMilliseconds = 100 }
+        if plan.hasShareGroups == true { QueuePlan.adjust(&shape, for: plan) }
         return shape
     }
 
@@ -356,6 +381,7 @@ struct ClusterShape {
         broker.segmentWrites = segmentWrites.settings(of: id)
         broker.scrubIntervalMilliseconds = scrubIntervalMilliseconds
         broker.autoCreateTopics = false
+        if let shareWaitingRecords { broker.shareWaitingRecords = shareWaitingRecords }
         broker.retentionCheckMilliseconds = retentionCheckMilliseconds
         broker.brokerConfigs["compression.type"] = codec.map { "\($0)" }
         broker.brokerConfigs["undo.retention.ms"] = undoRetention.map { "\($0)" }

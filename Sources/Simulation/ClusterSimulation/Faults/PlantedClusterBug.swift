@@ -113,6 +113,14 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case keyOrderNotRebuilt = "key-order-not-rebuilt"
     case backoffForgotten = "backoff-forgotten"
     case abortedRecordsDelivered = "aborted-records-delivered"
+    case retentionIgnoresJobs = "retention-ignores-jobs"
+    case followerIgnoresJobs = "follower-ignores-jobs"
+    case compactionIgnoresJobs = "compaction-ignores-jobs"
+    case holdEndsBeforeLetter = "hold-ends-before-letter"
+    case oversizedLetterDropped = "oversized-letter-dropped"
+    case deferredRecordsForgotten = "deferred-records-forgotten"
+    case deferredKeyIgnored = "deferred-key-ignored"
+    case waitNotCorrected = "wait-not-corrected"
     case schemaIDRace = "schema-id-race"
     case staleSchemasServed = "stale-schemas-served"
     case schemasReadUnconfirmed = "schemas-read-unconfirmed"
@@ -263,6 +271,14 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .keyOrderNotRebuilt: .keyOrderNotRebuilt
         case .backoffForgotten: .backoffForgotten
         case .abortedRecordsDelivered: .abortedRecordsDelivered
+        case .retentionIgnoresJobs: .retentionIgnoresJobs
+        case .followerIgnoresJobs: .followerIgnoresJobs
+        case .compactionIgnoresJobs: .compactionIgnoresJobs
+        case .holdEndsBeforeLetter: .holdEndsBeforeLetter
+        case .oversizedLetterDropped: .oversizedLetterDropped
+        case .deferredRecordsForgotten: .deferredRecordsForgotten
+        case .deferredKeyIgnored: .deferredKeyIgnored
+        case .waitNotCorrected: .waitNotCorrected
         case .schemaIDRace: .schemaIDRace
         case .staleSchemasServed: .staleSchemasServed
         case .schemasReadUnconfirmed: .schemasReadUnconfirmed

@@ -94,6 +94,7 @@ final class Troubles {
             )
         }
         if mark == .shareLocksDropped { world.shareLockDrops[a, default: 0] += 1 }
+        if mark == .heldJobsDropped { world.jobsDropped(by: node, of: a) }
         if mark == .logEndLost { world.logEndLost(by: node, of: a) }
         if Self.marksOfDamage.contains(mark) { world.damageFound(by: node, mark, group: a) }
         guard isOn else { return }
@@ -279,14 +280,25 @@ final class Troubles {
         case .drift:
             guard let platform = node.platform else { return }
             world.clocks = max(world.clocks, .drifted)
-            platform.clockDrift = draw(-100_000, 100_000)
+            node.changeClock { $0.clockDrift = draw(-100_000, 100_000) }
             tell("node \(node.id)'s clock runs \(platform.clockDrift) millionths fast")
         default:
-            guard let platform = node.platform else { return }
-            let jump = draw(-3_600_000, 3_600_000)
-            tell("node \(node.id)'s clock jumps by \(jump) ms")
-            world.clocks = .jumped
-            platform.wallOffsetMilliseconds += jump
+            jumpClock(of: node)
+        }
+    }
+
+    private func jumpClock(of node: SimulatedNode) {
+        guard node.platform != nil else { return }
+        var jump = draw(-3_600_000, 3_600_000)
+        // A jump of seconds leaves the due times of jobs something to check.
+        if world.shares != nil, generator.chance(1, in: 2) { jump /= 1_000 }
+        tell("node \(node.id)'s clock jumps by \(jump) ms")
+        world.clocks = .jumped
+        node.changeClock { $0.wallOffsetMilliseconds += jump }
+        guard world.shares != nil, generator.chance(1, in: 2) else { return }
+        after(draw(0, .seconds(3))) { [self] in
+            tell("node \(node.id)'s clock is corrected")
+            node.correctClock()
         }
     }
 
@@ -528,7 +540,9 @@ final class Troubles {
             }
         }
         for node in world.nodes {
-            node.platform?.clockDrift = 0
+            node.changeClock { $0.clockDrift = 0 }
+            // A job's time header is due only when its leader's clock says so.
+            if world.shares != nil { node.correctClock() }
             node.disk.capacity = .max
             node.disk.failure = nil
         }

@@ -37,6 +37,7 @@ final class Upsets {
     /// The same in a run with share groups.
     private static let shareMoments: [CoverageMark] = [
         .shareUpdatesProposed, .shareRangesResumed, .shareLockExpired, .deadLettersWritten,
+        .retentionBoundReached,
     ]
     /// The same in a run with the schema registry.
     private static let registryMoments: [CoverageMark] = [.schemasAppended, .schemasAppendOutdated]

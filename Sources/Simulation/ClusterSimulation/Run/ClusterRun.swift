@@ -125,6 +125,9 @@ package final class ClusterRun {
             world.record(.compacted(topic: topic.name, world.clocks == .right ? plan.delays : none))
         }
         if registry != nil { world.record(.compacted(topic: SchemasTopic.name, none)) }
+        if world.shares?.queue.isCompacted == true {
+            world.record(.compacted(topic: SharePlan.queue, none))
+        }
     }
 
     private var loop: EventLoop { world.clients.loops[0] }

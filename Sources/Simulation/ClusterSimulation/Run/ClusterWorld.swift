@@ -3,6 +3,7 @@ import ClusterMetadata
 import Compression
 import KafkaHistory
 import KafkaProtocol
+import NodeCore
 import Platform
 import Simulator
 
@@ -148,13 +149,15 @@ final class ClusterWorld: @unchecked Sendable {
     private var deletedGroups: Set<UInt64> = []
     private var deletedTopics: Set<String> = []
     /// The offsets below which somebody asked to delete records, or a restore had none.
-    private var deletedRecords: [TopicPartition: Int64] = [:]
+    private(set) var deletedRecords: [TopicPartition: Int64] = [:]
     /// The nodes whose replica of a partition was to go to the guest.
     private var vacated: [TopicPartition: Set<Int32>] = [:]
     /// By Raft group, how often a leader has given up its share groups' locks.
     ///
     /// It does so within its term when it cannot propose, as in a handover that then fails.
     var shareLockDrops: [UInt64: UInt64] = [:]
+    /// When a node last dropped a partition's unsettled jobs, to free its disk.
+    private(set) var jobsDroppedAt: [TopicPartition: Int64] = [:]
     /// The topics that have a `retention.bytes`.
     var limitedTopics: Set<String> = []
     /// The events that stand for what a restored cluster begins with.
@@ -293,7 +296,8 @@ final class ClusterWorld: @unchecked Sendable {
     func producerName(_ name: String) -> String { incarnation == 1 ? name : "new-" + name }
 
     var compactedTopics: Set<String> {
-        Set(topics.filter { $0.compaction != nil }.map(\.name) + [SchemasTopic.name])
+        let queue = shares?.queue.isCompacted == true ? [SharePlan.queue] : []
+        return Set(topics.filter { $0.compaction != nil }.map(\.name) + [SchemasTopic.name] + queue)
     }
 
     /// The one node that may lose data of all its partitions, or of the internal ones.
@@ -500,6 +504,14 @@ final class ClusterWorld: @unchecked Sendable {
     func damageFound(by node: SimulatedNode, _ mark: CoverageMark, group: UInt64) {
         if damagedNodes.contains(node.id) || deletedGroups.contains(group) { return }
         report(.wrongAnswer, "node \(node.id) reached \(mark.rawValue), and no fault damaged it")
+    }
+
+    func jobsDropped(by node: SimulatedNode, of group: UInt64) {
+        guard filledDisks.contains(node.id) else {
+            return report(.recordNotSettled, "node \(node.id) drops jobs, and its disk is not full")
+        }
+        let place = nodes.lazy.compactMap { $0.image.name(ofGroup: group) }.first
+        if let place { jobsDroppedAt[place] = simulation.clock.monotonicNanoseconds }
     }
 
     // MARK: Durability

@@ -10,6 +10,8 @@ final class QueueProducer: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
     /// So many are sent even if the groups begin only after the faults, as after an upgrade.
     private static let minBatches = 8
+    /// Each costs every group as many crashes as its delivery limit.
+    private static let maxPoisonousJobs = 2
 
     let place: TopicPartition
     /// By value; with offset -1 until it is acknowledged.
@@ -17,6 +19,7 @@ final class QueueProducer: @unchecked Sendable {
     private(set) var hasEnded = false
     private let sender: RetryingClient
     private let plan: SharePlan
+    private var poisonousJobs = 0
 
     private var client: KafkaClient { sender.client }
 
@@ -39,26 +42,66 @@ final class QueueProducer: @unchecked Sendable {
         hasEnded = true
     }
 
+    private typealias Header = (key: String, value: ByteSlice?)
+
+    private static func bytes(_ text: String) -> ByteSlice { ByteSlice(Array(text.utf8)) }
+
     private func makeBatch(_ names: [String]) -> RecordBatch {
-        func bytes(_ text: String) -> ByteSlice { ByteSlice(Array(text.utf8)) }
+        if plan.queue.maxLetterBytes != nil, client.generator.chance(1, in: 6) {
+            return makeLargestBatch(names[0])
+        }
         let now = client.loop.clock.wallMilliseconds
-        var builder = RecordBatchBuilder(baseTimestamp: now)
+        let isAhead = plan.queue.hasEarlyTimestamps && client.generator.chance(1, in: 6)
+        let ahead = isAhead ? Int64(client.generator.below(3_000_000)) : 0
+        var builder = RecordBatchBuilder(baseTimestamp: now + ahead)
         for name in names {
-            var headers: [(key: String, value: ByteSlice?)] = [("trace", bytes(name))]
-            if plan.hasDelays, client.generator.chance(1, in: 8) {
-                let due = now + Int64(client.generator.below(2_000)) - 500
-                headers.append((SharePlan.timeHeader, bytes("\(due)")))
-            }
-            let key = client.generator.below(plan.keys + 1)
+            var headers = drawHeaders(of: name)
+            if isAhead { headers.append((ShareSources.sentHeader, Self.bytes("\(now)"))) }
             let padding = String(repeating: "x", count: client.generator.below(200))
             builder.append(
-                key: key == 0 ? nil : bytes("k\(key)"),
-                value: bytes(name + ";" + padding),
+                key: drawKey(),
+                value: Self.bytes(name + ";" + padding),
                 headers: headers
             )
         }
         let codec = Codec.allCases[client.generator.below(Codec.allCases.count)]
         return builder.finish(compressedBy: Compressor(codec))
+    }
+
+    /// One job that no codec shortens, in a batch just within the queue's limit.
+    private func makeLargestBatch(_ name: String) -> RecordBatch {
+        let (key, headers) = (drawKey(), drawHeaders(of: name))
+        func batch(noise: Int) -> RecordBatch {
+            let value = name.utf8 + (0..<noise).map { _ in UInt8(client.generator.below(256)) }
+            var builder = RecordBatchBuilder(baseTimestamp: client.loop.clock.wallMilliseconds)
+            builder.append(key: key, value: ByteSlice(Array(value)), headers: headers)
+            return builder.finish()
+        }
+        // The lengths take two bytes more, and the nodes' codec may add a frame.
+        let margin = client.world.shape.codec == nil ? 2 : 40
+        return batch(noise: QueuePlan.maxBatchBytes - margin - batch(noise: 0).bytes.count)
+    }
+
+    private func drawKey() -> ByteSlice? {
+        let key = client.generator.below(plan.keys + 1)
+        return key == 0 && !plan.queue.isCompacted ? nil : Self.bytes("k\(key)")
+    }
+
+    private func drawHeaders(of name: String) -> [Header] {
+        var headers: [Header] = [("trace", Self.bytes(name))]
+        if client.generator.chance(1, in: 8) {
+            let isFar = plan.queue.stranded == .farJobs && client.generator.chance(1, in: 3)
+            let wait = isFar ? 86_400_000 : Int64(client.generator.below(2_500)) - 500
+            let due = client.loop.clock.wallMilliseconds + wait
+            headers.append((SharePlan.timeHeader, Self.bytes("\(due)")))
+        }
+        if plan.queue.hasPoison, poisonousJobs < Self.maxPoisonousJobs,
+            client.generator.chance(1, in: 30)
+        {
+            poisonousJobs += 1
+            headers.append((SharePlan.poisonHeader, nil))
+        }
+        return headers
     }
 
     /// `base` is `nil` until the batch is acknowledged.

@@ -18,6 +18,8 @@ final class ShareWorker: @unchecked Sendable {
     private(set) var hasEnded = false
     /// The nodes that may yet act on a request of this member that got no response.
     var uncertainNodes: Set<Int32> = []
+    /// It has got a job that crashes it.
+    var isPoisoned = false
     private let coordinator: RetryingClient
     private var epoch: Int32 = 0
     private var nextHeartbeat: Int64 = 0
@@ -45,7 +47,12 @@ final class ShareWorker: @unchecked Sendable {
     func run() async {
         var lives = 0
         while !group.isEnding {
+            guard !group.isAbsent(at: now) else {
+                await client.pause(upTo: .milliseconds(200))
+                continue
+            }
             lives += 1
+            isPoisoned = false
             memberID = world.producerName("\(client.name)-\(lives)")
             (epoch, nextHeartbeat, assigned, uncertainNodes) = (0, 0, [:], [])
             let exit = await work()
@@ -63,9 +70,10 @@ final class ShareWorker: @unchecked Sendable {
     }
 
     private func work() async -> Exit {
-        while !group.isEnding {
+        while !group.isEnding, !group.isAbsent(at: now) {
             if now >= nextHeartbeat { await keepMembership() }
             let isBusy = await visitLeaders()
+            if isPoisoned { return .crash }
             let longest = Int64.milliseconds(world.shape.groupSessionMilliseconds / 3)
             await client.rest(upTo: .milliseconds(isBusy ? 10 : 60), atMost: longest)
             guard misbehaves, isBusy else { continue }
@@ -103,7 +111,7 @@ final class ShareWorker: @unchecked Sendable {
             guard let leader = await client.leader(of: place) else { continue }
             wanted[leader, default: [:]][place] = id
         }
-        for (node, places) in wanted.sorted(by: { $0.key < $1.key }) {
+        for (node, places) in wanted.sorted(by: { $0.key < $1.key }) where !isPoisoned {
             if sessions[node] == nil { sessions[node] = await connect(to: node) }
             let isBusy = sessions.values.contains(where: \.holdsRecords)
             guard let session = sessions[node] else {

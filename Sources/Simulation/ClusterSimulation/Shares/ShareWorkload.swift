@@ -14,12 +14,30 @@ final class SimulatedShareGroup: @unchecked Sendable {
     /// Its workers close their sessions and leave.
     var isEnding = false
     var sessions = 0
+    /// When it was known to have started in every partition of the queue.
+    var startedAt: Int64?
+    /// The faults are healed and the queue is no longer written.
+    var isCalm = false
 
     var name: String { plan.rules.group }
 
     init(_ plan: SharePlan.Group) {
         self.plan = plan
         history = ShareHistory(plan.rules)
+    }
+
+    func isAbsent(at now: Int64) -> Bool {
+        startedAt.map { plan.absence?.contains((now - $0) / 1_000_000) == true } ?? false
+    }
+
+    /// Brings the history's account of clocks and disks up to now.
+    func noteFaults(of world: ClusterWorld) {
+        let clock = world.simulation.clock
+        history.endedAt = clock.monotonicNanoseconds
+        history.epoch = clock.wallMilliseconds - clock.monotonicNanoseconds / 1_000_000
+        history.spaceShortUntil = max(history.spaceShortUntil, world.diskFullUntil ?? .min)
+        history.jobsDroppedAt.merge(world.jobsDroppedAt) { $1 }
+        for node in world.reachableNodes { history.clocks.include(node.worstClock) }
     }
 }
 
@@ -72,6 +90,10 @@ final class ShareWorkload: @unchecked Sendable {
                 ends: ends
             )
         }
+        takeJobs(of: old, before: ends)
+    }
+
+    private func takeJobs(of old: ShareWorkload, before ends: [TopicPartition: Int64]) {
         for (producer, former) in zip(producers, old.producers) {
             producer.sent = former.sent.mapValues {
                 var record = $0
@@ -88,27 +110,25 @@ final class ShareWorkload: @unchecked Sendable {
         let now = world.simulation.clock.monotonicNanoseconds
         for (group, former) in zip(groups, old.groups) {
             group.sessions = former.sessions
+            former.noteFaults(of: old.world)
             group.history =
                 isPlanned
                 ? former.history.restored(requestedAt: now, writtenAt: now, ends: ends)
                 : former.history.failedOver(at: now, ends: ends)
         }
-        for (producer, former) in zip(producers, old.producers) { producer.sent = former.sent }
+        takeJobs(of: old, before: ends)
     }
 
     // MARK: The start
 
     /// Creates the queue last, so that a node that knows it has the groups' configurations too.
     func configure() async {
-        let accepting = [(name: "errors.deadletterqueue.group.enable", value: "true")]
         for group in groups {
             let client = Operator(in: world)
             await retry { await client.configure(.group, group.name, group.plan.configs) }
         }
-        let endless = SharePlan.endlessRetention
-        await create(SharePlan.deadLetters, plan.deadLetterPartitions, accepting + endless)
-        let retention = plan.queueInheritsRetention ? [] : endless
-        await create(SharePlan.queue, plan.queuePartitions, retention)
+        await create(SharePlan.deadLetters, plan.deadLetterPartitions, plan.queue.deadLetterConfigs)
+        await create(SharePlan.queue, plan.queuePartitions, plan.queue.configs)
         if stage == .unconfigured { stage = .configured }
     }
 
@@ -131,8 +151,43 @@ final class ShareWorkload: @unchecked Sendable {
         await retry { world.nodes.allSatisfy { $0.node == nil || Self.hasQueue($0) } }
         guard stage != .abandoned else { return }
         stage = .running
-        for producer in producers { Task(executorPreference: client.loop) { await producer.run() } }
         for worker in workers { Task(executorPreference: client.loop) { await worker.run() } }
+        Task(executorPreference: client.loop) { await self.startProducers() }
+    }
+
+    /// Retention owes a group nothing before it has started in a partition.
+    private func startProducers() async {
+        for group in groups where plan.queue.minAge != nil {
+            while await !hasStarted(group) { await client.pause(upTo: .milliseconds(100)) }
+        }
+        for group in groups { group.startedAt = client.loop.clock.monotonicNanoseconds }
+        for producer in producers { Task(executorPreference: client.loop) { await producer.run() } }
+    }
+
+    private func hasStarted(_ group: SimulatedShareGroup) async -> Bool {
+        let starts = await starts(of: group)
+        return producers.allSatisfy { starts?[$0.place] ?? -1 >= 0 }
+    }
+
+    /// The group's start offsets that are described without an error.
+    private func starts(of group: SimulatedShareGroup) async -> [TopicPartition: Int64]? {
+        var asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
+        (asked.groupId, asked.topics) = (group.name, nil)
+        var request = DescribeShareGroupOffsetsRequest()
+        request.groups = [asked]
+        let outcome = await admin.send(request, version: 1, to: .groupCoordinator(group.name)) {
+            $0.groups.first?.errorCode
+        }
+        guard case .done(let response) = outcome else { return nil }
+        var starts: [TopicPartition: Int64] = [:]
+        for topic in response.groups.flatMap(\.topics) {
+            for found in topic.partitions where found.errorCode == 0 {
+                let place = TopicPartition(topic: topic.topicName, partition: found.partitionIndex)
+                // An empty partition is described with a lag, and without its start offset.
+                starts[place] = found.lag == 0 ? max(0, found.startOffset) : found.startOffset
+            }
+        }
+        return starts
     }
 
     private static func hasQueue(_ node: SimulatedNode) -> Bool {
@@ -158,8 +213,9 @@ final class ShareWorkload: @unchecked Sendable {
             while !hasRun { await client.pause(upTo: .milliseconds(300)) }
             return
         }
-        unfinished = "the queue is still written"
+        unfinished = "the groups have not started, or the queue is still written"
         await retry { producers.allSatisfy(\.hasEnded) }
+        for group in groups { group.isCalm = true }
         for group in groups {
             await retry { await isSettled(group) }
             group.isEnding = true
@@ -169,27 +225,20 @@ final class ShareWorkload: @unchecked Sendable {
     }
 
     private func isSettled(_ group: SimulatedShareGroup) async -> Bool {
-        var asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
-        (asked.groupId, asked.topics) = (group.name, nil)
-        var request = DescribeShareGroupOffsetsRequest()
-        request.groups = [asked]
-        let outcome = await admin.send(request, version: 1, to: .groupCoordinator(group.name)) {
-            $0.groups.first?.errorCode
-        }
         unfinished = "the offsets of \(group.name) are not described"
-        guard case .done(let response) = outcome else { return false }
-        let topics = response.groups.flatMap(\.topics)
+        guard let starts = await starts(of: group) else { return false }
         let others = world.topics.filter { group.plan.topics.contains($0.name) }
+        let letters = (0..<plan.deadLetterPartitions)
+            .map { TopicPartition(topic: SharePlan.deadLetters, partition: $0) }
+            .filter { group.plan.topics.contains($0.topic) }
         var ends: [TopicPartition: Int64] = [:]
-        for place in producers.map(\.place) + others.flatMap(\.places) {
-            let found = topics.first { $0.topicName == place.topic }?.partitions
-                .first { $0.partitionIndex == place.partition }
+        for place in producers.map(\.place) + others.flatMap(\.places) + letters {
             guard let end = await admin.latestOffset(of: place, isolationLevel: 0) else {
                 unfinished = "\(place) does not list its offsets"
                 return false
             }
-            guard let found, found.errorCode == 0, found.startOffset >= end || end == 0 else {
-                let state = found.map { "\($0.startOffset), error \($0.errorCode)" } ?? "nothing"
+            guard let start = starts[place], start >= end || end == 0 else {
+                let state = starts[place].map { "\($0)" } ?? "no offset"
                 unfinished = "\(group.name) is at \(state) in \(place), which ends at \(end)"
                 return false
             }
@@ -213,13 +262,22 @@ final class ShareWorkload: @unchecked Sendable {
                             }
                 }
         }
-        // Without the queue's replicas, each acknowledged job counts, whatever a node has deleted.
-        let own = [SharePlan.deadLetters] + (world.hasWrongNode ? [] : [SharePlan.queue])
+        var removal = ShareSources.Removal()
+        removal.minAges[SharePlan.queue] = plan.queue.minAge
+        removal.deletedBefore = world.deletedRecords
+        // The end of a topic's tiering deletes its remote log.
+        for topic in world.topics where topic.tiering?.course == .interrupted {
+            for place in topic.places { removal.deletedBefore[place] = .max }
+        }
         let sources = ShareSources(
             events,
             queued: Dictionary(uniqueKeysWithValues: producers.map { ($0.place, $0.sent) }),
-            topics: Set(known.map(\.name) + own)
+            topics: Set(known.map(\.name) + [SharePlan.deadLetters, SharePlan.queue]),
+            removal: removal
         )
-        for group in groups { world.add(ShareChecker.check(group.history, sources)) }
+        for group in groups {
+            group.noteFaults(of: world)
+            world.add(ShareChecker.check(group.history, sources))
+        }
     }
 }

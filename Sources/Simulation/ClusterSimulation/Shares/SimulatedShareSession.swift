@@ -32,6 +32,8 @@ final class SimulatedShareSession: @unchecked Sendable {
     private var fetched: Set<TopicPartition> = []
     /// By offset, the index of the fetch that delivered each record; `nil` for an acquired gap.
     private var held: [TopicPartition: [Int64: Int?]] = [:]
+    /// The index in the history of each idle span that its last fetch has continued.
+    private var idleSpans: [TopicPartition: Int] = [:]
 
     private var group: SimulatedShareGroup { worker.group }
     private var client: KafkaClient { worker.client }
@@ -176,6 +178,9 @@ final class SimulatedShareSession: @unchecked Sendable {
         guard let response = await ask(request, errorCode: \.errorCode) else { return }
         fetched = places
         let termsNow = self.terms(of: places)
+        let continued = idleSpans
+        idleSpans = [:]
+        group.noteFaults(of: worker.world)
         for place in places.sorted() {
             if let index = group.history.lostFetches[place]?.lastIndex(of: sentAt) {
                 group.history.lostFetches[place]?.remove(at: index)
@@ -193,16 +198,29 @@ final class SimulatedShareSession: @unchecked Sendable {
                 arrivedAt: worker.now
             )
             fetch.term = terms[place] == termsNow[place] ? terms[place] : nil
-            if worker.world.clocks == .right {
-                fetch.wallMilliseconds = client.loop.clock.wallMilliseconds
-            }
+            fetch.clocks = group.history.clocks
             take(answer, as: fetch)
+            if group.isCalm, place.topic == SharePlan.queue, !request.isRenewAck,
+                response.responses.flatMap(\.partitions).allSatisfy(\.acquiredRecords.isEmpty)
+            {
+                noteIdle(place, continuing: continued[place])
+            }
         }
         let acquired = response.responses.flatMap(\.partitions).flatMap(\.acquiredRecords)
             .reduce(0) { $0 + $1.lastOffset - $1.firstOffset + 1 }
         if acquired > request.maxRecords, request.isRenewAck || request.shareAcquireMode == 1 {
             report("\(acquired) records for a strict limit of \(request.maxRecords)")
         }
+    }
+
+    private func noteIdle(_ place: TopicPartition, continuing index: Int?) {
+        var spans = group.history.idleSpans[place] ?? []
+        if let index {
+            spans[index] = spans[index].lowerBound...worker.now
+        } else {
+            spans.append(worker.now...worker.now)
+        }
+        (group.history.idleSpans[place], idleSpans[place]) = (spans, index ?? spans.count - 1)
     }
 
     private func makeFetch(
@@ -281,6 +299,9 @@ final class SimulatedShareSession: @unchecked Sendable {
                 held[fetch.place, default: [:]].updateValue(index, forKey: offset)
                 guard let record = records[offset] else { continue }
                 fetch.deliveries.append(.init(record, count: Int(range.deliveryCount)))
+                if record.headers.contains(where: { $0.key == SharePlan.poisonHeader }) {
+                    worker.isPoisoned = true
+                }
             }
         }
         let ranges = answer.acquiredRecords.lazy.map {

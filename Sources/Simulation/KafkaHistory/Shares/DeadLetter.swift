@@ -12,6 +12,10 @@ struct DeadLetter {
     let source: TopicPartition
     let offset: Int64
     let deliveryCount: Int
+    /// Its job reached the bound of retention.
+    let isExpired: Bool
+    /// It says that its job is too large for the topic.
+    let isReduced: Bool
     /// The source wrote it before a failover, so its record may have been delivered again.
     var isMirrored = false
 
@@ -20,7 +24,8 @@ struct DeadLetter {
         func field(_ name: String) -> String? {
             HistoryText.text(record.headers.last { $0.key == Self.prefix + name }?.value)
         }
-        guard let group = field("group"), let topic = field("topic"), field("message") != nil,
+        guard let group = field("group"), let topic = field("topic"),
+            let message = field("message"),
             let index = field("partition").flatMap({ Int32($0) }),
             let offset = field("offset").flatMap({ Int64($0) }),
             let count = field("delivery.count").flatMap({ Int($0) })
@@ -28,10 +33,24 @@ struct DeadLetter {
         (self.record, self.partition, self.group) = (record, partition, group)
         source = TopicPartition(topic: topic, partition: index)
         (self.offset, deliveryCount) = (offset, count)
+        isExpired = message.hasPrefix("retention could not keep it")
+        isReduced = field("incomplete") == "size"
     }
 
     func isCopy(of original: Record) -> Bool {
         record.key == original.key && record.value == original.value
-            && record.headers.filter { !$0.key.hasPrefix(Self.prefix) } == original.headers
+            && Self.ownHeaders(of: record) == Self.ownHeaders(of: original)
+    }
+
+    /// The bytes of a batch with only this record, uncompressed.
+    static func size(of record: Record) -> Int {
+        var builder = RecordBatchBuilder(baseTimestamp: 0)
+        let headers = record.headers.map { (key: $0.key, value: $0.value) }
+        builder.append(key: record.key, value: record.value, headers: headers)
+        return builder.finish().bytes.count
+    }
+
+    private static func ownHeaders(of record: Record) -> [Record.Header] {
+        record.headers.filter { !$0.key.hasPrefix(prefix) }
     }
 }

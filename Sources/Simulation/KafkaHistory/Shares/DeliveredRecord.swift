@@ -39,12 +39,19 @@ struct DeliveredRecord {
 
     /// As the log has it, or else as it was first delivered.
     let record: Record
-    /// Whether neither retention nor compaction can have taken it.
+    /// Whether neither retention nor compaction may take it from the group before it expires.
     let isRetained: Bool
     /// In the order of their arrival.
     var attempts: [Attempt] = []
 
     var offset: Int64 { record.offset.rawValue }
+
+    /// Its timestamp, or the true time at which it was sent if that is earlier.
+    var sentAt: Int64 { min(record.timestamp, record.time(in: ShareSources.sentHeader) ?? .max) }
+
+    var mayBeAccepted: Bool {
+        firstSent(.accept) != nil && !attempts.contains { $0.outcome?.kind == .reject }
+    }
 
     func firstSent(_ kind: ShareHistory.Acknowledgement.Kind) -> Int64? {
         attempts.lazy.flatMap(\.acknowledgements).filter { $0.kind == kind }.map(\.sentAt).min()
@@ -71,10 +78,13 @@ struct DeliveredRecord {
         _ sources: ShareSources
     ) -> [(place: TopicPartition, records: [DeliveredRecord])] {
         var found: [TopicPartition: [Int64: DeliveredRecord]] = [:]
-        for place in Set(history.fetches.map(\.place)).union(history.settledEnds.keys) {
-            found[place] = sources.retained[place]?.mapValues {
-                DeliveredRecord(record: $0, isRetained: true)
-            }
+        for place in Set(history.fetches.map(\.place)).union(history.settledEnds.keys)
+            .union(history.idleSpans.keys)
+        {
+            let dropped = history.jobsDroppedAt[place].map(history.timeOfDay) ?? .min
+            found[place] = sources.kept(for: history.rules, in: place)?
+                .mapValues { DeliveredRecord(record: $0, isRetained: true) }
+                .filter { $0.value.sentAt > dropped }
         }
         let byFetch = Dictionary(grouping: history.acknowledgements, by: \.fetch)
         for (number, fetch) in history.fetches.enumerated() {
@@ -89,5 +99,12 @@ struct DeliveredRecord {
         }
         return found.sorted { $0.key < $1.key }
             .map { ($0.key, $0.value.values.sorted { $0.offset < $1.offset }) }
+    }
+}
+
+extension Record {
+    /// The milliseconds that a header has as text.
+    func time(in header: String?) -> Int64? {
+        HistoryText.text(headers.last { $0.key == header }?.value).flatMap { Int64($0) }
     }
 }

@@ -33,9 +33,26 @@ package struct ShareChecker {
             )
             for record in records { checker.check(record) }
             if history.rules.ordersByKey { checker.checkOrder(records) }
+            checker.checkRemoved(beside: records)
+            for span in history.idleSpans[place] ?? [] { checker.checkWaits(records, in: span) }
             violations += checker.violations
         }
-        return Array(violations.prefix(maxViolations))
+        return Array((violations + checkLastAttempts(of: history)).prefix(maxViolations))
+    }
+
+    /// A job that crashes its worker must not use up the last delivery of another.
+    private static func checkLastAttempts(of history: ShareHistory) -> [HistoryViolation] {
+        let responses = Dictionary(grouping: history.fetches) { [Int64($0.session), $0.sentAt] }
+        return history.fetches.compactMap { fetch in
+            let all = (responses[[Int64(fetch.session), fetch.sentAt]] ?? []).flatMap(\.deliveries)
+            let last = fetch.deliveries.first { $0.count == history.rules.deliveryLimit }
+            guard let last, all.count > 1 else { return nil }
+            return HistoryViolation(
+                .lastAttemptShared,
+                "\(history.rules.group), offset \(last.record.offset) of \(fetch.place) has its last"
+                    + " delivery with \(all.count - 1) other records at \(text(fetch.arrivedAt))"
+            )
+        }
     }
 
     private static func readLetters(
@@ -47,15 +64,18 @@ package struct ShareChecker {
         var (letters, violations) = ([DeadLetter](), [HistoryViolation]())
         for partition in 0..<target.partitions {
             let place = TopicPartition(topic: target.topic, partition: partition)
-            for (offset, record) in (sources.retained[place] ?? [:]).sorted(by: { $0.key < $1.key })
-            {
+            for (offset, record) in (sources.stored[place] ?? [:]).sorted(by: { $0.key < $1.key }) {
                 if var letter = DeadLetter(record, partition: partition),
                     letter.source.partition % target.partitions == partition
                 {
                     letter.isMirrored = offset < ends[place] ?? 0
                     // Its record stayed on the source, and the offset is another's now.
                     if letter.isMirrored, letter.offset >= ends[letter.source] ?? 0 { continue }
-                    if letter.group == rules.group { letters.append(letter) }
+                    guard letter.group == rules.group else { continue }
+                    letters.append(letter)
+                    guard letter.source.topic == target.topic else { continue }
+                    let what = "\(place) at \(offset) is \(rules.group)'s letter of a dead letter"
+                    violations.append(HistoryViolation(.deadLetterCircle, what))
                 } else {
                     let what = "\(place) at \(offset) lacks a header, or is in the wrong partition"
                     violations.append(HistoryViolation(.wrongDeadLetter, what))
@@ -70,15 +90,24 @@ package struct ShareChecker {
         _ record: DeliveredRecord,
         _ what: String
     ) {
+        violate(rule, record.offset, record.attempts, what)
+    }
+
+    private mutating func violate(
+        _ rule: HistoryViolation.Rule,
+        _ offset: Int64,
+        _ attempts: [Attempt],
+        _ what: String
+    ) {
         guard violations.count < Self.maxViolations else { return }
-        let story = record.attempts.map { attempt in
+        let story = attempts.map { attempt in
             let sent = attempt.acknowledgements.map {
                 ", \($0.kind) \(Self.text($0.sentAt))-\($0.confirmedAt.map(Self.text) ?? "?")"
             }
             return "; delivery \(attempt.count) \(Self.text(attempt.fetch.sentAt))"
                 + "-\(Self.text(attempt.fetch.arrivedAt))\(sent.joined())"
         }
-        let name = "\(rules.group), offset \(record.offset) of \(place)"
+        let name = "\(rules.group), offset \(offset) of \(place)"
         violations.append(HistoryViolation(rule, "\(name) \(what)\(story.joined())"))
     }
 
@@ -93,6 +122,34 @@ package struct ShareChecker {
         let lost = history.lostFetches[place] ?? []
         return record.mayBeExhausted(limit: rules.deliveryLimit, lostFetches: lost)
     }
+
+    /// The earliest time of day at which the record may expire, if the cluster's clock is ahead.
+    private func bound(of record: DeliveredRecord) -> Int64 {
+        let isShortOfSpace = record.sentAt <= history.timeOfDay(at: history.spaceShortUntil)
+        let age = sources.removal.minAges[place.topic] ?? 0
+        return record.sentAt + age + (isShortOfSpace ? 0 : rules.retentionExtension)
+            - history.clocks.ahead
+    }
+
+    /// From when the record may have expired; `nil` if it has not.
+    private func mayBeExpired(_ record: DeliveredRecord) -> Int64? {
+        let bound = bound(of: record)
+        // Without a letter a job expires by its removal, and other topics' records are still there.
+        let isLimited = sources.removal.minAges[place.topic] != nil
+        guard owesLetters ? sources.mayRemove(from: place) : isLimited,
+            bound <= history.timeOfDay(at: history.endedAt)
+        else { return nil }
+        // The letters are read only from a cluster that has settled everything.
+        if owesLetters, !history.settledEnds.isEmpty,
+            letters[record.offset]?.contains(where: \.isExpired) != true
+        {
+            return nil
+        }
+        return .milliseconds(bound - history.epoch)
+    }
+
+    /// A group writes no letter to the topic that the record is in.
+    private var owesLetters: Bool { rules.deadLetters.map { $0.topic != place.topic } ?? false }
 
     // MARK: Each record
 
@@ -132,11 +189,14 @@ package struct ShareChecker {
     }
 
     private mutating func checkDue(_ attempt: Attempt, _ record: DeliveredRecord) {
-        guard let now = attempt.fetch.wallMilliseconds else { return }
-        let delivered = attempt.delivery.record
-        let header = delivered.headers.last { $0.key == rules.timeHeader }
-        let named = HistoryText.text(header?.value).flatMap { Int64($0) } ?? .min
-        let due = max(named, rules.delay > 0 ? delivered.timestamp + rules.delay : .min)
+        let fetch = attempt.fetch
+        let now = history.timeOfDay(at: fetch.arrivedAt) + fetch.clocks.ahead
+        // A leader corrects a delay that seems too long, and a letter has a node's timestamp.
+        let isLetter = place.topic == rules.deadLetters?.topic
+        let error = isLetter ? fetch.clocks.spread : fetch.clocks.behind
+        let isDelayed = rules.delay > 0 && !(isLetter && record.sentAt > now)
+        let delayed = isDelayed ? record.sentAt + rules.delay - error : .min
+        let due = max(record.record.time(in: rules.timeHeader) ?? .min, delayed)
         if now < due { violate(.deliveredEarly, record, "is delivered \(due - now) ms early") }
     }
 
@@ -164,8 +224,9 @@ package struct ShareChecker {
         // A fetch that was waiting gets the record before the release is confirmed.
         let isNext = attempt.count > other.count && attempt.fetch.sentAt > other.fetch.arrivedAt
         let wait = min(rules.backoff << (other.count - 1), rules.maxBackoff)
-        guard isAfterOutcome || isNext, wait > 0, attempt.fetch.wallMilliseconds != nil,
-            attempt.fetch.arrivedAt < outcome.sentAt + .milliseconds(wait - 1)
+        let least = wait - attempt.fetch.clocks.spread
+        guard isAfterOutcome || isNext, least > 0,
+            attempt.fetch.arrivedAt < outcome.sentAt + .milliseconds(least - 1)
         else { return }
         violate(.deliveredEarly, record, "is delivered within its back-off of \(wait) ms")
     }
@@ -182,26 +243,93 @@ package struct ShareChecker {
     private mutating func check(_ letter: DeadLetter, _ record: DeliveredRecord) {
         if !letter.isMirrored, record.attempts.contains(where: { $0.outcome?.kind == .accept }) {
             violate(.wrongDeadLetter, record, "is a dead letter, and was accepted")
+        } else if letter.isExpired {
+            checkExpiry(letter, record)
         } else if record.firstSent(.reject) == nil,
             mayBeExhausted(record) == nil || letter.deliveryCount != rules.deliveryLimit
         {
             violate(.wrongDeadLetter, record, "is a dead letter, neither rejected nor exhausted")
         }
         var expected = record.record
-        if rules.deadLetters?.copiesRecords != true { (expected.key, expected.value) = (nil, nil) }
+        if !hasCopy(letter) { (expected.key, expected.value) = (nil, nil) }
         guard record.isRetained, !letter.isCopy(of: expected) else { return }
+        if letter.isReduced, DeadLetter.size(of: expected) > rules.deadLetters?.maxBytes ?? .max {
+            return
+        }
         violate(.wrongDeadLetter, record, "has another key, value or headers as a dead letter")
+    }
+
+    private func hasCopy(_ letter: DeadLetter) -> Bool {
+        rules.deadLetters?.copiesRecords ?? letter.isExpired
+    }
+
+    private mutating func checkExpiry(_ letter: DeadLetter, _ record: DeliveredRecord) {
+        let stamped = letter.record.timestamp + history.clocks.behind
+        let early = bound(of: record) - min(stamped, history.timeOfDay(at: history.endedAt))
+        if !sources.mayRemove(from: place) {
+            violate(.expiredEarly, record, "has expired in a topic that keeps everything")
+        } else if early > 0 {
+            violate(.expiredEarly, record, "has expired \(early) ms before its bound")
+        }
+    }
+
+    /// Whatever retention and compaction have taken since the group's first delivery needs a letter.
+    private mutating func checkRemoved(beside records: [DeliveredRecord]) {
+        let own = history.fetches.first { $0.place == place && $0.sentAt >= history.restoredAt }
+        guard owesLetters, let own, let end = history.settledEnds[place] else { return }
+        let known = Dictionary(uniqueKeysWithValues: records.map { ($0.offset, $0) })
+        let since = max(own.arrivedAt, history.jobsDroppedAt[place] ?? .min)
+        let promised = sources.promised(in: place, after: since)
+        for (offset, produce) in promised.sorted(by: { $0.key < $1.key })
+        where offset < end && known[offset]?.isRetained != true {
+            let attempts = known[offset]?.attempts ?? []
+            if letters[offset] == nil, known[offset]?.mayBeAccepted != true {
+                violate(.recordNotSettled, offset, attempts, "is removed, and is no dead letter")
+            }
+            for letter in letters[offset] ?? [] where hasCopy(letter) && !letter.isReduced {
+                let copy = [letter.record.key, letter.record.value].map(HistoryText.text)
+                guard copy != [produce.key, produce.value] else { continue }
+                violate(.wrongDeadLetter, offset, attempts, "was removed before it was copied")
+            }
+        }
     }
 
     private mutating func checkSettled(_ record: DeliveredRecord) {
         if rules.readsCommitted, sources.isAborted(record.offset, in: place) { return }
-        let isRejected = record.attempts.contains { $0.outcome?.kind == .reject }
-        if !isRejected, record.firstSent(.accept) != nil { return }
+        if record.mayBeAccepted || mayBeExpired(record) != nil { return }
         guard record.firstSent(.reject) != nil || mayBeExhausted(record) != nil else {
             return violate(.recordNotSettled, record, "is gone without a cause")
         }
-        guard rules.deadLetters != nil, letters[record.offset] == nil else { return }
+        guard owesLetters, letters[record.offset] == nil else { return }
         violate(.recordNotSettled, record, "is neither accepted nor a dead letter")
+    }
+
+    // MARK: Waits
+
+    /// Milliseconds for a read, an election after the faults, and a timer.
+    private static let waitTolerance: Int64 = 5_000
+
+    /// No record that is due stays undelivered while nobody gets any for longer than all waits.
+    private mutating func checkWaits(_ records: [DeliveredRecord], in span: ClosedRange<Int64>) {
+        // A wait is corrected once it exceeds its maximum by a quarter.
+        let longest = max(rules.delay, rules.maxBackoff) * 5 / 4 + rules.lockDuration
+        let length = Int64.milliseconds(longest + Self.waitTolerance)
+        let taken = history.fetches.filter { $0.place == place }.map(\.arrivedAt)
+        let breaks = (taken + (history.lostFetches[place] ?? [])).filter(span.contains).sorted()
+        let points = [span.lowerBound] + breaks + [span.upperBound]
+        guard let (from, to) = zip(points, points.dropFirst()).first(where: { $1 - $0 > length })
+        else { return }
+        // A time header has no maximum, and holds the job's key.
+        let now = history.timeOfDay(at: from)
+        let held = sources.sent(to: place).filter { $0.time(in: rules.timeHeader) ?? .min > now }
+        let heldKeys = Set(held.compactMap { rules.ordersByKey ? $0.key?.array : nil })
+        for record in records where record.isRetained && unsettledUntil(record) > to {
+            guard record.record.time(in: rules.timeHeader) ?? .min <= now,
+                record.record.key.map({ heldKeys.contains($0.array) }) != true
+            else { continue }
+            let what = "is not delivered from \(Self.text(from)) to \(Self.text(to))"
+            return violate(.waitTooLong, record, what)
+        }
     }
 
     // MARK: Order per key
@@ -247,7 +375,10 @@ package struct ShareChecker {
 
     /// The record cannot be settled before this time.
     private func unsettledUntil(_ record: DeliveredRecord) -> Int64 {
-        let causes = [record.firstSent(.accept), record.firstSent(.reject), mayBeExhausted(record)]
+        let causes = [
+            record.firstSent(.accept), record.firstSent(.reject), mayBeExhausted(record),
+            mayBeExpired(record),
+        ]
         let signs = ownAttempts(record).map { $0.outcome?.sentAt ?? $0.fetch.sentAt }
         return max(causes.compactMap(\.self).min() ?? .max, signs.max() ?? .min)
     }

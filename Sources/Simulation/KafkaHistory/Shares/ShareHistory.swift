@@ -5,9 +5,12 @@ package struct ShareRules: Sendable, Equatable {
     package struct DeadLetters: Sendable, Equatable {
         package let topic: String
         package let partitions: Int32
-        package let copiesRecords: Bool
+        /// `nil` if it is not set: only the letters of expired jobs then have a copy.
+        package let copiesRecords: Bool?
+        /// The topic's `max.message.bytes`.
+        package var maxBytes = 1 << 20
 
-        package init(topic: String, partitions: Int32, copiesRecords: Bool) {
+        package init(topic: String, partitions: Int32, copiesRecords: Bool?) {
             self.topic = topic
             self.partitions = partitions
             self.copiesRecords = copiesRecords
@@ -24,8 +27,14 @@ package struct ShareRules: Sendable, Equatable {
     package var timeHeader: String?
     package var ordersByKey = false
     package var deadLetters: DeadLetters?
+    package var retentionExtension: Int64 = 90 * 86_400_000
 
     package init(group: String) { self.group = group }
+
+    /// Whether retention and compaction wait for the group's unsettled jobs.
+    package var usesQueueSettings: Bool {
+        deadLetters != nil || delay > 0 || timeHeader != nil || backoff > 0 || ordersByKey
+    }
 }
 
 /// What the members of one share group were delivered and acknowledged.
@@ -51,8 +60,8 @@ package struct ShareHistory: Sendable {
         package let arrivedAt: Int64
         /// Equal for the fetches that one leader answered from the same locks; `nil` if that is not known.
         package var term: UInt64?
-        /// The time of day at its arrival; `nil` if a broker's clock may be wrong.
-        package var wallMilliseconds: Int64?
+        /// Of the cluster's clock, until then.
+        package var clocks = ClockError()
         package var deliveries: [Delivery] = []
 
         package init(_ place: TopicPartition, session: Int, sentAt: Int64, arrivedAt: Int64) {
@@ -84,6 +93,18 @@ package struct ShareHistory: Sendable {
     }
 
     package let rules: ShareRules
+    /// The true time of day at time 0, in milliseconds.
+    package var epoch: Int64 = 0
+    /// Of the cluster's clock, over the whole history.
+    package var clocks = ClockError()
+    /// Until when a disk may have been short of space, which brings the bound of retention forward.
+    package var spaceShortUntil = Int64.min
+    /// When a replica with a full disk last gave up jobs without their letters.
+    package var jobsDroppedAt: [TopicPartition: Int64] = [:]
+    /// When the history ends.
+    package var endedAt: Int64 = 0
+    /// The spans in which one session kept fetching and got nothing, with no fault or producer left.
+    package var idleSpans: [TopicPartition: [ClosedRange<Int64>]] = [:]
     package var fetches: [Fetch] = []
     package var acknowledgements: [Acknowledgement] = []
     /// When fetches were sent that may have acquired records which nobody saw.
@@ -99,6 +120,8 @@ package struct ShareHistory: Sendable {
 
     package init(_ rules: ShareRules) { self.rules = rules }
 
+    func timeOfDay(at time: Int64) -> Int64 { epoch + time / 1_000_000 }
+
     /// The history with which a restored cluster begins.
     ///
     /// A recovery point has what was confirmed before it was requested, and may have what was sent
@@ -109,6 +132,8 @@ package struct ShareHistory: Sendable {
         ends: [TopicPartition: Int64]
     ) -> ShareHistory {
         var next = ShareHistory(rules)
+        (next.epoch, next.clocks) = (epoch, clocks)
+        (next.spaceShortUntil, next.jobsDroppedAt) = (spaceShortUntil, jobsDroppedAt)
         next.restoredAt = writtenAt
         next.lostFetches = lostFetches.mapValues { $0.filter { $0 < writtenAt } }
         next.fetches = fetches.map { fetch in
