@@ -162,6 +162,46 @@ import Testing
         #expect(try rig.drain() == [0, 2])
     }
 
+    @Test func `waiting jobs leave a window that has shrunk`() throws {
+        var rig = makeRig { $0.retryBackoffMs = 60_000 }
+        rig.append(count: 50)
+        _ = rig.fetch()
+        try rig.acknowledge(0..<50, .release)
+        rig.limit(records: 16, waiting: 8)
+        rig.append(count: 1)
+        #expect(try rig.drain() == [50])
+    }
+
+    @Test(arguments: [false, true])
+    func `owed dead letters cannot grow the state without bound`(defers: Bool) throws {
+        var rig = makeRig()
+        (rig.queue.limits.defers, rig.queue.limits.mayGrowState) = (defers, !defers)
+        for _ in 0..<100 { rig.append(count: 10) }
+        for _ in 0..<2 {
+            while let offsets = rig.fetch().acquired.first?.offsets {
+                for offset in offsets {
+                    try rig.acknowledge(offset..<offset + 1, offset % 2 == 0 ? .reject : .accept)
+                }
+            }
+            rig.failOver()
+        }
+        #expect((1...164).contains(rig.progress.ranges.count))
+    }
+
+    @Test func `a wrong timestamp does not delay a job beyond the time in its header`() throws {
+        var rig = makeRig { $0.deliveryDelayMs = 60_000 }
+        let now = rig.now.wall
+        rig.now.wall += 365 * Self.day
+        rig.append(jobs: [(nil, now + Self.day)])
+        rig.now.wall = now
+        #expect(try rig.drain() == [])
+        rig.advance(Self.day - 1)
+        #expect(try rig.drain() == [])
+        rig.failOver()
+        rig.advance(1)
+        #expect(try rig.drain() == [0])
+    }
+
     @Test func `spans widen instead of growing in number, and keep their earliest time`() {
         var deferred = DeferredRanges()
         for number in 0..<Int64(3 * DeferredRanges.maxSpans) {

@@ -53,7 +53,8 @@ struct QueueSource {
             isIdle: isIdle,
             mayCountKeys: keyBytes < 4 * Self.leastBytes
                 || !context.memory.isFull && keyBytes < context.memory.limit / 4 * 3,
-            mayGrowState: !isShort || stateBytes < Self.leastBytes
+            mayGrowState: !isShort
+                || stateBytes < min(context.memory.limit / 16, Self.maxCommittedBytes / 4)
         )
     }
 

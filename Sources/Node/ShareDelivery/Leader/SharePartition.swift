@@ -103,8 +103,8 @@ final class SharePartition: @unchecked Sendable {
         guard let progress, queue.reader.isStalled(progress, queue.limits) else { return nil }
         return
             "share group \(group.wireText.prefix(255).debugDescription) reads no further in"
-            + " \(partition.id): too many of its waiting jobs lie between settled ones; add"
-            + " partitions, keep far-off jobs in a topic of their own, or raise memory.bytes"
+            + " \(partition.id): too many waiting jobs or owed dead letters lie between settled jobs;"
+            + " add partitions, keep far-off jobs in a topic of their own, or raise memory.bytes"
     }
 
     /// Follows the leadership, the log's start and the group's configuration.

@@ -4,7 +4,7 @@ import Platform
 ///
 /// - The window's records of a key are its first unsettled ones.
 /// - A key with records both in the window and deferred has a search.
-/// - The first deferred record of a key without a search is due no earlier than its span.
+/// - The first deferred record of a key without a search is not due before its span's due time.
 ///
 /// The counts only save reads: a key that may have a deferred record is searched for in the log.
 struct DeferredKeys {

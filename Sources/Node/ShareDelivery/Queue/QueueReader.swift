@@ -95,7 +95,8 @@ struct QueueReader {
 
     /// Whether the cursor stands still because passing waiting records would add to a full state.
     func isStalled(_ progress: ShareProgress, _ limits: QueueLimits) -> Bool {
-        !limits.mayGrowState && !deferred.isEmpty && cursor >= progress.frontier
+        !limits.mayGrowState && (!deferred.isEmpty || progress.archivingCount > 0)
+            && cursor >= progress.frontier
     }
 
     /// - Returns: Whether the spans covered settled offsets from `offset` on, and no longer do.
@@ -166,7 +167,7 @@ struct QueueReader {
     ) -> Int64? {
         let isNew = range.offsets.lowerBound >= cursor
         guard case .released(let deliveries, let committed) = range.outcome else {
-            guard isNew, input.ordersByKey else { return nil }
+            guard isNew, input.ordersByKey || !input.limits.defers else { return nil }
             return holdKeys(of: range.offsets, in: excerpt, input.limits, &window)
         }
         var next = range.offsets.lowerBound
@@ -331,7 +332,10 @@ struct QueueReader {
     ) -> Int64? {
         excerpt.forEachRecord(in: offsets) { record in
             guard window.count < capacity(at: record.offset, limits) else { return false }
-            if record.key != .unordered, keys.firstCandidate(for: record.key, besides: nil) == nil {
+            if !limits.defers
+                || record.key != .unordered
+                    && keys.firstCandidate(for: record.key, besides: nil) == nil
+            {
                 window.append(offset: record.offset, key: record.key, deliveries: 0, .archiving)
             }
             return true

@@ -74,6 +74,8 @@ struct ShareQueue {
 
     /// The offsets to read, below the log's `end`; `nil` if no read would help.
     mutating func nextRead(_ progress: ShareProgress, end: Int64, now: Moment) -> Range<Int64>? {
+        // The limits may have shrunk.
+        evictIfCrowded()
         if !limits.isIdle, let offset = offsetToReread() {
             CoverageMark.shareBatchReread.hit()
             return offset..<reader.cursor
@@ -343,7 +345,8 @@ struct ShareQueue {
             for place in places where !window[place].isGone {
                 switch update.outcome {
                 case .released(_, let due): released(place, until: due, now: now.wall)
-                case .archiving where window[place].key != .unordered:
+                // Below feature level 4 the window bounds the committed ranges.
+                case .archiving where window[place].key != .unordered || !limits.defers:
                     window.set(place, to: .archiving)
                 case .archiving, .accepted, .skipped, .expired, .discarded, .deadLettered:
                     remove(place)
@@ -364,7 +367,9 @@ struct ShareQueue {
             remove(place)
         } else if offset < reader.overdueBefore {
             propose(.archiving(deliveries: deliveries, .expired), for: place)
-        } else if let due = rules.wait(deliveries: deliveries, committed: due, now: now).corrected {
+        } else if deliveries > 0,
+            let due = rules.wait(deliveries: deliveries, committed: due, now: now).corrected
+        {
             propose(.released(deliveries: deliveries, due: due), for: place)
         } else {
             window.set(place, to: .init(due: due, now: now))

@@ -53,13 +53,15 @@ struct WaitRules {
         let bounded = isDelayed ? min(timestamp, .max - delay) + delay : committed
         let limit = deliveries == 0 ? delay : maxBackoff
         let latest = now + 1 + limit
-        guard corrects, bounded > latest + min(limit / 4, Self.longestTolerance) else {
+        guard corrects, bounded > max(header, latest + min(limit / 4, Self.longestTolerance)) else {
             return Wait(due: max(bounded, header))
         }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .waitNotCorrected { return Wait(due: max(bounded, header)) }
         #endif
-        return header > latest ? Wait(due: header) : Wait(due: bounded, corrected: latest)
+        // The end of a back-off is checked again without its header.
+        guard deliveries == 0 || header <= latest else { return Wait(due: header) }
+        return Wait(due: bounded, corrected: max(header, latest))
     }
 }
 

@@ -8,8 +8,8 @@ import Bytes
 /// its lower n - 1 bits.
 ///
 ///     first offset i64, ranges u32, words u32, the words as u64, lowest bit first
-struct RangePage: Sendable {
-    private enum Storage {
+struct RangePage: Sendable, Equatable {
+    private enum Storage: Equatable {
         case plain([ShareUpdate])
         case packed([UInt64])
     }
@@ -24,10 +24,14 @@ struct RangePage: Sendable {
 
     /// `ranges` ascend, and there is at least one.
     init(_ ranges: [ShareUpdate], packs: Bool) {
+        self.init(ranges, in: packs ? .packed(Self.pack(ranges)) : .plain(ranges))
+    }
+
+    private init(_ ranges: [ShareUpdate], in storage: Storage) {
         offsets = ranges[0].offsets.lowerBound..<ranges[ranges.count - 1].offsets.upperBound
         count = ranges.count
         records = RecordCounts(ranges)
-        storage = packs ? .packed(Self.pack(ranges)) : .plain(ranges)
+        self.storage = storage
     }
 
     var ranges: [ShareUpdate] {
@@ -63,7 +67,7 @@ struct RangePage: Sendable {
         guard (1...Self.capacity).contains(count),
             let ranges = Self.unpack(count, from: words, first: first)
         else { throw .invalidLength(first) }
-        self.init(ranges, packs: true)
+        self.init(ranges, in: .packed(words.map { $0 }))
     }
 
     private static func pack(_ ranges: [ShareUpdate]) -> [UInt64] {
@@ -122,12 +126,12 @@ struct RangePage: Sendable {
             end = start + Int64(more) + 1
             ranges.append(ShareUpdate(start..<end, outcome))
         }
-        return bits.position <= 64 * words.count ? ranges : nil
+        return (bits.position + 63) / 64 == words.count ? ranges : nil
     }
 }
 
 /// How many records some unsettled ranges have.
-struct RecordCounts: Sendable {
+struct RecordCounts: Sendable, Equatable {
     var all: Int64 = 0
     var archiving: Int64 = 0
 

@@ -124,6 +124,7 @@ package struct ShareProgress: Sendable, Equatable {
 
     /// This state, but with nothing settled that `other` has not settled too.
     package func limited(to other: ShareProgress) -> ShareProgress {
+        guard !hasSameRanges(as: other) else { return self }
         var progress = self
         progress.truncate(at: other.frontier)
         let end = progress.frontier
@@ -152,8 +153,14 @@ package struct ShareProgress: Sendable, Equatable {
             for range in state.unsettled(in: offsets) { kept.add(range.offsets, range.outcome) }
             return UnsettledRanges(kept)
         }
-        return unsettledCount(in: offsets) == other.unsettledCount(in: offsets)
-            && merged(self) == merged(other)
+        return hasSameRanges(as: other)
+            || unsettledCount(in: offsets) == other.unsettledCount(in: offsets)
+                && merged(self) == merged(other)
+    }
+
+    /// Quick for a copy, as it unpacks no page.
+    private func hasSameRanges(as other: ShareProgress) -> Bool {
+        frontier == other.frontier && ranges == other.ranges
     }
 
     /// How many offsets from `offset` on are settled here, and not in `other`.

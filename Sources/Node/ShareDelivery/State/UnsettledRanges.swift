@@ -22,7 +22,9 @@ package struct UnsettledRanges: Sendable, Equatable, Sequence {
     var start: Int64? { pages.first?.offsets.lowerBound }
     var end: Int64? { pages.last?.offsets.upperBound }
 
-    package static func == (left: Self, right: Self) -> Bool { left.elementsEqual(right) }
+    package static func == (left: Self, right: Self) -> Bool {
+        left.count == right.count && (left.pages == right.pages || left.elementsEqual(right))
+    }
 
     package func makeIterator() -> Iterator { overlapping(0..<Int64.max) }
 
