@@ -308,6 +308,9 @@ def test_a_letter_is_requeued_once_by_the_console_and_the_command(office, queue)
     outcome = queue.post_requeue(dry_run=False, plan_id=plan["plan_id"])[1]
     assert outcome["summary"].startswith("Requeued 2 letters and skipped 1.")
     assert queue.values(1) == ["b", "e", "a", "c"]
+    eventually(lambda: any('request="POST /api/v1/group/requeue"' in line
+                           and f"Requeue 2 letters of {queue.letters}" in line
+                           for line in office.node(1).log().splitlines()), "it is audited")
 
     office.chronik.run("group", "requeue", queue.group, "--yes")
     assert queue.post_requeue(dry_run=False, plan_id=plan["plan_id"])[0] == 409

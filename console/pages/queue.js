@@ -178,7 +178,7 @@ export class QueueTabs {
                 mayRequeue && action("Requeue all…", () => this.requeue({}))),
             letters.length > 0
                 ? this.letterTable(topic, letters, mayRequeue)
-                : placeholder("empty", "No dead letters", older
+                : problems.length === 0 && placeholder("empty", "No dead letters", older
                     ? "The group has none among the records that were scanned. Look further back."
                     : `The topic holds ${isNewest ? "none" : "no older ones"} of this group.`),
             (older || !isNewest) && h("div.pager", {},
