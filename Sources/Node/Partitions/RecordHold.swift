@@ -14,6 +14,9 @@ package protocol RecordHold: AnyObject, Sendable {
     /// The first record that is needed according to `image`, for a leader's decisions.
     func firstNeeded(in partition: Partition, by image: MetadataImage) -> Offset
 
+    /// Whether records below this replica's start are still needed, so that others may keep them.
+    func lacksNeededRecords(_ partition: Partition) -> Bool
+
     /// The leader would now compact up to `offset`, if nothing were needed.
     func compactionIsDue(in partition: Partition, before offset: Offset)
 }

@@ -49,6 +49,7 @@ extension Partition {
 
     /// Whether the cluster's limits would have deleted all trimmed records by now.
     private func clusterHasDeleted(_ trimmed: TrimmedRecords, by clock: ClusterClock) -> Bool {
+        guard events.features.recordHold?.lacksNeededRecords(self) != true else { return false }
         let (age, bytes) = (
             log.configuration.retentionMilliseconds, log.configuration.retentionBytes
         )

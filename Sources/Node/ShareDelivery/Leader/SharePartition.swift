@@ -115,6 +115,8 @@ final class SharePartition: @unchecked Sendable {
             imageVersion = version
             let configuration = context.configurations[group]
             guard queue.isValid(under: configuration) else { return retire() }
+            // The bound of retention is set again if it still holds.
+            if configuration != queue.configuration { queue.archiveOverdue(before: 0) }
             queue.configuration = configuration
             queue.limits = source.limits(for: configuration)
         }

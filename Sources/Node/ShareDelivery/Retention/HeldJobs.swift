@@ -19,6 +19,8 @@ struct RemovalDemand {
     private(set) var retention: Int64 = 0
     /// Also by this node's own limits, which trim a follower.
     private(set) var localRetention: Int64 = 0
+    /// The part of that which is too much, whatever its age.
+    private(set) var bySize: Int64 = 0
 
     init(of partition: Partition, in environment: ShardEnvironment) {
         let configuration = partition.configuration
@@ -36,8 +38,10 @@ struct RemovalDemand {
         if let own, partition.replica.isAlone { limits.append((own.bytes, own.milliseconds)) }
         retention = limits.reduce(0) { max($0, start($1.bytes, $1.milliseconds)) }
         localRetention = retention
+        bySize = limits.reduce(0) { max($0, start($1.bytes, -1)) }
         if let own, partition.leaderEpoch == nil {
             localRetention = max(retention, start(own.bytes, own.milliseconds))
+            bySize = max(bySize, start(own.bytes, -1))
         }
     }
 
@@ -73,6 +77,7 @@ struct HeldGroup {
     let stateEpoch: Int64
     let policy: HoldPolicy
     let first: Int64
+    let lettersHaveCopies: Bool
     /// Its hold is to end below this offset.
     var bound: Int64
     /// Whether a job is in the last tenth of the group's extension, or beyond it.
@@ -83,14 +88,19 @@ struct HeldGroup {
 
 /// What the share groups of one replica hold back at one moment, by this node's metadata.
 struct HeldJobs {
+    /// About what the headers of a dead letter take.
+    private static let letterOverheadBytes = 300.0
+
     let hold: PartitionHold
     let configuration: EffectiveTopicConfiguration
     /// By name.
     private(set) var groups: [HeldGroup] = []
     /// What would be removed ends here.
     let end: Int64
-    /// The part of that which the partition's limits remove on every replica.
+    /// The part of that which the partition's retention removes on every replica.
     private let sharedEnd: Int64
+    /// A follower is short of space for what lies below it.
+    private(set) var requestedBefore: Int64 = 0
     /// Space is short, here or on a follower, and what lies below this offset has to go.
     private(set) var shortBefore: Int64 = 0
 
@@ -104,16 +114,13 @@ struct HeldJobs {
         let isDirty =
             partition.isCompacted && compactable > CompactionState(log.sections).upTo.rawValue
         let compaction = isDirty ? compactable : 0
-        sharedEnd = max(demand.retention, compaction)
         if leads, let shortage = hold.shortage,
             context.loop.clock.monotonicNanoseconds < shortage.until
         {
-            shortBefore = min(
-                shortage.before,
-                partition.isCompacted ? sharedEnd : log.logEndOffset.rawValue
-            )
+            requestedBefore = min(shortage.before, log.logEndOffset.rawValue)
         }
-        end = max(demand.localRetention, compaction, shortBefore)
+        sharedEnd = max(demand.retention, requestedBefore)
+        end = max(demand.localRetention, compaction, requestedBefore)
 
         for (name, progress) in log.shares.groups.sorted(by: { $0.key < $1.key }) {
             let policy = HoldPolicy(context.configurations[name])
@@ -126,11 +133,12 @@ struct HeldJobs {
                 stateEpoch: progress.stateEpoch,
                 policy: policy,
                 first: first,
+                lettersHaveCopies: context.configurations[name].copiesExpiredJobs,
                 bound: demand.localRetention
             )
             if let time = policy.extensionMs {
                 let due = leads ? compaction : 0
-                group.bound = max(shortBefore, demand.overdue(by: time, compaction: due))
+                group.bound = demand.overdue(by: time, compaction: due)
                 group.isNearBound = demand.overdue(by: time - time / 10, compaction: due) > first
             }
             groups.append(group)
@@ -159,11 +167,29 @@ struct HeldJobs {
         return end
     }
 
-    /// Brings the bound of every queue forward; a node's own retention ends no job for the others.
-    mutating func yield(before offset: Int64) {
-        shortBefore = max(shortBefore, min(offset, sharedEnd))
+    /// Brings the bounds of the queues forward, if their letters fit into `room`, which they then use up.
+    ///
+    /// Neither compaction nor a node's own retention ends a job here: its letter would free nothing.
+    mutating func yield(before offset: Int64, room: inout Int) {
+        let offset = min(offset, sharedEnd)
+        // The segments go only if all groups let them.
+        let bytes = groups.reduce(0) { $0 + letterBytes(of: $1, before: offset) }
+        guard offset > offsets.lowerBound.rawValue, bytes <= Double(room) else { return }
+        room -= Int(bytes)
+        shortBefore = max(shortBefore, offset)
         for place in groups.indices where groups[place].policy != .nothing {
             groups[place].bound = max(groups[place].bound, shortBefore)
         }
+    }
+
+    /// An estimate, which takes every job for one of average size.
+    private func letterBytes(of group: HeldGroup, before end: Int64) -> Double {
+        guard case .untilLetter = group.policy, group.first < end,
+            let progress = partition.log.shares.groups[group.name]
+        else { return 0 }
+        let stored = partition.log.estimatedBytes(of: Offset(group.first)..<Offset(end))
+        let copy = group.lettersHaveCopies ? Double(stored) / Double(end - group.first) : 0
+        return Double(progress.unsettledCount(in: group.first..<end))
+            * (copy + Self.letterOverheadBytes)
     }
 }

@@ -14,7 +14,7 @@ import RaftRuntime
 /// |---|---|
 /// | the group has Kafka's defaults | are released at once |
 /// | they are `share.retention.extension.ms` beyond retention | become dead letters, or are released |
-/// | the disk has less than half its reserve free | likewise, a few segments per check |
+/// | the disk has less than half its reserve free | likewise, a few segments per check, if their letters fit |
 /// | the disk stays full | are dropped by this replica, with or without letters |
 ///
 /// Neither a letter nor a deletion can be taken back, so all but the last wait for the metadata's
@@ -124,9 +124,14 @@ final class HoldMonitor: @unchecked Sendable {
         var all = watched.sorted { $0.key < $1.key }.map { HeldJobs($0.value, context) }
         for held in all where held.groups.isEmpty { forget(held.partition) }
         let isShort = isFull || lacksSpace
-        if isShort { freeSpace(in: &all, space) }
+        var room = space.free / 2
+        if isShort { freeSpace(in: &all, space, room: &room) }
+        for place in all.indices {
+            all[place].yield(before: all[place].requestedBefore, room: &room)
+        }
+        for held in all { stopArchiving(in: held) }
         let isLow = isShort || space.free < space.reserve
-        report.update(all, isLowOnSpace: isLow)
+        report.update(all, lowSpace: isLow ? space : nil)
         let overdue = all.filter { $0.groups.contains(where: \.isOverdue) }
         // Also where a group has settled jobs since the last check.
         for held in all { applyRetention(to: held.partition) }
@@ -168,6 +173,7 @@ final class HoldMonitor: @unchecked Sendable {
             guard image.featureLevel >= .level4, !partition.configuration.mirror.isUnpromoted,
                 partition.log.shares.groups[group.name]?.stateEpoch == group.stateEpoch
             else { continue }
+            held.hold.archivingGroups.insert(group.name)
             shares.onLoop {
                 try? $0.partition(ofGroup: partition.groupID).activate(group.name)
                     .archiveOverdue(before: group.bound)
@@ -180,12 +186,23 @@ final class HoldMonitor: @unchecked Sendable {
         }
     }
 
+    /// The jobs of a group that is within its bound again are delivered, unless their letters are owed.
+    private func stopArchiving(in held: HeldJobs) {
+        let overdue = held.groups.filter { $0.isOverdue && $0.policy != .nothing }.map(\.name)
+        for group in held.hold.archivingGroups.subtracting(overdue).sorted() {
+            held.hold.archivingGroups.remove(group)
+            shares.onLoop {
+                try? $0.partition(ofGroup: held.partition.groupID)[group]?.archiveOverdue(before: 0)
+            }
+        }
+    }
+
     // MARK: Short of space
 
     /// Has the replicas that hold most yield their oldest segments.
     ///
     /// A letter takes space before its job's is free, so only a part of the free space is at stake.
-    private func freeSpace(in all: inout [HeldJobs], _ space: DiskSpace) {
+    private func freeSpace(in all: inout [HeldJobs], _ space: DiskSpace, room: inout Int) {
         let staysFull = staysFull
         // A full disk drops only enough for letters to be written again.
         let bytes =
@@ -205,8 +222,11 @@ final class HoldMonitor: @unchecked Sendable {
             if staysFull || now - (hold.oldest?.since ?? now) < Self.stallTimeout {
                 left -= hold.partition.log.estimatedBytes(of: first..<Offset(end))
             }
-            all[place].yield(before: end)
-            SpaceShortageCall.send(for: all[place], context)
+            all[place].yield(before: end, room: &room)
+            if all[place].shortBefore == 0 {
+                all[place].yield(before: all[place].end(freeing: 1), room: &room)
+            }
+            if all[place].shortBefore > 0 { SpaceShortageCall.send(for: all[place], context) }
             if staysFull { drop(in: hold, before: end) }
         }
     }
@@ -228,7 +248,7 @@ final class HoldMonitor: @unchecked Sendable {
     }
 
     /// A follower is about to drop jobs that others may keep; should it lead, it hands over to one of them.
-    func markIncomplete(_ partition: Partition) {
+    private func markIncomplete(_ partition: Partition) {
         CoverageMark.heldJobsDropped.hit(partition.groupID)
         let (environment, log, replica) = (context.environment, partition.log, partition.replica)
         guard !replica.isAlone, replica.info.leader != environment.replicaID, !log.remote.isTiered,

@@ -6,15 +6,14 @@ import NodeCore
 import Partitions
 import Platform
 
-/// The health warning and the metrics for what share groups hold back in one loop's replicas.
+/// The health warning and the metric for what share groups hold back in one loop's replicas.
 final class HoldReport {
     private static let kind = "retention_held"
 
     private let context: ShareContext
-    /// Those of the node, to which each loop adds its part.
+    /// That of the node, to which each loop adds its part.
     private let heldBytes: Gauge
-    private let nearBound: Gauge
-    private var reported = (bytes: 0, partitions: 0)
+    private var reportedBytes = 0
 
     init(_ context: ShareContext, metrics: MetricsRegistry) {
         self.context = context
@@ -22,13 +21,10 @@ final class HoldReport {
             "chronik_share_retention_held_bytes",
             "Size of the records that this node keeps from retention or compaction for unsettled jobs."
         )
-        nearBound = metrics.gauge(
-            "chronik_share_retention_near_bound_partitions",
-            "Replicas whose held jobs are near the end of their extension, or of the free space."
-        )
     }
 
-    func update(_ all: [HeldJobs], isLowOnSpace: Bool) {
+    /// `lowSpace` is `nil` unless the disk is full or has less than its reserve free.
+    func update(_ all: [HeldJobs], lowSpace: DiskSpace?) {
         for held in all where !held.offsets.isEmpty && held.partition.leaderEpoch != nil {
             let isCompaction =
                 held.partition.isCompacted
@@ -37,11 +33,10 @@ final class HoldReport {
                 held.partition.groupID
             )
         }
-        let warnings = all.compactMap { warning(for: $0, isLowOnSpace: isLowOnSpace) }
-        let current = (bytes: all.reduce(0) { $0 + $1.byteCount }, partitions: warnings.count)
-        heldBytes.add(current.bytes - reported.bytes)
-        nearBound.add(current.partitions - reported.partitions)
-        reported = current
+        let warnings = all.compactMap { warning(for: $0, space: lowSpace) }
+        let bytes = all.reduce(0) { $0 + $1.byteCount }
+        heldBytes.add(bytes - reportedBytes)
+        reportedBytes = bytes
         let others = warnings.count > 1 ? " (and \(warnings.count - 1) more)" : ""
         context.environment.conditions.set(
             "\(Self.kind).\(context.loop.index)",
@@ -52,44 +47,35 @@ final class HoldReport {
     }
 
     /// Each node reports its own disk, and the leader the age of the jobs.
-    private func warning(for held: HeldJobs, isLowOnSpace: Bool) -> String? {
+    private func warning(for held: HeldJobs, space: DiskSpace?) -> String? {
         let (partition, queues) = (held.partition, held.queues.sorted { $0.first < $1.first })
-        let isMirror = partition.configuration.mirror.isUnpromoted
-        if isLowOnSpace, held.needsDisk, let group = queues.first {
-            let state = held.shortBefore > 0 ? "is almost full" : "is low on free space"
-            return message(group, held, cause: "the disk \(state)", remedy: "free some space")
+        let isLevel4 = context.environment.published.read { $0.featureLevel >= .level4 }
+        let isMirror = held.configuration.mirror.isUnpromoted
+        let (group, cause, remedy): (HeldGroup, String, String)
+        if let space, held.needsDisk, let oldest = queues.first {
+            (group, remedy) = (oldest, "free some space")
+            cause =
+                "the disk is "
+                + (space.free < space.reserve / 2 ? "almost full" : "low on free space")
+        } else if partition.leaderEpoch != nil, !isMirror,
+            let near = queues.first(where: \.isNearBound)
+        {
+            (group, remedy) = (near, isLevel4 ? "raise that setting" : "finalize feature level 4")
+            cause =
+                "its oldest jobs \(near.isOverdue ? "have reached" : "are near") the end of"
+                + " share.retention.extension.ms"
+        } else {
+            return nil
         }
-        guard partition.leaderEpoch != nil, !isMirror,
-            let group = queues.first(where: \.isNearBound)
-        else { return nil }
-        let state = group.isOverdue ? "have reached" : "are near"
-        return message(
-            group,
-            held,
-            cause: "its oldest jobs \(state) the end of share.retention.extension.ms",
-            remedy: "raise that setting"
-        )
-    }
-
-    private func message(
-        _ group: HeldGroup,
-        _ held: HeldJobs,
-        cause: String,
-        remedy: String
-    ) -> String {
-        var fate = "at the bound the jobs are lost, as the group has no dead-letter topic"
+        var fate = "jobs that cannot be kept are lost, as the group has no dead-letter topic"
         if case .untilLetter = group.policy {
-            let writesLetters =
-                context.environment.published.read { $0.featureLevel >= .level4 }
-                && !held.configuration.mirror.isUnpromoted
             fate =
-                writesLetters
-                ? "at the bound the jobs become dead letters"
-                : "the jobs stay until the disk is full, as their dead letters need feature level 4 and a topic that is no mirror"
+                isLevel4
+                ? "jobs that cannot be kept become dead letters, or are lost if the disk fills first"
+                : "the jobs stay until the disk is full, as their dead letters need feature level 4"
         }
-        return
-            "share group \(group.name.wireText.prefix(255).debugDescription) keeps \(held.byteCount) bytes of"
-            + " \(held.partition.id) from retention or compaction, and \(cause); \(fate)."
-            + " Run its workers, \(remedy), or delete the group"
+        let name = group.name.wireText.prefix(255).debugDescription
+        return "share group \(name) keeps \(held.byteCount) bytes of \(partition.id) from retention"
+            + " or compaction, and \(cause); \(fate). Run its workers, \(remedy), or delete the group"
     }
 }

@@ -51,6 +51,8 @@ final class PartitionHold: @unchecked Sendable {
     var droppedBefore: Int64 = 0
     /// What retention wanted when this follower last had all commits; later ones may start a group.
     var caughtUpBefore: Int64 = 0
+    /// The groups whose overdue jobs this leader has begun to archive.
+    var archivingGroups: Set<String> = []
     /// How far the leader would compact.
     var compactionEnd: Int64 = 0
     /// A follower's request to end the hold below an offset; it lapses at a monotonic time.

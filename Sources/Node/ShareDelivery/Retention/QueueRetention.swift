@@ -81,6 +81,13 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         return Offset(first)
     }
 
+    func lacksNeededRecords(_ partition: Partition) -> Bool {
+        partition.log.shares.groups.contains { group, progress in
+            progress.start < partition.log.logStartOffset.rawValue
+                && context.configurations[group].usesQueueSettings
+        }
+    }
+
     /// A follower that is behind may not have applied a queue's start in its partition.
     private func mayLackStarts(_ partition: Partition) -> Bool {
         guard partition.leaderEpoch == nil, !partition.replica.isAlone, !partition.isInternal
@@ -104,15 +111,18 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let hold = hold(of: partition)
         if hasGroups { monitor.watch(hold) }
         guard mayLag else { return }
-        let wanted = RemovalDemand(of: partition, in: context.environment).localRetention
+        let demand = RemovalDemand(of: partition, in: context.environment)
+        // Size grows only by entries that are applied, so a start that is missing is later than they.
+        hold.caughtUpBefore = max(hold.caughtUpBefore, demand.bySize)
+        let wanted = demand.localRetention
         guard wanted > max(hold.caughtUpBefore, partition.log.logStartOffset.rawValue) else {
             return
         }
-        Task(executorPreference: context.loop) { [monitor] in
+        Task(executorPreference: context.loop) { [monitor, environment = context.environment] in
             if (try? await partition.replica.readIndex()) == nil {
-                // A full disk may need the space in order to catch up.
-                guard monitor.isDiskFull, !partition.isRemoved else { return }
-                monitor.markIncomplete(partition)
+                // It may need the space in order to catch up. The groups that it knows still hold.
+                let space = await DiskSpace.measure(in: environment, on: environment.coldReader)
+                guard space.free < space.reserve || monitor.isDiskFull else { return }
             }
             hold.caughtUpBefore = max(hold.caughtUpBefore, wanted)
             monitor.applyRetention(to: partition)
@@ -139,7 +149,9 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
     }
 
     func configurationChanged(of partition: Partition) {
-        holds[partition.groupID]?.forgetReleases()
+        guard let hold = holds[partition.groupID] else { return }
+        hold.forgetReleases()
+        if !hold.archivingGroups.isEmpty { monitor.watch(hold) }
     }
 
     func removed(_ partition: Partition) {
