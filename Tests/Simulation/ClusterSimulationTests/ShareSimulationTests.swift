@@ -27,7 +27,7 @@ extension ClusterSimulationTests {
         reaching marks: [CoverageMark],
         where fits: (SharePlan, ClusterShape) -> Bool
     ) throws {
-        let plans = (1...2_000).lazy.map { seed in
+        let plans = (1...2_000 as ClosedRange<UInt64>).lazy.map { seed in
             var plan = ClusterPlan(seed: seed, faults: [])
             plan.hasShareGroups = true
             return plan

@@ -151,6 +151,8 @@ final class ShareWorkload: @unchecked Sendable {
         await retry { world.nodes.allSatisfy { $0.node == nil || Self.hasQueue($0) } }
         guard stage != .abandoned else { return }
         stage = .running
+        world.onTell?("\(plan.queue)")
+        for group in plan.groups { world.onTell?("\(group.rules) reads \(group.topics)") }
         for worker in workers { Task(executorPreference: client.loop) { await worker.run() } }
         Task(executorPreference: client.loop) { await self.startProducers() }
     }

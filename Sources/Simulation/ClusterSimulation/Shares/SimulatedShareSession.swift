@@ -178,8 +178,7 @@ final class SimulatedShareSession: @unchecked Sendable {
         guard let response = await ask(request, errorCode: \.errorCode) else { return }
         fetched = places
         let termsNow = self.terms(of: places)
-        let continued = idleSpans
-        idleSpans = [:]
+        noteIdleness(of: places, isEmpty: !request.isRenewAck && Self.isEmpty(response))
         group.noteFaults(of: worker.world)
         for place in places.sorted() {
             if let index = group.history.lostFetches[place]?.lastIndex(of: sentAt) {
@@ -200,11 +199,6 @@ final class SimulatedShareSession: @unchecked Sendable {
             fetch.term = terms[place] == termsNow[place] ? terms[place] : nil
             fetch.clocks = group.history.clocks
             take(answer, as: fetch)
-            if group.isCalm, place.topic == SharePlan.queue, !request.isRenewAck,
-                response.responses.flatMap(\.partitions).allSatisfy(\.acquiredRecords.isEmpty)
-            {
-                noteIdle(place, continuing: continued[place])
-            }
         }
         let acquired = response.responses.flatMap(\.partitions).flatMap(\.acquiredRecords)
             .reduce(0) { $0 + $1.lastOffset - $1.firstOffset + 1 }
@@ -213,14 +207,22 @@ final class SimulatedShareSession: @unchecked Sendable {
         }
     }
 
-    private func noteIdle(_ place: TopicPartition, continuing index: Int?) {
-        var spans = group.history.idleSpans[place] ?? []
-        if let index {
-            spans[index] = spans[index].lowerBound...worker.now
-        } else {
-            spans.append(worker.now...worker.now)
+    private static func isEmpty(_ response: ShareFetchResponse) -> Bool {
+        response.responses.flatMap(\.partitions).allSatisfy {
+            $0.errorCode == 0 && $0.acquiredRecords.isEmpty
         }
-        (group.history.idleSpans[place], idleSpans[place]) = (spans, index ?? spans.count - 1)
+    }
+
+    private func noteIdleness(of places: Set<TopicPartition>, isEmpty: Bool) {
+        let continued = idleSpans
+        idleSpans = [:]
+        for place in places where isEmpty && group.isCalm && place.topic == SharePlan.queue {
+            var spans = group.history.idleSpans[place] ?? []
+            let index = continued[place] ?? spans.count
+            if index == spans.count { spans.append(worker.now...worker.now) }
+            spans[index] = spans[index].lowerBound...worker.now
+            (group.history.idleSpans[place], idleSpans[place]) = (spans, index)
+        }
     }
 
     private func makeFetch(
