@@ -96,6 +96,31 @@ def test_a_job_that_fits_only_compressed_is_requeued(broker, chronik, topic):
     assert chronik.run("consume", topic).stdout.split() == ["x" * 3_000_000] * 2
 
 
+def test_a_job_beyond_the_limit_of_a_call_is_whole_on_the_same_node(broker, topic):
+    limit = {"max.message.bytes": "9000000"}
+    queue = queue_with_letters(broker, topic, letter_config=limit, topic_config=limit)
+    producer = queue.producer({"message.max.bytes": 10_000_000})
+    large = os.urandom(8_500_000)
+    producer.produce(topic, large)
+    assert producer.flush(SECONDS) == 0
+    reject(queue)
+    queue.wait_settled(1)
+    with ReplicaReader(broker.address) as reader:
+        assert large in reader.fetch(f"dlq.{topic}", 0, 0).records
+
+
+def test_the_letters_of_compressed_jobs_are_compressed(broker, topic):
+    queue = queue_with_letters(broker, topic)
+    producer = queue.producer({"compression.type": "lz4"})
+    for _ in range(10):
+        producer.produce(topic, b"x" * 10_000)
+    assert producer.flush(SECONDS) == 0
+    reject(queue, 10)
+    queue.wait_settled(10)
+    with ReplicaReader(broker.address) as reader:
+        assert 0 < len(reader.fetch(f"dlq.{topic}", 0, 0).records) < 10_000
+
+
 def test_a_smaller_limit_costs_the_value_and_is_warned_of(broker, chronik, topic):
     queue = queue_with_letters(broker, topic, letter_config={"max.message.bytes": "2000"})
     queue.send([os.urandom(5000), b"small"], [b"k", b"k"])

@@ -3,6 +3,9 @@ import KafkaWire
 
 /// A way in which the configuration of a share group loses jobs, or discloses them.
 package struct QueueWarning: Sendable, Hashable {
+    /// The longest batch of dead letters that is sent to another node; below the limit of a call.
+    package static let maxRemoteLetterBytes = 7 << 20
+
     /// The raw values are the kinds in the cluster's health.
     package enum Kind: String, Sendable, CaseIterable {
         case configuration = "queue_configuration"
@@ -129,6 +132,15 @@ private struct QueueRules {
             found.append(
                 "reads \(place), whose largest jobs lose their value in \(name); raise"
                     + " max.message.bytes there from \(limit) to \(source.maxMessageBytes)"
+            )
+        }
+        if let name = queue.deadLetterTopic, copies != .none, image.brokers.count > 1,
+            source.maxMessageBytes >= QueueWarning.maxRemoteLetterBytes
+        {
+            found.append(
+                "reads \(place), whose jobs of more than \(QueueWarning.maxRemoteLetterBytes) bytes"
+                    + " lose their value when another node leads \(name); lower max.message.bytes"
+                    + " of the queue's topic to 7000000"
             )
         }
         guard let (bound, alternative) = bound(in: source) else { return found }

@@ -194,6 +194,18 @@ import Testing
         #expect(written.map(\.isOversized) == [true, false])
     }
 
+    @Test func `an incomplete letter has nothing that release 0_3_0 would requeue`() throws {
+        var format = format(maxBytes: 2_000)
+        format.isReadByOldReleases = true
+        let bad = batch(["b"], at: 1).replacingPayload(with: ByteSlice("bad"), codec: .zstd)
+        let jobs = [batch(["a"], value: noise(9_000)), bad, batch(["c"], at: 2)]
+        let records = try letters(in: round(0..<3, of: jobs, format))
+        #expect(records.map(\.key) == [nil, nil, ByteSlice("c")])
+        #expect(records.map(\.value) == [nil, nil, ByteSlice("v")])
+        #expect(field("key", of: records[0]) == "a")
+        #expect(records[1].headers.first?.value == bad.bytes)
+    }
+
     /// How many letters a job gets, if it is rejected in each topic and sent on to the next.
     private func chainLength(_ topics: [String], of job: RecordBatch) -> Int {
         var record = job

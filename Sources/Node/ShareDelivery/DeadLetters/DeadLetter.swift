@@ -20,6 +20,10 @@ struct DeadLetter {
         var copiesRecords: Bool
         var copiesExpiredJobs: Bool
         let timestamp: Int64
+        /// What can reach the target's leader.
+        var maxBatchBytes = RecordRules.longestBatch
+        /// Release 0.3.0 requeues every letter with a key or a value, also an incomplete one.
+        var isReadByOldReleases = false
 
         func copies(_ cause: ArchiveCause) -> Bool {
             cause == .expired ? copiesExpiredJobs : copiesRecords
@@ -39,8 +43,8 @@ struct DeadLetter {
     }
 
     static let headerPrefix = "__dlq.errors."
-    /// Below the limit of a call's payload.
-    static let maxBatchBytes = 7 << 20
+    /// Where an incomplete letter has its key and value while old releases may read it.
+    static let movedHeaders = [headerPrefix + "key", headerPrefix + "value"]
     static let batchTooLarge = ", and is too large for this topic"
     private static let topicHeader = headerPrefix + "topic"
     private static let maxChain = 16
@@ -93,6 +97,14 @@ struct DeadLetter {
         return context
     }
 
+    func append(with context: [Header], to builder: inout RecordBatchBuilder, _ format: Format) {
+        guard omission != nil, format.isReadByOldReleases else {
+            return builder.append(key: key, value: value, headers: headers + context)
+        }
+        let moved = zip(Self.movedHeaders, [key, value]).filter { $1 != nil }
+        builder.append(key: nil, value: nil, headers: headers + moved.map { ($0, $1) } + context)
+    }
+
     /// At least what the headers take in a record.
     static func byteCount(of headers: [Header]) -> Int {
         headers.reduce(0) { $0 + $1.key.utf8.count + ($1.value?.count ?? 0) + 10 }
@@ -105,10 +117,10 @@ struct DeadLetter {
         while true {
             let context = context(format)
             var builder = format.emptyBatch()
-            builder.append(key: key, value: value, headers: headers + context)
+            append(with: context, to: &builder, format)
             let plain = builder.finish()
             if plain.bytes.count <= RecordDecoder.maxRecordBytes {
-                let stored = Self.stored(plain, format)
+                let stored = Self.stored(plain, from: origin, format)
                 let limit = Self.limit(for: origin, beside: context, format)
                 if stored.bytes.count <= limit { return stored }
             }
@@ -116,10 +128,14 @@ struct DeadLetter {
         }
     }
 
-    private static func stored(_ plain: RecordBatch, _ format: Format) -> RecordBatch {
+    private static func stored(
+        _ plain: RecordBatch,
+        from origin: RecordBatch?,
+        _ format: Format
+    ) -> RecordBatch {
+        let isTooLarge = plain.bytes.count > min(format.maxBytes, format.maxBatchBytes)
         let compressor =
-            format.compressor
-            ?? Compressor(plain.bytes.count > min(format.maxBytes, maxBatchBytes) ? .zstd : .none)
+            format.compressor ?? Compressor(isTooLarge ? .zstd : origin?.compression ?? .none)
         guard compressor.codec != .none else { return plain }
         let records = plain.bytes.dropFirst(RecordBatch.headerBytes)
         let compressed = plain.replacingPayload(
@@ -139,9 +155,9 @@ struct DeadLetter {
         if let origin, origin.bytes.count <= format.maxBytes,
             format.compressor.map({ $0.codec == origin.compression }) ?? true
         {
-            return maxBatchBytes
+            return format.maxBatchBytes
         }
-        return min(format.maxBytes + byteCount(of: context), maxBatchBytes)
+        return min(format.maxBytes + byteCount(of: context), format.maxBatchBytes)
     }
 
     /// - Returns: False if nothing of the record is left.

@@ -84,9 +84,9 @@ final class DeadLetterIncidents: Sendable {
         let original = "`chronik consume --offset` reads the record while its topic retains it"
         let message =
             switch incident {
-            case .tooLarge where format.maxBytes >= DeadLetter.maxBatchBytes:
-                "the dead letter for \(record) lacks the record, since no letter can have more than"
-                    + " \(DeadLetter.maxBatchBytes) bytes; send smaller jobs; \(original)"
+            case .tooLarge where format.maxBytes >= format.maxBatchBytes:
+                "the dead letter for \(record) lacks the record, since a letter from this node has at most"
+                    + " \(format.maxBatchBytes) bytes; send smaller jobs; \(original)"
             case .tooLarge:
                 "the dead letter for \(record) lacks the record, which is too large; raise"
                     + " max.message.bytes of the topic \(format.target); \(original)"

@@ -1,4 +1,5 @@
 import Bytes
+import Compression
 import KafkaProtocol
 import LogStorage
 import NodeCore
@@ -22,6 +23,8 @@ struct DeadLetterRound: ~Copyable {
     private var finished: [DeadLetterBatch] = []
     private var current = DeadLetterBatch()
     private var builder: RecordBatchBuilder
+    /// Of the jobs in `builder`, so that their letters take no more of the disk than they must.
+    private var codec = Codec.none
     private var letterBytes = 0
 
     private init(_ owed: [ShareUpdate], _ format: DeadLetter.Format, _ preserved: [Int64: String]) {
@@ -139,7 +142,8 @@ struct DeadLetterRound: ~Copyable {
         var walker = start
         _ = try? walker.next { name, value in
             let key = records[name].withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
-            if key.utf8.starts(with: DeadLetter.headerPrefix.utf8) {
+            let isMoved = batch.holdsDeadLetters && DeadLetter.movedHeaders.contains(key)
+            if key.utf8.starts(with: DeadLetter.headerPrefix.utf8), !isMoved {
                 guard batch.holdsDeadLetters, letter.history.count < maxHeaders else { return }
                 letter.history.append((key, value.map { records[$0] }))
             } else if letter.headers.count < maxHeaders {
@@ -184,16 +188,17 @@ struct DeadLetterRound: ~Copyable {
             current.count(.circle, at: letter.offset)
             return current.settle(letter.offset, as: .discarded)
         }
-        let headers = letter.headers + letter.context(format)
+        let context = letter.context(format)
         let size =
             Self.recordOverhead + (letter.key?.count ?? 0) + (letter.value?.count ?? 0)
-            + DeadLetter.byteCount(of: headers)
+            + DeadLetter.byteCount(of: letter.headers) + DeadLetter.byteCount(of: context)
         letterBytes += size
         // The target's codec may make a batch a little longer.
         let limit = min(Self.batchBytes, format.maxBytes - format.maxBytes / 8)
         if builder.byteCount + size > limit { finishBatch() }
         guard builder.byteCount + size <= limit else { return addAlone(letter, size, from: origin) }
-        builder.append(key: letter.key, value: letter.value, headers: headers)
+        letter.append(with: context, to: &builder, format)
+        if codec == .none, letter.omission == nil { codec = origin?.compression ?? .none }
         settle(letter, from: origin)
     }
 
@@ -232,7 +237,10 @@ struct DeadLetterRound: ~Copyable {
         guard !current.settled.isEmpty else { return }
         var full = format.emptyBatch()
         swap(&full, &builder)
-        if full.count > 0 { current.batch = full.finish() }
+        if full.count > 0 {
+            current.batch = full.finish(compressedBy: format.compressor ?? Compressor(codec))
+        }
+        codec = .none
         finished.append(current)
         current = DeadLetterBatch()
     }

@@ -16,6 +16,8 @@ final class DeadLetterSink: NodeCallHandler {
         let topic: String
         let partition: MetadataImage.Partition
         let configuration: EffectiveTopicConfiguration
+        /// Less if another node leads it.
+        let maxBatchBytes: Int
 
         /// What to do about a refusal that does not pass by itself.
         func remedy(for error: ErrorCode) -> String? {
@@ -98,10 +100,17 @@ final class DeadLetterSink: NodeCallHandler {
                     + " errors.deadletterqueue.topic.name"
             )
         }
+        let partition = topic.partitions[Int(source) % topic.partitions.count]
+        let leader = environment.leaders.leader(of: partition, in: image)
+        guard leader != nil else {
+            throw ShareError(.leaderNotAvailable, "a partition of the topic \(name) has no leader")
+        }
         return Target(
             topic: name,
-            partition: topic.partitions[Int(source) % topic.partitions.count],
-            configuration: configuration
+            partition: partition,
+            configuration: configuration,
+            maxBatchBytes: leader == environment.leaders.nodeID
+                ? RecordRules.longestBatch : QueueWarning.maxRemoteLetterBytes
         )
     }
 

@@ -108,7 +108,9 @@ final class DeadLetterWriter: @unchecked Sendable {
             compressor: Compressor(setting: target.configuration.compression),
             copiesRecords: configuration.copiesDeadLetters,
             copiesExpiredJobs: configuration.copiesExpiredJobs,
-            timestamp: context.environment.clusterClock.timestamp
+            timestamp: context.environment.clusterClock.timestamp,
+            maxBatchBytes: target.maxBatchBytes,
+            isReadByOldReleases: context.environment.published.current.featureLevel < .level4
         )
         let settled = try await write(ranges, format, to: target, through: sink)
         while context.archiveHold.isHeld {
