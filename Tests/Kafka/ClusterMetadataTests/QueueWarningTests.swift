@@ -81,6 +81,8 @@ import Testing
         #expect(isOne(warnings(group, letters: compacted), saying: "is compacted"))
         let large = ["max.message.bytes": "5000000"]
         #expect(isOne(warnings(group, jobs: large), saying: "lose their value"))
+        let huge = [Self.enable: "true", "max.message.bytes": "9000000"]
+        #expect(isOne(warnings(group, jobs: huge, letters: huge), saying: "another node leads"))
     }
 
     @Test func `copies that are turned off matter where jobs can expire`() {
