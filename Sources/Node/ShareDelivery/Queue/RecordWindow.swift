@@ -59,11 +59,6 @@ struct RecordWindow {
         var isWaiting: Bool { isIdle && !isDeliverable }
     }
 
-    private struct Chain {
-        var last = noPlace
-        var length: Int32 = 0
-    }
-
     /// With its entry in the table of keys, and the array's spare capacity.
     static let bytesPerRecord = 2 * MemoryLayout<Record>.stride
     private static let noPlace: Int32 = -1
@@ -71,7 +66,7 @@ struct RecordWindow {
     private var records: [Record] = []
     /// The records after so many were appended out of order.
     private var sortedCount = 0
-    private var chains: [KeyHash: Chain] = [:]
+    private var chains = KeyChains()
     /// No deliverable record has a lower offset.
     private var deliverableFrom = Int64.max
     /// No lock ends, and no delay, before these times.
@@ -141,7 +136,7 @@ struct RecordWindow {
         }
     }
 
-    func chainLength(of key: KeyHash) -> Int { Int(chains[key]?.length ?? 0) }
+    func chainLength(of key: KeyHash) -> Int { chains.length(of: key) }
 
     /// The place of the oldest deliverable record.
     mutating func firstDeliverable() -> Int? {
@@ -164,11 +159,7 @@ struct RecordWindow {
         var record = Record(offset: offset, key: key, phase: phase, deliveries: deliveries)
         let place = Int32(records.count)
         if key != .unordered {
-            func extend(_ chain: inout Chain) {
-                record.previous = chain.last
-                chain = Chain(last: place, length: chain.length + 1)
-            }
-            extend(&chains[key, default: Chain()])
+            record.previous = chains.extend(key, to: place)
             if record.previous != Self.noPlace { records[Int(record.previous)].next = place }
         }
         if sortedCount == records.count, offset > records.last?.offset ?? .min { sortedCount += 1 }
@@ -206,18 +197,7 @@ struct RecordWindow {
         if record.next != Self.noPlace {
             change(Int(record.next)) { $0.previous = record.previous }
         }
-        guard record.previous != Self.noPlace || record.next != Self.noPlace else {
-            let chain = chains.removeValue(forKey: record.key)
-            precondition(chain?.last == Int32(place), "\(record) is not the end of its chain")
-            return true
-        }
-        func shorten(_ chain: inout Chain) {
-            precondition(chain.length > 1, "\(record) has neighbours in a chain of \(chain.length)")
-            chain.length -= 1
-            if record.next == Self.noPlace { chain.last = record.previous }
-        }
-        shorten(&chains[record.key, default: Chain()])
-        return false
+        return chains.shorten(record.key, at: Int32(place), after: record.previous)
     }
 
     /// Ends the delays that are over, and returns the places of the locks that are.
@@ -258,16 +238,12 @@ struct RecordWindow {
         precondition(kept.count == count, "\(kept.count) records are counted as \(count)")
         (records, sortedCount) = (kept, count)
         kept = []
-        guard !chains.isEmpty else { return chains = [:] }
+        chains.follow(moved)
+        guard chains.count > 0 else { return }
         func move(_ place: inout Int32) { if place != Self.noPlace { place = moved[Int(place)] } }
         for place in records.indices {
             move(&records[place].previous)
             move(&records[place].next)
-        }
-        var index = chains.startIndex
-        while index != chains.endIndex {
-            move(&chains.values[index].last)
-            chains.formIndex(after: &index)
         }
     }
 
